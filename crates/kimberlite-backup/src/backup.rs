@@ -7,6 +7,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::catalogue::Catalogue;
 use crate::copier::{Copier, check_encryption, check_history};
+use crate::erasures::ErasureObjects;
 use crate::generation::GenerationHeader;
 use crate::inventory::{Inventory, find_log_id};
 use crate::layout::{MARKER, encode_marker, hex};
@@ -136,7 +137,9 @@ async fn follow_until_recheck(
             break;
         }
         let position = source.wait_for(run.position() + 1, options.interval).await?;
-        if checked_at.elapsed() >= period || renewal::is_due(store, &run.copier.catalogue.header) {
+        if checked_at.elapsed() >= period
+            || renewal::is_due(source, store, &run.copier.catalogue.header).await?
+        {
             break;
         }
         if position != run.position() {
@@ -227,11 +230,14 @@ async fn open_copiers(
     let store = &longest.store;
     newest.codec()?;
     let renews = renewal::is_required(store, &newest)
-        || (renewal::is_due(store, &newest.header) && !renewal::is_in_progress(&inventory));
+        || (renewal::is_due(source, store, &newest.header).await?
+            && !renewal::is_in_progress(&inventory));
     let mut previous = None;
     if longest.end() > 0 && (renews || inventory.longer.is_some()) {
         let readable = longest.clone().without_damaged_end().await?;
-        let is_intact = readable.end() == longest.end() && longest.check_whole().is_ok();
+        let is_intact = readable.end() == longest.end()
+            && longest.check_whole().is_ok()
+            && ErasureObjects::list(store, longest.generation).await?.check_whole().is_ok();
         if is_intact && longest.header.key == store.current_key() {
             let copier = Copier::open(source, readable, options.object_bytes).await?;
             previous.insert(copier).catch_up(source, progress).await?;

@@ -61,7 +61,7 @@ impl Catalogue {
     /// Also rejects plaintext where keys are expected, because anyone could have written it.
     pub(crate) fn check_trusted(&self) -> Result<(), Error> {
         let allows_plaintext = self.store.encryption.keys().is_none_or(|k| k.allows_plaintext());
-        if self.codec()?.keys.is_some() || allows_plaintext || self.objects.is_empty() {
+        if self.codec()?.keys.is_some() || allows_plaintext {
             return Ok(());
         }
         let detail = format!(

@@ -5,6 +5,8 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::catalogue::Catalogue;
 use crate::encryption::Encryption;
+use crate::erasures::ErasureObjects;
+use crate::renewal::exclude_old_releases;
 use crate::source::Source;
 use crate::store::Store;
 use crate::uploader::Uploader;
@@ -16,6 +18,9 @@ pub(crate) struct Copier {
     pub uploader: Uploader,
     /// The last entry that the uploader has.
     pub last: Option<LogEntry>,
+    erasures: ErasureObjects,
+    /// Whether a compacted entry was copied since the last search for its removal record.
+    has_compacted: bool,
 }
 
 impl Copier {
@@ -33,7 +38,9 @@ impl Copier {
             index => source.read(index).await?.entries.into_iter().next(),
         };
         let uploader = Uploader::new(&catalogue, last.as_ref(), object_bytes)?;
-        Ok(Copier { catalogue, resumed_at, uploader, last })
+        let erasures = ErasureObjects::list(&catalogue.store, catalogue.generation).await?;
+        check_erasures(source, &catalogue, &erasures).await?;
+        Ok(Copier { catalogue, resumed_at, uploader, last, erasures, has_compacted: false })
     }
 
     pub(crate) fn position(&self) -> u64 {
@@ -49,8 +56,14 @@ impl Copier {
         let mut goal = None;
         while goal.is_none_or(|goal| self.position() < goal) {
             let position = self.copy_batch(source).await?;
-            let goal = *goal.get_or_insert(position);
-            progress(self.position().min(goal), goal);
+            let goal = goal.get_or_insert(position);
+            if self.position() >= *goal && std::mem::take(&mut self.has_compacted) {
+                // The log cannot be restored without the records of what was compacted meanwhile.
+                source.refresh().await?;
+                self.copy_removals(source).await?;
+                *goal = self.erasures.end().min(source.position().await?).max(*goal);
+            }
+            progress(self.position().min(*goal), *goal);
         }
         self.uploader.flush().await?;
         source.check_end()
@@ -58,20 +71,59 @@ impl Copier {
 
     /// Passes the next entries to the uploader, and returns the source's position.
     pub(crate) async fn copy_batch(&mut self, source: &mut Source) -> Result<u64, Error> {
-        let (position, entries) = self.read_next(source).await?;
+        let (position, mut entries) = self.read_next(source).await?;
         let (store, resumed_at) = (&self.catalogue.store, self.catalogue.end());
         check_encryption(source, store)?;
         if position < resumed_at {
             check_same(store, self.resumed_at.as_ref(), None, position)?;
         }
+        if let Some(entry) = entries.iter().find(|entry| entry.index == resumed_at) {
+            check_same(store, self.resumed_at.as_ref(), Some(entry), position)?;
+        }
+        self.copy_removals(source).await?;
+        self.keep_stored_copies(&mut entries).await?;
+        self.has_compacted |= entries.iter().any(LogEntry::is_compacted);
+        self.uploader.has_removals |= self.has_compacted || self.erasures.end() > 0;
         for entry in entries {
-            if entry.index == resumed_at {
-                check_same(store, self.resumed_at.as_ref(), Some(&entry), position)?;
-            }
             self.last = Some(entry.clone());
             self.uploader.add(entry).await?;
         }
         Ok(position)
+    }
+
+    async fn copy_removals(&mut self, source: &mut Source) -> Result<(), Error> {
+        loop {
+            let records = source.removals(self.erasures.end()).await?;
+            if records.is_empty() {
+                return Ok(());
+            }
+            if self.erasures.end() == 0 {
+                exclude_old_releases(&self.catalogue.store, source.log_id()).await?;
+            }
+            self.erasures.add(&self.catalogue.codec()?, records).await?;
+        }
+    }
+
+    /// Larger objects hide the smaller ones that they replace. If they took compacted entries from
+    /// the source, a removal would destroy events in an existing generation.
+    async fn keep_stored_copies(&self, entries: &mut [LogEntry]) -> Result<(), Error> {
+        let mut stored = Vec::<LogEntry>::new().into_iter();
+        let known = entries.iter_mut().take_while(|entry| entry.index <= self.catalogue.end());
+        for entry in known.filter(|entry| entry.is_compacted()) {
+            let mut copy = stored.find(|copy| copy.index == entry.index);
+            if copy.is_none() {
+                stored = match self.catalogue.entries_from(entry.index).await {
+                    // The source's copy is the only one left.
+                    Err(error) if error.code == ErrorCode::Corruption => continue,
+                    read => read?.into_iter(),
+                };
+                copy = stored.next();
+            }
+            if let Some(copy) = copy.filter(|copy| copy.is_copy_of(entry)) {
+                *entry = copy;
+            }
+        }
+        Ok(())
     }
 
     /// The source's position and its next entries. Each read begins with the last entry of the one
@@ -122,6 +174,27 @@ pub(crate) async fn check_history(
     Ok(last)
 }
 
+/// An interrupted run leaves removal records beyond the last entry. The source must have them too.
+async fn check_erasures(
+    source: &mut Source,
+    catalogue: &Catalogue,
+    erasures: &ErasureObjects,
+) -> Result<(), Error> {
+    erasures.check_whole()?;
+    let end = erasures.end();
+    if end <= catalogue.end() {
+        return Ok(());
+    }
+    let stored = erasures.read(&catalogue.codec()?, end - 1).await?;
+    source.refresh().await?;
+    // The response tells whether a server has removals.
+    source.position().await?;
+    if source.removals(end - 1).await?.starts_with(&stored) {
+        return Ok(());
+    }
+    Err(other_history(&catalogue.store, &format!("the source lacks the removal at position {end}")))
+}
+
 /// Checks that the source, which ends at `position`, has an entry as the backup has it.
 fn check_same(
     store: &Store,
@@ -129,16 +202,21 @@ fn check_same(
     found: Option<&LogEntry>,
     position: u64,
 ) -> Result<(), Error> {
-    let Some(LogEntry { index, .. }) = stored.filter(|_| stored != found) else { return Ok(()) };
+    let differs = |stored: &&LogEntry| !found.is_some_and(|found| found.is_copy_of(stored));
+    let Some(LogEntry { index, .. }) = stored.filter(differs) else { return Ok(()) };
     let difference = match found {
         Some(_) => format!("entry {index} differs"),
         None => format!("it has entry {index}, but the source ends with entry {position}"),
     };
+    Err(other_history(store, &difference))
+}
+
+fn other_history(store: &Store, difference: &str) -> Error {
     let detail = format!(
         "{} holds another history of this database: {difference}. The source is an older copy of \
          the database's folder, or was started from one; check that it is the right one, and then \
          back it up to a new place",
         store.location()
     );
-    Err(Error::new(ErrorCode::OffsetMismatch, detail))
+    Error::new(ErrorCode::OffsetMismatch, detail)
 }

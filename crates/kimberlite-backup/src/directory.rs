@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
-use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_log::{Disk, open_directory};
 use kimberlite_wire::Error;
 
@@ -24,4 +24,10 @@ impl DataDirectory {
         let options = EngineOptions { create: false, ..EngineOptions::folder(&self.path) };
         Engine::open(options.with_keys(self.keys.as_ref())?)
     }
+}
+
+/// Opens a database without locking or changing it.
+pub(crate) fn inspect(disk: Arc<dyn Disk>) -> Result<Engine, Error> {
+    let (storage, defaults) = (Storage::Disk(disk), EngineOptions::default());
+    Engine::open(EngineOptions { storage, create: false, read_only: true, ..defaults })
 }

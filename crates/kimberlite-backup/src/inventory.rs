@@ -4,6 +4,7 @@ use kimberlite_crypto::Fingerprint;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::catalogue::Catalogue;
+use crate::erasures::ErasureObjects;
 use crate::generation::{GenerationHeader, unusable_header};
 use crate::layout::{Generation, LogId, MARKER, MAX_MARKER_BYTES, decode_marker};
 use crate::store::Store;
@@ -60,7 +61,10 @@ impl Inventory {
                 Inventory { newest, longer: None }
             }
         };
-        inventory.longest().check_trusted()?;
+        match inventory.longest() {
+            empty if empty.objects.is_empty() => drop(empty.codec()?),
+            longest => longest.check_trusted()?,
+        }
         Ok(inventory)
     }
 
@@ -162,6 +166,7 @@ pub async fn list_generations(store: &Store) -> Result<Vec<GenerationInfo>, Erro
         let is_intact = found.is_some()
             && catalogue.end() == position
             && catalogue.check_whole().is_ok()
+            && ErasureObjects::list(store, generation).await?.check_whole().is_ok()
             && !catalogue.has_wrong_sizes().await?;
         let state = if !is_intact {
             GenerationState::Damaged

@@ -6,6 +6,7 @@
 //! LOG_ID/medium/START/FIRST-LAST        what follows, up to an index that is a multiple of 256
 //! LOG_ID/small/START/FIRST-LAST         what follows those
 //! LOG_ID/sizes/FIRST-LAST-BYTES         empty; records the size of a large object
+//! LOG_ID/erasures/FIRST-LAST            the removal records at these positions
 //! LOG_ID/generations/N/                 a later generation: `header`, and the directories above
 //! ```
 //! A backup that follows the log writes a small object every second, and may delete nothing. It
@@ -78,13 +79,17 @@ impl Generation {
         format!("{}/sizes", self.root())
     }
 
+    pub(crate) fn erasures_folder(self) -> String {
+        format!("{}/erasures", self.root())
+    }
+
     /// The directories that contain this generation and nothing of the others.
     pub(crate) fn directories(self) -> Vec<String> {
         if !self.is_format_1() {
             return vec![self.root()];
         }
         let [medium, small] = Tier::parents(self);
-        vec![Tier::Large.folder(self), medium, small, self.sizes_folder()]
+        vec![Tier::Large.folder(self), medium, small, self.sizes_folder(), self.erasures_folder()]
     }
 }
 
@@ -124,11 +129,7 @@ pub(crate) struct ObjectName {
 impl ObjectName {
     /// The object with this name in a tier's folder; `None` for any other file.
     pub(crate) fn parse(generation: Generation, tier: Tier, name: &str) -> Option<ObjectName> {
-        let (first, last) = name.split_once('-')?;
-        let (first, last) = (first.parse().ok()?, last.parse().ok()?);
-        let is_ours =
-            (1..=last).contains(&first) && last < GUARD_POSITION && range(first, last) == name;
-        is_ours.then_some(ObjectName { generation, tier, first, last })
+        parse_range(name).map(|(first, last)| ObjectName { generation, tier, first, last })
     }
 
     /// A name that covers every position, so that releases without generations read nothing else.
@@ -147,7 +148,15 @@ impl ObjectName {
     }
 }
 
-fn range(first: u64, last: u64) -> String {
+pub(crate) fn parse_range(name: &str) -> Option<(u64, u64)> {
+    let (first, last) = name.split_once('-')?;
+    let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+    let is_ours =
+        (1..=last).contains(&first) && last < GUARD_POSITION && range(first, last) == name;
+    is_ours.then_some((first, last))
+}
+
+pub(crate) fn range(first: u64, last: u64) -> String {
     format!("{first:020}-{last:020}")
 }
 

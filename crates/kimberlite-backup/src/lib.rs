@@ -12,6 +12,7 @@
 //!   is interrupted, the store holds the log up to some position, and the next run goes on there.
 //! - A store holds one history of one database, in one or more self-contained generations.
 //! - Encrypted data is written in plaintext only with [`Encryption::Plaintext`].
+//! - A restore to any position reapplies the erasures that the backup knows of.
 //! - A restored folder gets its name after its checksums and hash chains were checked and it was
 //!   opened once.
 //!
@@ -25,6 +26,7 @@ mod codec;
 mod copier;
 mod directory;
 mod encryption;
+mod erasures;
 mod generation;
 mod inventory;
 mod layout;
@@ -41,7 +43,10 @@ pub use backup::{BackupOptions, BackupReport, back_up, follow};
 pub use encryption::Encryption;
 pub use inventory::{GenerationInfo, GenerationState, list_generations};
 pub use repair::{RepairedSegment, repair, repair_with};
-pub use restore::{RestoreOptions, RestorePoint, RestoreReport, restore, restore_with, verify};
+pub use restore::{
+    ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint, RestoreReport, restore,
+    restore_with, verify,
+};
 pub use server::MemberAccess;
 pub use source::Source;
 pub use store::{RetryOptions, Store, StoreOptions};

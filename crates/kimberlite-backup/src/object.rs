@@ -12,7 +12,7 @@ use kimberlite_wire::block::content_hash;
 use kimberlite_wire::sha256::Hash;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::layout::{GENERATION_FORMAT, Generation, ObjectName, check_version};
+use crate::layout::{GENERATION_FORMAT, ObjectName, check_version};
 
 const MAGIC: [u8; 4] = *b"KMBB";
 /// The part of the header that follows from the object's name.
@@ -35,9 +35,9 @@ pub(crate) struct Object {
 }
 
 /// Tells an entry from the one with its index in another history of the log, which differs at
-/// least in its time. Format 2 hashes no events: the hash chains cover them.
-pub(crate) fn fingerprint(generation: Generation, entry: &LogEntry) -> Hash {
-    if generation.is_format_1() { full_fingerprint(entry) } else { header_fingerprint(entry) }
+/// least in its time. Only releases without generations need it to cover the events.
+pub(crate) fn fingerprint(entry: &LogEntry, covers_events: bool) -> Hash {
+    if covers_events { full_fingerprint(entry) } else { header_fingerprint(entry) }
 }
 
 fn full_fingerprint(entry: &LogEntry) -> Hash {
@@ -117,6 +117,12 @@ impl Object {
     pub(crate) fn follows(&self, entry: Option<&LogEntry>) -> bool {
         let Some(entry) = entry else { return self.previous == Hash::default() };
         self.previous == header_fingerprint(entry) || self.previous == full_fingerprint(entry)
+    }
+
+    /// Whether both have the same entries, which may be differently compacted.
+    pub(crate) fn is_copy_of(&self, other: &Object) -> bool {
+        self.entries.len() == other.entries.len()
+            && self.entries.iter().zip(&other.entries).all(|(a, b)| a.is_copy_of(b))
     }
 
     pub(crate) fn encode(&self, name: &ObjectName) -> Vec<u8> {

@@ -8,6 +8,7 @@ use crate::generation::{GenerationHeader, unusable_header};
 use crate::inventory::{self, Inventory};
 use crate::layout::{Generation, LogId, MAX_MARKER_BYTES, ObjectName};
 use crate::object::encode_guard;
+use crate::source::Source;
 use crate::store::Store;
 
 /// Whether the newest generation lacks the key or the format that the store's settings require.
@@ -18,9 +19,19 @@ pub(crate) fn is_required(store: &Store, newest: &Catalogue) -> bool {
     newest.header.key != store.current_key() || (is_new_backup && wants_format_2)
 }
 
-/// Whether the generation is older than the renewal period.
-pub(crate) fn is_due(store: &Store, header: &GenerationHeader) -> bool {
-    store.renewal.is_some_and(|period| header.age() >= period)
+/// Whether the generation is older than the renewal period, and the source has compacted the
+/// removals of that period. Later removals are not awaited, because there may always be some.
+pub(crate) async fn is_due(
+    source: &mut Source,
+    store: &Store,
+    header: &GenerationHeader,
+) -> Result<bool, Error> {
+    let Some(period) = store.renewal.filter(|period| header.age() >= *period) else {
+        return Ok(false);
+    };
+    let due_ns = u128::from(header.started_ns) + period.as_nanos();
+    let is_later = |pending_ns| u128::from(pending_ns) > due_ns;
+    Ok(period.is_zero() || source.oldest_pending_removal_ns().await?.is_none_or(is_later))
 }
 
 /// An interrupted renewal is finished before another one starts.

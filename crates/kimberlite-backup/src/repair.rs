@@ -7,7 +7,7 @@ use kimberlite_log::{DamagedSegment, LogEntry, LogRepair, RewrittenSegment};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocking::blocking;
-use crate::directory::DataDirectory;
+use crate::directory::{DataDirectory, inspect};
 use crate::layout::hex;
 use crate::object::entry_bytes;
 use crate::source::Source;
@@ -41,7 +41,8 @@ pub async fn repair_with(
     source: &mut Source,
 ) -> Result<Vec<RepairedSegment>, Error> {
     let directory = DataDirectory { path: folder.to_owned(), keys };
-    let mut log = blocking(move || LogRepair::open(directory.disk()?)).await?;
+    let locked = directory.clone();
+    let mut log = blocking(move || LogRepair::open(locked.disk()?)).await?;
     if log.log_id() != source.log_id() {
         let detail = format!(
             "{} holds the database {}, but the copy is of the database {}; name a backup or a \
@@ -57,7 +58,13 @@ pub async fn repair_with(
         let found;
         (found, log) = blocking(move || Ok((log.next_damaged()?, log))).await?;
         let Some(damage) = found else {
-            return blocking(move || log.finish().map(|()| repaired)).await;
+            let is_member = log.is_member();
+            blocking(move || log.finish()).await?;
+            // A member compacts when it starts, and gets later removals from its leader.
+            if !repaired.is_empty() && !is_member {
+                remove_again(directory, source).await?;
+            }
+            return Ok(repaired);
         };
         check_history(source, &damage).await?;
         let copy = entries_of(source, &damage).await?;
@@ -65,6 +72,36 @@ pub async fn repair_with(
         (result, log) = blocking(move || Ok((log.rewrite(&copy)?, log))).await?;
         repaired.push(RepairedSegment { damage, result });
     }
+}
+
+/// The copy may contain removed events, and may know of erasures that the directory has lost.
+async fn remove_again(directory: DataDirectory, source: &mut Source) -> Result<(), Error> {
+    let inspected = directory.clone();
+    let inspect = move || inspect(inspected.disk()?).map(|e| (e.position(), e.last_removal()));
+    let ((mut after, last_removal), mut later) = (blocking(inspect).await?, Vec::new());
+    loop {
+        let records = source.removals(after).await?;
+        let Some(last) = records.last().filter(|last| last.position > after) else { break };
+        after = last.position;
+        later.extend(records);
+    }
+    if last_removal == 0 && later.is_empty() {
+        return Ok(());
+    }
+    blocking(move || {
+        let engine = directory.open_engine()?;
+        let removed = engine.reapply_erasures(&later).and_then(|_| {
+            if engine.is_complete() {
+                return engine.compact_now();
+            }
+            let detail = "the copy lacks events that expired after the directory's last entry, so \
+                          the repair is incomplete; restore the backup into a new directory";
+            Err(Error::new(ErrorCode::Corruption, detail))
+        });
+        engine.close();
+        engine.close_error().map_or(removed, Err)
+    })
+    .await
 }
 
 /// A segment that is lost with its footer has nothing left to compare, so the entry before it must

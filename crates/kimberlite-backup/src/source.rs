@@ -4,14 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite::Client;
+use kimberlite::{CallOptions, Client};
 use kimberlite_crypto::KeyRing;
+use kimberlite_engine::Engine;
 use kimberlite_log::{CommittedEntries, Disk, LogEntry, ReadOnlyLog};
-use kimberlite_wire::{CopyLogRequest, Error, ErrorCode};
+use kimberlite_wire::{CopyLogRequest, CopyLogResponse, Error, ErrorCode, RemovalRecord};
 
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
-use crate::directory::DataDirectory;
+use crate::directory::{DataDirectory, inspect};
+use crate::erasures::ErasureObjects;
 use crate::inventory::Inventory;
 use crate::layout::{LogId, hex};
 use crate::object::decode_entries;
@@ -34,7 +36,8 @@ pub struct Source {
 
 #[derive(Debug)]
 enum SourceKind {
-    Server(ServerLog),
+    /// With its latest response.
+    Server(ServerLog, CopyLogResponse),
     Folder(Folder),
     Backup(Catalogue),
 }
@@ -53,15 +56,15 @@ impl Source {
     pub async fn server(client: Client) -> Result<Source, Error> {
         let server = ServerLog { client, members: None };
         let (found, _) = server.read(request(u64::MAX, 1, 0)).await?;
-        let kind = SourceKind::Server(server);
-        Ok(Source { log_id: found.log_id, kind, is_encrypted: found.is_encrypted })
+        let CopyLogResponse { log_id, is_encrypted, .. } = found;
+        Ok(Source { log_id, kind: SourceKind::Server(server, found), is_encrypted })
     }
 
     /// Lets a cluster source read an entry directly from another member if it is damaged on the
     /// leader. Otherwise it only waits briefly for a repair or a new leader.
     #[must_use]
     pub fn with_members(mut self, access: MemberAccess) -> Source {
-        if let SourceKind::Server(server) = &mut self.kind {
+        if let SourceKind::Server(server, _) = &mut self.kind {
             server.members = Some(Box::new(access));
         }
         self
@@ -104,14 +107,25 @@ impl Source {
 
     /// Reads some megabytes of entries from an index on.
     pub(crate) async fn read(&mut self, from_index: u64) -> Result<Batch, Error> {
-        let (log_id, batch) = match &self.kind {
-            SourceKind::Server(server) => {
+        let (log_id, batch) = match &mut self.kind {
+            SourceKind::Server(server, latest) => {
                 let (read, bytes) = server.read(request(from_index, READ_BYTES, 0)).await?;
                 self.is_encrypted |= read.is_encrypted;
                 let entries = blocking(move || decode_entries(&bytes, from_index)).await?;
-                (read.log_id, Batch { position: read.position, entries })
+                *latest = read;
+                (latest.log_id, Batch { position: latest.position, entries })
             }
-            SourceKind::Folder(folder) => (folder.log.log_id, folder.read(from_index).await?),
+            SourceKind::Folder(folder) => {
+                let mut batch = folder.read(from_index).await;
+                // A compaction may have replaced the files.
+                if batch.is_err()
+                    && let Ok(reopened) = Folder::open(folder.disk.clone()).await
+                {
+                    *folder = reopened;
+                    batch = folder.read(from_index).await;
+                }
+                (folder.log.log_id, batch?)
+            }
             SourceKind::Backup(backup) => {
                 let entries = backup.entries_from(from_index).await?;
                 self.is_encrypted |= backup.header.key.is_some();
@@ -129,13 +143,46 @@ impl Source {
         Ok(batch)
     }
 
+    /// The next removal records after a position; none at the end. A server is asked only if its
+    /// latest response announced some.
+    pub(crate) async fn removals(&mut self, after: u64) -> Result<Vec<RemovalRecord>, Error> {
+        match &mut self.kind {
+            SourceKind::Server(_, latest) if latest.last_removal <= after => Ok(Vec::new()),
+            SourceKind::Server(server, _) => {
+                server.client.as_core().copy_removals(after, &CallOptions::default()).await
+            }
+            SourceKind::Folder(folder) => {
+                let engine = folder.engine().await?;
+                let mut records = blocking(move || engine.removal_records(after)).await?;
+                records.retain(|record| record.position <= folder.log.last_index);
+                Ok(records)
+            }
+            SourceKind::Backup(backup) => {
+                let objects = ErasureObjects::list(&backup.store, backup.generation).await?;
+                objects.read(&backup.codec()?, after).await
+            }
+        }
+    }
+
+    /// The time of the oldest removal whose events the source's files may still contain, in
+    /// nanoseconds since the Unix epoch. Always `None` for a backup, which is never compacted.
+    pub async fn oldest_pending_removal_ns(&mut self) -> Result<Option<u64>, Error> {
+        let compacted_through = match &mut self.kind {
+            SourceKind::Server(_, latest) => latest.compacted_through,
+            SourceKind::Folder(folder) => folder.engine().await?.compacted_through(),
+            SourceKind::Backup(_) => return Ok(None),
+        };
+        Ok(self.removals(compacted_through).await?.first().map(|record| record.timestamp_ns))
+    }
+
     /// Tells a server that everything before `from_index` is stored, and waits for that entry, for
     /// about `wait` at most. Returns the source's last entry.
     pub(crate) async fn wait_for(&mut self, from_index: u64, wait: Duration) -> Result<u64, Error> {
-        match &self.kind {
-            SourceKind::Server(server) => {
+        match &mut self.kind {
+            SourceKind::Server(server, latest) => {
                 let wait_ms = (wait.as_millis() as u64).max(1);
-                return Ok(server.read(request(from_index, 1, wait_ms)).await?.0.position);
+                *latest = server.read(request(from_index, 1, wait_ms)).await?.0;
+                return Ok(latest.position);
             }
             _ if wait.is_zero() => {}
             SourceKind::Folder(folder) => {
@@ -150,7 +197,7 @@ impl Source {
     /// Looks at a folder or a backup again, which may have grown since it was opened.
     pub(crate) async fn refresh(&mut self) -> Result<(), Error> {
         match &mut self.kind {
-            SourceKind::Server(_) => {}
+            SourceKind::Server(..) => {}
             SourceKind::Folder(folder) => *folder = Folder::open(folder.disk.clone()).await?,
             SourceKind::Backup(backup) => {
                 *backup = Inventory::for_reading(&backup.store).await?.into_longest()
@@ -177,6 +224,8 @@ struct Folder {
     disk: Arc<dyn Disk>,
     log: ReadOnlyLog,
     entries: Arc<CommittedEntries>,
+    /// Opened on demand, to find the removal records.
+    engine: Option<Engine>,
     opening_took: Duration,
 }
 
@@ -185,7 +234,17 @@ impl Folder {
         let (opened, started) = (disk.clone(), Instant::now());
         let log = blocking(move || ReadOnlyLog::open(opened)).await?;
         let entries = Arc::new(log.reader.clone().into());
-        Ok(Folder { disk, log, entries, opening_took: started.elapsed() })
+        Ok(Folder { disk, log, entries, engine: None, opening_took: started.elapsed() })
+    }
+
+    async fn engine(&mut self) -> Result<Engine, Error> {
+        if let Some(engine) = &self.engine {
+            return Ok(engine.clone());
+        }
+        let (disk, started) = (self.disk.clone(), Instant::now());
+        let engine = blocking(move || inspect(disk)).await?;
+        self.opening_took += started.elapsed();
+        Ok(self.engine.insert(engine).clone())
     }
 
     async fn read(&self, from_index: u64) -> Result<Batch, Error> {

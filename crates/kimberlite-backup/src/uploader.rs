@@ -18,6 +18,8 @@ pub(crate) struct Uploader {
     store: Store,
     generation: Generation,
     codec: ObjectCodec,
+    /// Once set, copies of an entry can differ.
+    pub has_removals: bool,
     large_bytes: u64,
     /// The last entry in large objects, in these and medium ones, and in any.
     large_end: u64,
@@ -44,6 +46,7 @@ impl Uploader {
             store: catalogue.store.clone(),
             generation: catalogue.generation,
             codec: catalogue.codec()?,
+            has_removals: false,
             large_bytes,
             large_end: catalogue.large_end,
             medium_end: catalogue.medium_end,
@@ -109,7 +112,8 @@ impl Uploader {
         let entries = &self.pending[..(name.last - self.large_end) as usize];
         let (before, entries) = entries.split_at((name.first - self.large_end - 1) as usize);
         let previous = before.last().or(self.previous.as_ref());
-        let previous = previous.map(|entry| fingerprint(self.generation, entry));
+        let covers_events = self.generation.is_format_1() && !self.has_removals;
+        let previous = previous.map(|entry| fingerprint(entry, covers_events));
         Object { previous: previous.unwrap_or_default(), entries: entries.to_vec() }
     }
 
@@ -148,7 +152,7 @@ pub(crate) fn upload(
         // Equal content has different ciphertexts.
         let place = store.place(&path);
         let existing = blocking(move || codec.unpack(&name, &stored, &place)).await?;
-        if existing == object { Ok(len) } else { Err(store.conflict(&path)) }
+        if existing.is_copy_of(&object) { Ok(len) } else { Err(store.conflict(&path)) }
     }
 }
 

@@ -19,10 +19,14 @@ pub enum RestorePoint {
 
 impl RestorePoint {
     pub(super) fn includes(self, entry: &LogEntry) -> bool {
+        self.reaches(entry.index, entry.draft.timestamp_ns)
+    }
+
+    pub(super) fn reaches(self, index: u64, at_ns: u64) -> bool {
         match self {
             RestorePoint::Latest => true,
-            RestorePoint::Position(position) => entry.index <= position,
-            RestorePoint::Time(timestamp_ns) => entry.draft.timestamp_ns <= timestamp_ns,
+            RestorePoint::Position(position) => index <= position,
+            RestorePoint::Time(timestamp_ns) => at_ns <= timestamp_ns,
         }
     }
 }
@@ -46,7 +50,7 @@ pub(super) struct VerifiedHistory {
     pub last: Option<LogEntry>,
     /// Whether the next entry is after the restore point.
     pub is_complete: bool,
-    chains: ChainCheck,
+    pub chains: ChainCheck,
     bytes: u64,
 }
 
@@ -72,7 +76,10 @@ impl VerifiedHistory {
         let known = object.entries.partition_point(|entry| entry.index <= self.position());
         let (known, new) = object.entries.split_at(known);
         let last = self.last.as_ref();
-        if !known.last().map_or_else(|| object.follows(last), |known| Some(known) == last) {
+        if !known.last().map_or_else(
+            || object.follows(last),
+            |known| last.is_some_and(|last| last.is_copy_of(known)),
+        ) {
             let detail = format!(
                 "{place} belongs to another history of the database than the objects before it; \
                  --at-position {} restores what comes before it",

@@ -2,6 +2,7 @@
 
 mod fetcher;
 mod history;
+mod removals;
 mod staging;
 mod writer;
 
@@ -12,6 +13,8 @@ use kimberlite_wire::{Error, ErrorCode};
 use self::fetcher::ObjectFetcher;
 use self::history::VerifiedHistory;
 pub use self::history::{RestorePoint, RestoreReport};
+use self::removals::{LaterRemovals, verify_copies};
+pub use self::removals::{ReappliedRemoval, RestoreOutcome};
 use self::writer::RestoreWriter;
 use crate::blocking::blocking;
 use crate::encryption::Encryption;
@@ -23,12 +26,16 @@ use crate::store::Store;
 pub struct RestoreOptions {
     /// The encryption of the new database. If it is unspecified, the store's keys are used.
     pub encryption: Encryption,
+    /// Does not reapply the erasures after this position. The audit trails record that.
+    pub skip_erasures_after: Option<u64>,
 }
 
 /// Writes a single node's database into a new or empty folder. It has the backup's offsets, times,
 /// hashes, positions and audit trails, but a new id: its history parts from the original's, so
 /// clients, members and backups of that one must not take it for theirs. `progress` gets the
 /// position that has been written and the backup's last.
+///
+/// Erasures after the point are reapplied. REMOVED if the backup lacks events that expired later.
 ///
 /// CORRUPTION if the part of the backup that is needed is damaged or missing; OFFSET_OUT_OF_RANGE
 /// if there is no backup, or it lacks the point or has no streams there; OFFSET_MISMATCH if the
@@ -40,7 +47,7 @@ pub async fn restore(
     point: RestorePoint,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RestoreReport, Error> {
-    restore_with(store, folder, point, &RestoreOptions::default(), progress).await
+    Ok(restore_with(store, folder, point, &RestoreOptions::default(), progress).await?.report)
 }
 
 /// The same as [`restore`], with options. KEY_UNAVAILABLE without the backup's key.
@@ -50,12 +57,13 @@ pub async fn restore_with(
     point: RestorePoint,
     options: &RestoreOptions,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<RestoreReport, Error> {
+) -> Result<RestoreOutcome, Error> {
     let keys = match &options.encryption {
         Encryption::Unspecified => store.encryption.keys(),
         chosen => chosen.keys(),
     };
     let mut objects = ObjectFetcher::open(store, point).await?;
+    let later = LaterRemovals::load(&objects.catalogue, point, options.skip_erasures_after).await?;
     let mut writer = RestoreWriter::open(folder, keys, &objects.catalogue, point).await?;
     let end = objects.end;
     loop {
@@ -69,7 +77,7 @@ pub async fn restore_with(
         progress(writer.history.position(), end);
     }
     let log_id = objects.catalogue.generation.log_id;
-    blocking(move || writer.finish(end, log_id)).await
+    blocking(move || writer.finish(end, log_id, later)).await
 }
 
 /// Reads every object that a restore needs, and checks its SHA-256, all checksums and all hash
@@ -86,5 +94,8 @@ pub async fn verify(
         history = blocking(add).await?;
         progress(history.position(), objects.end);
     }
+    verify_copies(&objects.catalogue, history.chains.last_removal()).await?;
+    let later = LaterRemovals::load(&objects.catalogue, RestorePoint::Latest, None).await?;
+    later.check_recorded(&mut history.chains)?;
     Ok(history.report(objects.end))
 }

@@ -7,7 +7,8 @@ use kimberlite_engine::{ChainCheck, Engine, database_for_indexer};
 use kimberlite_log::{EntryKind, LogEntry, RestoredLog};
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Role};
 
-use super::history::{RestorePoint, RestoreReport, VerifiedHistory};
+use super::history::{RestorePoint, VerifiedHistory};
+use super::removals::{LaterRemovals, RestoreOutcome};
 use super::staging::Staging;
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
@@ -91,7 +92,8 @@ impl RestoreWriter {
         mut self,
         backup_position: u64,
         original: LogId,
-    ) -> Result<RestoreReport, Error> {
+        later: LaterRemovals,
+    ) -> Result<RestoreOutcome, Error> {
         self.abandon();
         let report = self.history.report(backup_position);
         let nothing_to_restore = || {
@@ -102,14 +104,15 @@ impl RestoreWriter {
         if report.position == 0 {
             return nothing_to_restore();
         }
+        later.check_recorded(&mut self.history.chains)?;
         self.log.finish()?;
         // Opening applies the entries that the indexer has not, or could not.
         let engine = self.staging.database.open_engine()?;
         let position = engine.position();
         let is_empty = report.position < backup_position && has_no_streams(&engine);
-        let recorded = engine.record_restore(original);
+        let recorded = engine.record_restore(original).and_then(|()| later.apply(&engine, report));
         engine.close();
-        engine.close_error().map_or(recorded, Err)?;
+        let outcome = engine.close_error().map_or(recorded, Err)?;
         if position < report.position {
             let detail =
                 format!("the restored log ends at {position} instead of {}", report.position);
@@ -118,7 +121,7 @@ impl RestoreWriter {
         if is_empty {
             return nothing_to_restore();
         }
-        self.staging.publish().map(|()| report)
+        self.staging.publish().map(|()| outcome)
     }
 }
 

@@ -83,6 +83,7 @@ impl Place {
         let mut options = RestoreOptions::default();
         options.encryption = encryption;
         block_on(restore_with(store, &self.path(folder), point, &options, &mut |_, _| {}))
+            .map(|outcome| outcome.report)
     }
 
     /// The store with these [`keys`].
@@ -176,7 +177,7 @@ pub fn change(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 /// An open database with segments of 64 KiB, and its stream `visits`.
-pub struct Database(pub Engine, u64);
+pub struct Database(pub Engine, pub u64);
 
 impl Database {
     pub fn open(folder: &Path) -> Database {

@@ -7,6 +7,7 @@ mod generations;
 mod hostile;
 mod ledger;
 mod listing;
+mod removal;
 mod repair;
 mod resume;
 mod round_trip;

@@ -124,6 +124,11 @@ impl LogRepair {
         self.last_complete = indexed.max(complete).max(self.last_segment - 1);
     }
 
+    /// Whether the log is a cluster member's.
+    pub fn is_member(&self) -> bool {
+        self.is_member
+    }
+
     /// The id of the log, which a copy must share.
     pub fn log_id(&self) -> [u8; 16] {
         self.identity.log_id

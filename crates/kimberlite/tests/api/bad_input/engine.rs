@@ -149,6 +149,9 @@ fn chains(t: &mut Table) {
     t.refused("ChainCheck::check_contents", "no block", ErrorCode::Corruption, &["block"], || {
         ChainCheck::check_contents(&entry)
     });
+    t.refused("ChainCheck::add_record", "empty", ErrorCode::ProofInvalid, &["record"], || {
+        ChainCheck::default().add_record(1, &[])
+    });
     t.refused("ChainCheck::check_links", "no block", ErrorCode::Corruption, &["block"], || {
         ChainCheck::default().check_links(&entry)
     });

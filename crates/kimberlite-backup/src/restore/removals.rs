@@ -1,0 +1,234 @@
+//! Finds the removals after a restore point, and applies the erasures among them.
+
+use std::collections::BTreeMap;
+
+use kimberlite_engine::{ChainCheck, Engine};
+use kimberlite_proof::LedgerRecord;
+use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
+
+use super::history::{RestorePoint, RestoreReport};
+use crate::catalogue::Catalogue;
+use crate::erasures::ErasureObjects;
+use crate::generation::unusable_header;
+use crate::inventory::{self, all_generations};
+use crate::layout::Generation;
+
+/// What was restored, and what was removed from it again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RestoreOutcome {
+    /// The restored part of the log.
+    pub report: RestoreReport,
+    /// The later removals that affected restored events.
+    pub reapplied: Vec<ReappliedRemoval>,
+    /// The number of erasure records that were skipped on request.
+    pub skipped: u64,
+    /// Whether unreadable records were skipped in addition to those.
+    pub skipped_unreadable: bool,
+}
+
+/// A removal after the restore point that was applied to the restored database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReappliedRemoval {
+    /// The tenant.
+    pub tenant_id: u64,
+    /// Its position in the original database.
+    pub position: u64,
+    /// Its time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The number of restored events that it removed.
+    pub events: u64,
+    /// Whether it is an expiry. A later erasure could not search those events for its subject.
+    pub is_expiry: bool,
+}
+
+pub(super) struct LaterRemovals {
+    point: RestorePoint,
+    backup_end: u64,
+    skip_after: u64,
+    /// All records up to this position have been seen.
+    seen: u64,
+    records: Vec<RemovalRecord>,
+    /// The number of skipped erasure records, by tenant.
+    skipped: BTreeMap<u64, u64>,
+    skipped_unreadable: bool,
+}
+
+impl LaterRemovals {
+    /// Searches every generation, because the restored one may be older than an erasure.
+    pub(super) async fn load(
+        restored: &Catalogue,
+        point: RestorePoint,
+        skip_after: Option<u64>,
+    ) -> Result<LaterRemovals, Error> {
+        let (backup_end, skip_after) = (restored.end(), skip_after.unwrap_or(u64::MAX));
+        let seen = skip_after.min(match point {
+            RestorePoint::Latest => backup_end,
+            RestorePoint::Position(position) => position,
+            RestorePoint::Time(_) => 0,
+        });
+        let (records, skipped, skipped_unreadable) = Default::default();
+        let mut later = LaterRemovals {
+            point,
+            backup_end,
+            skip_after,
+            seen,
+            records,
+            skipped,
+            skipped_unreadable,
+        };
+        let mut generations = all_generations(&restored.store, restored.generation.log_id).await?;
+        generations.sort_by_key(|generation| *generation == restored.generation);
+        let mut failures = Vec::new();
+        for generation in generations.into_iter().rev() {
+            let objects = ErasureObjects::list(&restored.store, generation).await?;
+            match later.read(restored, generation, &objects).await {
+                Err(e) if matches!(e.code, ErrorCode::Corruption | ErrorCode::KeyUnavailable) => {
+                    failures.push((objects.end(), e));
+                }
+                result => result?,
+            }
+        }
+        if let Some((_, error)) = failures.into_iter().find(|(end, _)| *end > later.seen) {
+            if later.seen < skip_after {
+                let detail = format!(
+                    "cannot read later erasures: {}. --skip-erasures-after {} restores without \
+                     them, which brings erased events back",
+                    error.detail, later.seen
+                );
+                return Err(Error::new(error.code, detail));
+            }
+            later.skipped_unreadable = true;
+        }
+        Ok(later)
+    }
+
+    async fn read(
+        &mut self,
+        restored: &Catalogue,
+        generation: Generation,
+        objects: &ErasureObjects,
+    ) -> Result<(), Error> {
+        if objects.end() <= self.seen {
+            return Ok(());
+        }
+        let missing = || unusable_header(&restored.store.place(&generation.header_path()));
+        let catalogue = inventory::open(&restored.store, generation).await?.ok_or_else(missing)?;
+        catalogue.check_trusted()?;
+        while self.seen < objects.end() {
+            for record in objects.read(&catalogue.codec()?, self.seen).await? {
+                self.add(record)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, record: RemovalRecord) -> Result<(), Error> {
+        let RemovalRecord { tenant_id, position, timestamp_ns, .. } = record;
+        let is_restored = position <= self.backup_end && self.point.reaches(position, timestamp_ns);
+        self.seen = position;
+        match LedgerRecord::decode(&record.record)? {
+            LedgerRecord::Erase(erase) if position > self.skip_after => {
+                if is_restored && !erase.is_closing() {
+                    return Err(Error::invalid(format!(
+                        "the erasure at position {position} is part of the restored log; to skip \
+                         it, restore with --at-position {}",
+                        position - 1
+                    )));
+                }
+                *self.skipped.entry(tenant_id).or_default() += u64::from(!erase.is_closing());
+            }
+            _ if is_restored => {}
+            _ => self.records.push(record),
+        }
+        Ok(())
+    }
+
+    /// Fails if the restored entries lack events whose removal the new database would not record.
+    pub(super) fn check_recorded(&self, chains: &mut ChainCheck) -> Result<(), Error> {
+        if let Some(before) = chains.unrecorded_expiry() {
+            return Err(self.expired_too_early(chains, before)?);
+        }
+        for record in self.records.iter().filter(|record| !is_expiry(record)) {
+            chains.add_record(record.position, &record.record)?;
+        }
+        let Some(stream_id) = chains.unrecorded_erasure() else { return Ok(()) };
+        let (code, why) = if self.skipped.is_empty() && !self.skipped_unreadable {
+            (ErrorCode::Corruption, "no erasure record matches; run the backup again, or use")
+        } else {
+            (ErrorCode::Removed, "the erasure cannot be skipped; use")
+        };
+        let detail = format!(
+            "events of stream {stream_id} were erased before this generation copied them, and \
+             {why} an earlier generation with --generation"
+        );
+        Err(Error::new(code, detail))
+    }
+
+    fn expired_too_early(&self, chains: &mut ChainCheck, before: u64) -> Result<Error, Error> {
+        let mut after = String::new();
+        for record in self.records.iter().take_while(|record| record.position <= self.backup_end) {
+            chains.add_record(record.position, &record.record)?;
+            if chains.unrecorded_expiry().is_none() {
+                after = format!(" or at least {}", record.position);
+                break;
+            }
+        }
+        let detail = format!(
+            "this generation lacks events that expired after the target; use --at-position \
+             {before}{after}, or an earlier generation with --generation"
+        );
+        Ok(Error::new(ErrorCode::Removed, detail))
+    }
+
+    /// Also compacts, because the backup may contain events that the restored log has removed.
+    pub(super) fn apply(
+        mut self,
+        engine: &Engine,
+        report: RestoreReport,
+    ) -> Result<RestoreOutcome, Error> {
+        let counts = engine.reapply_erasures(&self.records)?;
+        for tenant_id in engine.tenant_ids().into_iter().filter(|_| self.skipped_unreadable) {
+            self.skipped.entry(tenant_id).or_default();
+        }
+        for (&tenant_id, &count) in self.skipped.iter().filter(|(id, _)| engine.tenant_exists(**id))
+        {
+            engine.record_skipped_erasures(tenant_id, self.skip_after, count)?;
+        }
+        if engine.last_removal() > 0 {
+            engine.compact_now()?;
+        }
+        let effective = self.records.iter().zip(counts).filter(|(_, events)| *events > 0);
+        let reapplied = effective.map(|(record, events)| {
+            let RemovalRecord { tenant_id, position, timestamp_ns, .. } = *record;
+            ReappliedRemoval {
+                tenant_id,
+                position,
+                timestamp_ns,
+                events,
+                is_expiry: is_expiry(record),
+            }
+        });
+        Ok(RestoreOutcome {
+            report,
+            reapplied: reapplied.collect(),
+            skipped: self.skipped.values().sum(),
+            skipped_unreadable: self.skipped_unreadable,
+        })
+    }
+}
+
+fn is_expiry(record: &RemovalRecord) -> bool {
+    matches!(LedgerRecord::decode(&record.record), Ok(LedgerRecord::Expire(_)))
+}
+
+/// Checks that a generation has intact copies of the removal records up to the log's last one.
+pub(super) async fn verify_copies(catalogue: &Catalogue, last_removal: u64) -> Result<(), Error> {
+    let objects = ErasureObjects::list(&catalogue.store, catalogue.generation).await?;
+    let mut end = 0;
+    while let Some(last) = objects.read(&catalogue.codec()?, end).await?.pop() {
+        end = last.position;
+    }
+    if end < last_removal { Err(objects.damaged(end + 1, last_removal)) } else { Ok(()) }
+}

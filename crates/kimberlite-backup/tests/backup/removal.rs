@@ -1,0 +1,293 @@
+//! Backups, restores and repairs after erasures and expiry.
+
+use std::path::Path;
+use std::time::Duration;
+
+use kimberlite::ErrorCode::{Corruption, InvalidArgument, KeyUnavailable, OffsetMismatch, Removed};
+use kimberlite::{Error, EventBatch, NewEvent, Role};
+use kimberlite_backup::RestorePoint::{Latest, Position, Time};
+use kimberlite_backup::*;
+use kimberlite_engine::ChainCheck;
+use kimberlite_log::{LogEntry, segment_file};
+use kimberlite_testbed::wait_until;
+use kimberlite_wire::constant::ANY_OFFSET;
+use kimberlite_wire::{
+    AppendRequest, EraseRequest, ExpireRequest, Request, Response, SetPolicyRequest,
+};
+
+use crate::common::*;
+
+impl Database {
+    /// Appends one event per subject, in one batch, and returns its position.
+    fn visit(&self, subjects: &[&str]) -> u64 {
+        let event = |name: &&str| NewEvent::new(format!("secret-{name}")).subject(*name);
+        let batch = EventBatch::from_events(subjects.iter().map(event)).unwrap();
+        let (stream_id, count, payload_crc) = (self.1, batch.count(), batch.crc());
+        let append = AppendRequest {
+            stream_id,
+            count,
+            payload_crc,
+            expected_offset: ANY_OFFSET,
+            ..Default::default()
+        };
+        self.call(Request::Append(append), batch.payload());
+        self.0.position()
+    }
+
+    /// Sends a request that needs `allow_removal`. Nothing is compacted.
+    fn remove(&self, request: Request) -> Response {
+        self.0.enable_removal();
+        let caller = self.0.caller("local", 1, Role::Admin, true).allowing_removal(true).into();
+        let response = self.0.handle(&caller, request, Default::default(), None);
+        kimberlite::core::block_on(response).unwrap().body
+    }
+
+    fn erase(&self, subject: &str) -> &Database {
+        let reference = format!("request-{}", self.0.position());
+        self.remove(Request::Erase(EraseRequest {
+            reference,
+            subject: subject.into(),
+            ..Default::default()
+        }));
+        self
+    }
+
+    /// Expires all `count` retained events, and returns the position of the record.
+    fn expire(&self, count: u64) -> u64 {
+        self.remove(Request::SetPolicy(SetPolicyRequest {
+            expire_after_ms: 1,
+            ..Default::default()
+        }));
+        let expire =
+            |dry_run| self.remove(Request::Expire(ExpireRequest { dry_run, deleted_tenant: 0 }));
+        wait_until(
+            "the events are due",
+            || matches!(expire(true), Response::Expire(due) if due.expired == count),
+        );
+        expire(false);
+        self.0.last_removal()
+    }
+
+    fn compact(&self) {
+        self.0.compact_now().unwrap();
+    }
+}
+
+/// Restores into `new`, which is emptied first.
+fn restore_new(
+    place: &Place,
+    store: &Store,
+    point: RestorePoint,
+    skip_after: Option<u64>,
+) -> Result<RestoreOutcome, Error> {
+    let (mut options, folder) = (RestoreOptions::default(), place.path("new"));
+    (options.encryption, options.skip_erasures_after) = (Encryption::Plaintext, skip_after);
+    let _ = std::fs::remove_dir_all(&folder);
+    block_on(restore_with(store, &folder, point, &options, &mut |_, _| {}))
+        .inspect_err(|_| assert!(!folder.exists()))
+}
+
+/// The subjects of a valid database's events, with `-` for an erased one.
+fn subjects(folder: &Path) -> Vec<String> {
+    verified(folder);
+    let client = embedded(folder);
+    let rows: Vec<(String,)> =
+        client.query_as("SELECT coalesce(subject, '-') FROM visits", ()).unwrap();
+    client.close().unwrap();
+    rows.into_iter().map(|(subject,)| subject).collect()
+}
+
+/// Erased events stay erased at every position, whether a generation has their bytes or not, and
+/// even if it ended before the erasures. The first block is shared, and rewritten twice.
+#[test]
+fn no_position_brings_erased_events_back() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    let mut positions = vec![database.visit(&["ann", "bob", "cy"]); 3];
+    positions.extend(["ann", "cy"].map(|name| database.visit(&[name])));
+    let old_end = place.back_up("db").unwrap().position;
+    place.back_up_to(&renewing(place.store())).unwrap();
+    positions.extend([database.erase("ann").visit(&["bob", "cy"]); 2]);
+    database.erase("bob").compact();
+    let end = place.back_up_to(&renewing(place.store())).unwrap().position;
+    assert!(contains(&place.path("backup"), "secret-ann"));
+    for (generation, end) in [(0, old_end), (1, end), (2, end)] {
+        let store = place.store().with_generation(generation);
+        for position in positions[0]..=end {
+            restore_new(&place, &store, Position(position), None).unwrap();
+            let (new, count) = (place.path("new"), positions.partition_point(|p| *p <= position));
+            let found = ["secret-ann", "secret-bob", "secret-cy"].map(|text| contains(&new, text));
+            assert_eq!(found, [false, false, true], "generation {generation} at {position}");
+            assert_eq!(subjects(&new), ["-", "-", "cy", "-", "cy", "-", "cy"][..count]);
+        }
+    }
+    place.delete_old_generations();
+    place.verify().unwrap();
+    assert!(!contains(&place.path("backup"), "secret-ann"));
+    let time = entries(&place.path("db"))[old_end as usize - 1].draft.timestamp_ns;
+    let reapplied = restore_new(&place, &place.store(), Time(time), None).unwrap().reapplied;
+    assert_eq!(Vec::from_iter(reapplied.iter().map(|removal| removal.events)), [2, 1]);
+}
+
+/// A generation keeps its original bytes when it merges objects after a compaction, so a mistake
+/// can be undone until that generation is deleted.
+#[test]
+fn a_mistaken_erasure_is_skipped() {
+    let place = Place::new();
+    let (database, store) = (Database::open(&place.path("db")), place.store());
+    let before = database.visit(&["ann", "bob"]);
+    place.back_up("db").unwrap();
+    let justified = database.erase("bob").0.position();
+    database.erase("ann").append(1, 60_000).compact();
+    place.back_up("db").unwrap();
+    let skip = |point| restore_new(&place, &store, point, Some(justified));
+    assert_refused(skip(Latest), InvalidArgument, "--at-position");
+    assert_eq!(skip(Position(before)).unwrap().skipped, 1);
+    assert_eq!(subjects(&place.path("new")), ["ann", "-"]);
+    assert!(contains(&place.path("new"), "erasures_skipped"));
+    place.back_up_to(&renewing(place.store())).unwrap();
+    assert_refused(skip(Position(before)), Removed, "--generation");
+}
+
+/// Damaged, missing and undecryptable records stop a restore that needs them.
+#[test]
+fn unreadable_records_are_never_ignored() {
+    let place = Place::new();
+    let (database, store) = (Database::open(&place.path("db")), place.keyed("21"));
+    let before = database.visit(&["ann", "bob"]);
+    place.back_up_to(&place.keyed("1")).unwrap();
+    for subject in ["ann", "bob"] {
+        database.erase(subject);
+        place.back_up_to(&store).unwrap();
+    }
+    let restore = |store: &Store, skip| restore_new(&place, store, Position(before), skip);
+    assert_refused(restore(&place.keyed("1").with_generation(1), None), KeyUnavailable, "erasures");
+    let objects = place.objects("erasures");
+    std::fs::remove_file(&objects[1]).unwrap();
+    assert_refused(block_on(verify(&store, &mut |_, _| {})), Corruption, "erasures");
+    place.back_up_to(&store).unwrap();
+    change(&objects[0], |bytes| bytes[100] ^= 1);
+    assert_refused(restore(&store, None), Corruption, "--skip-erasures-after");
+    std::fs::remove_file(&objects[0]).unwrap();
+    assert_refused(restore(&store, None), Corruption, "--skip-erasures-after");
+    assert!(restore(&store, Some(before)).unwrap().skipped_unreadable);
+    assert_eq!(place.states()[1], (2, GenerationState::Damaged));
+    place.back_up_to(&renewing(store.clone())).unwrap();
+    restore(&store, None).unwrap();
+    assert_eq!(subjects(&place.path("new")), ["-", "-"]);
+}
+
+/// A run that was killed after storing the records already protects the subject.
+#[test]
+fn records_count_before_their_entries_arrive() {
+    let place = Place::new();
+    Database::open(&place.path("db")).visit(&["ann", "bob"]);
+    place.back_up("db").unwrap();
+    place.copy("db", "outdated");
+    Database::open(&place.path("db")).erase("ann");
+    place.back_up("db").unwrap();
+    std::fs::remove_file(place.objects("small").pop().unwrap()).unwrap();
+    assert_eq!(restore_new(&place, &place.store(), Latest, None).unwrap().reapplied.len(), 1);
+    assert_eq!(subjects(&place.path("new")), ["-", "bob"]);
+    assert_refused(place.back_up("outdated"), OffsetMismatch, "lacks the removal");
+    place.back_up("db").unwrap();
+}
+
+/// Only a generation with the expired bytes restores earlier positions, and only until an erasure
+/// relies on the expiry.
+#[test]
+fn expired_events_return_only_from_their_generation() {
+    let place = Place::new();
+    let (database, old) = (Database::open(&place.path("db")), place.store().with_generation(0));
+    let first = database.visit(&["ann"]);
+    place.back_up("db").unwrap();
+    let expiry = database.append(1, 100).expire(2);
+    let last = database.visit(&["bob"]);
+    database.compact();
+    place.back_up_to(&renewing(place.store())).unwrap();
+    place.verify().unwrap();
+    let advice = format!("--at-position {} or at least {expiry}", first - 1);
+    for position in first - 1..=last {
+        let restored = restore_new(&place, &place.store(), Position(position), None);
+        if (first..expiry).contains(&position) {
+            assert_refused(restored, Removed, &advice);
+        } else {
+            restored.unwrap();
+            assert_eq!(subjects(&place.path("new")), ["bob"][..usize::from(position == last)]);
+        }
+    }
+    restore_new(&place, &old, Latest, None).unwrap();
+    assert!(!contains(&place.path("new"), "secret-ann"));
+    restore_new(&place, &old, Position(first), None).unwrap();
+    assert_eq!(subjects(&place.path("new")), ["ann"]);
+    database.erase("ann");
+    place.back_up("db").unwrap();
+    assert!(restore_new(&place, &old, Position(first), None).unwrap().reapplied[0].is_expiry);
+    assert!(!contains(&place.path("new"), "secret-ann"));
+}
+
+/// A periodic renewal would otherwise copy erased bytes into the new generation.
+#[test]
+fn a_renewal_waits_for_compaction() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.visit(&["ann"]);
+    database.erase("ann");
+    let store = place.store().with_renewal(Duration::from_nanos(1));
+    (0..2).for_each(|_| _ = place.back_up_to(&store).unwrap());
+    assert_eq!(place.states(), [(1, GenerationState::Needed)]);
+    database.compact();
+    place.back_up_to(&store).unwrap();
+    place.delete_old_generations();
+    assert!(!contains(&place.path("backup"), "secret-ann"));
+}
+
+/// A segment is repaired from a copy that is less compacted than the directory, or more.
+#[test]
+fn a_repair_resurrects_nothing() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.visit(&["old"]);
+    database.expire(1);
+    database.visit(&["ann", "bob"]);
+    database.append(3, 30_000);
+    place.back_up("db").unwrap();
+    database.erase("ann");
+    drop(database);
+    place.copy("db", "pending");
+    Database::open(&place.path("db")).compact();
+    let damaged = place.path("damaged");
+    let damages: [fn(&Path); 2] =
+        [|file| std::fs::remove_file(file).unwrap(), |file| change(file, |bytes| bytes[300] ^= 1)];
+    for (original, damage) in damages.into_iter().flat_map(|d| [("db", d), ("pending", d)]) {
+        place.copy(original, "damaged");
+        damage(&damaged.join(segment_file(1)));
+        let repaired = block_on(async {
+            let mut source = match original {
+                "db" => Source::backup(&place.store()).await?,
+                _ => Source::folder(&place.path("db")).await?,
+            };
+            repair(&damaged, &mut source).await
+        });
+        assert_eq!(repaired.unwrap().len(), 1);
+        assert!(!contains(&damaged, "secret-ann") && !contains(&damaged, "secret-old"));
+        assert_eq!(subjects(&damaged)[..2], ["-", "bob"]);
+    }
+}
+
+/// A block that has lost more events than the log's records say does not verify.
+#[test]
+fn a_redaction_needs_its_own_record() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.visit(&["ann", "bob", "cy"]);
+    let between = database.erase("bob").0.position() as usize;
+    database.erase("ann").compact();
+    let unrecorded = |entries: &[LogEntry]| {
+        let mut chains = ChainCheck::default();
+        entries.iter().for_each(|entry| chains.check_links(entry).unwrap());
+        chains.unrecorded_erasure()
+    };
+    let all = entries(&place.path("db"));
+    assert_eq!((unrecorded(&all[..between]), unrecorded(&all)), (Some(database.1), None));
+}
