@@ -46,7 +46,7 @@ fn raw_blocks(input: &mut Input<'_>) {
 }
 
 /// Gives a header and its body the checksums that they should have.
-fn fix_block(bytes: &mut [u8]) {
+pub(crate) fn fix_block(bytes: &mut [u8]) {
     if bytes.len() < BLOCK_HEADER_BYTES {
         return;
     }

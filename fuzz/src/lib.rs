@@ -5,6 +5,7 @@
 //! describes how to run and extend them.
 
 pub mod blocks;
+pub mod compaction;
 pub mod config;
 pub mod encryption;
 pub mod ffi;

@@ -80,6 +80,7 @@ macro_rules! targets {
 
 targets! {
     blocks: 20_000,
+    compaction: 4_000,
     config: 3_000,
     encryption: 1_500,
     ffi: 1_000,
