@@ -10,8 +10,8 @@ use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse};
 use kimberlite_log::FolderKind;
 use kimberlite_wire::constant::ACCEPT_LOSS;
 use kimberlite_wire::{
-    ChangeClusterRequest, ChangeClusterResponse, ClusterStatusResponse, Error, ErrorCode, Request,
-    Response, VerifyRequest,
+    ChangeClusterRequest, ChangeClusterResponse, ClusterStatusResponse, Error, ErrorCode,
+    RemovalStatusRequest, Request, Response, VerifyRequest,
 };
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -27,7 +27,7 @@ use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
 use crate::node::state::{Node, Role};
-use crate::node::{accept_loss, changes, handover, reads, survey, verify};
+use crate::node::{accept_loss, changes, compaction, handover, reads, survey, verify};
 use crate::options::{MemberOptions, check_address};
 use crate::storage::writer::stopped;
 
@@ -235,6 +235,10 @@ impl Member {
                     let half = timeout.map_or(Duration::MAX, |timeout| timeout / 2);
                     reads::catch_up(&node, half.min(node.options.patience())).await?;
                     let left = || timeout.map(|timeout| timeout.saturating_sub(started.elapsed()));
+                    if let Request::RemovalStatus(RemovalStatusRequest { compact, .. }) = request {
+                        let own = node.engine.handle(&caller, request, payload, left()).await?;
+                        return with_all_members(node, &runtime, own, compact).await;
+                    }
                     let Request::Verify(VerifyRequest { stream_id }) = request else {
                         return node.engine.handle(&caller, request, payload, left()).await;
                     };
@@ -277,6 +281,20 @@ impl Member {
         drop(accepting);
         stopped.map_err(|_| Error::new(ErrorCode::Panic, "stopping the member panicked"))?
     }
+}
+
+/// Completes the engine's response to `removal_status`, which describes only this member.
+async fn with_all_members(
+    node: Arc<Node>,
+    runtime: &Handle,
+    mut response: EngineResponse,
+    compact: bool,
+) -> Result<EngineResponse, Error> {
+    if let Response::RemovalStatus(status) = &mut response.body {
+        let members = runtime.spawn(compaction::status(node, status.position, compact));
+        status.members = members.await.map_err(|_| stopped())?;
+    }
+    Ok(response)
 }
 
 /// CLUSTER_UNAVAILABLE if no leader was asked, and TIMEOUT if one was and has not finished.

@@ -52,6 +52,8 @@ pub(crate) struct Report {
     pub space: Option<(u64, LogSpace)>,
     /// Whether `problem` describes an entry that it cannot replicate.
     pub is_stalled: bool,
+    /// Whether it has applied compacted blocks, but not yet the records of their removal.
+    pub is_incomplete: bool,
 }
 
 /// What a member thinks of its clock.
@@ -85,6 +87,7 @@ impl Field for Report {
             [index, space.bytes, space.bytes_with_reserve].iter().for_each(|n| n.put(out));
         }
         self.is_stalled.put(out);
+        self.is_incomplete.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -109,6 +112,7 @@ impl Field for Report {
             token_digest: reader.field("token_digest")?,
             space: reader.field::<bool>("has_space")?.then(|| take_space(reader)).transpose()?,
             is_stalled: reader.field("is_stalled")?,
+            is_incomplete: reader.field("is_incomplete")?,
         })
     }
 }

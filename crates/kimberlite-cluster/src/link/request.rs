@@ -84,6 +84,13 @@ pub(crate) enum Request {
     DescribeLog,
     /// Carries the encoded operator. Returns whether the member had a possible loss to accept.
     AcceptLoss(Vec<u8>),
+    /// Asks the leader to complete a segment. Returns a position in a later one.
+    Roll(u64),
+    /// Returns a `MemberCompaction` for the removals up to a position; `start` makes them due.
+    Compaction {
+        position: u64,
+        start: bool,
+    },
 }
 
 impl Request {
@@ -132,6 +139,11 @@ impl Request {
             Request::Repair(body) => put_bytes(kind(12, out), &body),
             Request::DescribeLog => out.push(13),
             Request::AcceptLoss(operator) => put_bytes(kind(14, out), &operator),
+            Request::Roll(segment) => segment.put(kind(15, out)),
+            Request::Compaction { position, start } => {
+                position.put(kind(16, out));
+                start.put(out);
+            }
         }
     }
 
@@ -173,6 +185,11 @@ impl Request {
             (GROUP, 12) => Request::Repair(reader.take_bytes()?.to_vec()),
             (GROUP, 13) => Request::DescribeLog,
             (GROUP, 14) => Request::AcceptLoss(reader.take_bytes()?.to_vec()),
+            (GROUP, 15) => Request::Roll(reader.required("segment")?),
+            (GROUP, 16) => Request::Compaction {
+                position: reader.required("position")?,
+                start: reader.required("start")?,
+            },
             (group, kind) => {
                 let detail =
                     format!("request {kind} of group {group} is unknown; upgrade this member");

@@ -58,6 +58,8 @@ fn requests() -> Vec<Request> {
         Request::Append(append, 4, Some(HistoryMark { last: log_id(3, 6), applied: 4, digest: 9 })),
         Request::DescribeLog,
         Request::AcceptLoss(vec![1]),
+        Request::Roll(3),
+        Request::Compaction { position: 7, start: true },
         Request::Vote(VoteRequest::new(vote(), last)),
         Request::PreVote(VoteRequest::new(vote(), None)),
         Request::TakeOver(TransferLeaderRequest::new(vote(), 8, last)),

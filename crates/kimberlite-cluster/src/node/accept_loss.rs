@@ -26,8 +26,8 @@ pub(crate) async fn accept(node: Arc<Node>, caller: Arc<Caller>) -> Result<u64, 
         let reply = node.link(id)?.call::<Report>(Request::Describe);
         calls.push(timeout(node.options.election_timeout, reply));
     }
-    let reports = join_all(calls).await.into_iter().flatten().flatten();
-    let reachable = Vec::from_iter(reports.map(|report| report.member_id));
+    let reports = Vec::from_iter(join_all(calls).await.into_iter().flatten().flatten());
+    let reachable = Vec::from_iter(reports.iter().map(|report| report.member_id));
     if let Some(stall) = node.links.stalls.explanation(&node.info.address) {
         return rejected(&format!("a committed entry cannot be skipped; {stall}"));
     }
@@ -36,6 +36,13 @@ pub(crate) async fn accept(node: Arc<Node>, caller: Arc<Caller>) -> Result<u64, 
     }
     if !is_majority(members.membership(), |id| id == node.id || reachable.contains(&id)) {
         return rejected("an election needs a majority of the voters; start more members");
+    }
+    let best = reports.into_iter().chain([node.report()]).max_by_key(|report| report.position);
+    if let Some(Report { position, is_incomplete: true, .. }) = best {
+        return rejected(&format!(
+            "the log would end at position {position}, before the record of a removal whose events \
+             are gone; start a member that has later entries, or restore a backup"
+        ));
     }
     let mut operator = Vec::new();
     caller.principal().to_string().put(&mut operator);

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use kimberlite_engine::member::{ForwardedWrite, commit_forwarded, position_reached};
 use kimberlite_log::{EntryDraft, EntryKind};
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 use openraft::impls::ProgressResponder;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use tokio::time::{Instant, sleep, timeout};
@@ -67,6 +67,14 @@ async fn commit_group(
         // The clock may have jumped meanwhile.
         node.is_clock_settled().then_some(())?;
     }
+    if !node.engine.is_complete() {
+        // A leader has every committed entry, unless an operator has accepted a loss.
+        let detail = "the log has lost the record of a removal whose events are gone, so its hash \
+                      chains cannot continue; restore a backup";
+        *epoch_term = Some(term);
+        lock(&node.committer).refuse(&Error::new(ErrorCode::Corruption, detail), None);
+        return None;
+    }
     let (started, position) = (Instant::now(), node.engine.position());
     let outdated = members::outdated(node.members().membership());
     lock(&node.committer).set_outdated_member(outdated);
@@ -92,7 +100,7 @@ async fn commit_group(
 
 /// Proposes entries for this term alone, and returns the index of the last once all are applied.
 /// `None` leaves open which of them will be.
-async fn propose(node: &Node, term: u64, drafts: Vec<EntryDraft>) -> Option<u64> {
+pub(super) async fn propose(node: &Node, term: u64, drafts: Vec<EntryDraft>) -> Option<u64> {
     let all_applied = async {
         let mut results = Vec::with_capacity(drafts.len());
         for draft in drafts {

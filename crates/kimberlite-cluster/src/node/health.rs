@@ -70,6 +70,7 @@ impl Node {
             space,
             clock: self.clock_state(),
             is_stalled: stall.is_some(),
+            is_incomplete: !self.engine.is_complete(),
             problem: stall.or(other_problem).unwrap_or_default(),
         }
     }

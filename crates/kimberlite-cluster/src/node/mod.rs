@@ -8,6 +8,7 @@ mod admission;
 pub(crate) mod changes;
 mod clocks;
 mod commit;
+pub(crate) mod compaction;
 mod copies;
 mod divergence;
 mod gathering;

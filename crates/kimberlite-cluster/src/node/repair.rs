@@ -121,6 +121,7 @@ async fn repair_segment(node: &Node, segment: u64) -> Result<(), Error> {
     let check = || with_scrubber(node, move |scrubber| scrubber.check(segment));
     let (mut peers, mut result, mut has_written) = (PeerCopies::new(node), Ok(()), false);
     for range in check().await?? {
+        let range = range.with_removals(node.engine.compactor().clone());
         let repaired = repair_range(node, range, &mut peers).await;
         has_written |= repaired.is_ok();
         result = result.and(repaired);

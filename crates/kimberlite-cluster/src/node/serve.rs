@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
-use super::{accept_loss, changes, divergence, reads, recovery, repair, role};
+use super::{accept_loss, changes, compaction, divergence, reads, recovery, repair, role};
 use crate::environment::{Connection, Environment, unavailable};
 use crate::link::frame::{FrameReader, frame};
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
@@ -204,6 +204,10 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::Announce(from) => reply::encode(announced(node, from).await),
         Request::Change(change) => reply::encode(changes::change(node, &change).await),
         Request::Repair(body) => repair::serve(node, body).await,
+        Request::Roll(segment) => reply::encode(compaction::roll(node, segment).await),
+        Request::Compaction { position, start } => {
+            reply::encode(Ok(compaction::local_status(node, position, start)))
+        }
         Request::DescribeLog => reply::encode(Ok(recovery::log_report(node))),
         Request::AcceptLoss(by) => reply::encode(Ok(accept_loss::accept_here(node, by))),
         // Its connection has queued it already.

@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::state::{Node, Observed, Role};
-use super::{accept_loss, commit, reads, recovery, repair, role, stall, survey};
+use super::{accept_loss, commit, compaction, reads, recovery, repair, role, stall, survey};
 use crate::environment::{Environment, lock, run_blocking};
 use crate::members::MemberInfo;
 use crate::network::Links;
@@ -60,6 +60,7 @@ pub(crate) async fn start(
         unreadable,
         unreadable_pause: options.election_timeout,
         cursor: None,
+        cursor_compacted: 0,
         added: (0, 0),
     };
     let applier = Applier { tail: tail.clone(), committer: committer.clone(), applied, membership };
@@ -97,6 +98,7 @@ pub(crate) async fn start(
     tasks.spawn(survey::watch_members(node.clone()));
     tasks.spawn(survey::supervise(node.clone()));
     tasks.spawn(repair::run(node.clone(), to_fetch));
+    tasks.spawn(compaction::run(node.clone(), commands.clone()));
     tasks.spawn(stall::run(node.clone()));
     tasks.spawn(recovery::run(node.clone()));
     tasks.spawn(accept_loss::audit(node.clone()));
@@ -116,6 +118,7 @@ fn nothing_observed(is_new: bool) -> Observed {
         config_digest: 0,
         token_digest: 0,
         client_problem: None,
+        roll_failure: None,
         led_term: 0,
         leader_changes: 0,
         is_new,
@@ -160,6 +163,7 @@ impl Tasks {
             None => None,
         };
         let close = move || {
+            node.engine.compactor().stop();
             let scrubber = node.engine.scrubber();
             if scrubber.has_unsaved_damage() {
                 scrubber.save();

@@ -91,6 +91,8 @@ pub(crate) struct Observed {
     pub token_digest: u64,
     /// Why clients cannot use this member's server.
     pub client_problem: Option<&'static str>,
+    /// Why the leader has not completed the segment that compaction waits for.
+    pub roll_failure: Option<Error>,
     /// The last term in which it led or followed, and how many such terms it has seen.
     pub led_term: u64,
     pub leader_changes: u64,

@@ -12,6 +12,7 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 
 use super::tail::Tail;
+use super::trust::history_digest;
 use crate::environment::lock;
 use crate::types::{LogId, RaftTypes};
 
@@ -45,7 +46,7 @@ impl RaftStateMachine<RaftTypes> for Applier {
             // A majority may have the entry before this member does, but readers read its file.
             let location = self.tail.location(entry.index).await.map_err(io::Error::other)?;
             lock(&self.committer).apply(&entry, location).map_err(io::Error::other)?;
-            let digest = lock(&self.committer).history_digest();
+            let digest = history_digest(&lock(&self.committer));
             self.tail.set_applied(self.applied, digest).map_err(io::Error::other)?;
             if let Some(responder) = responder {
                 responder.send(());

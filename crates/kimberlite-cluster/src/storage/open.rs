@@ -10,7 +10,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::StoredMembershipOf;
 
 use super::tail::Tail;
-use super::trust::Trust;
+use super::trust::{Trust, history_digest};
 use crate::members::{self, MemberInfo, Membership};
 use crate::types::{LogId, RaftTypes, log_id, membership_draft, term_of};
 
@@ -78,7 +78,7 @@ fn open_intact(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStorage,
     let ends = term_starts[1..].iter().map(|(_, first)| first - 1).chain([last]);
     let applied_ends = ends.clone().filter(|end| *end < applied).chain([applied]).map(id_at);
     let trust = Trust::new(member.log.integrity().clone(), applied_ends.collect());
-    let (digest, vote) = (member.committer.history_digest(), member.log.vote());
+    let (digest, vote) = (history_digest(&member.committer), member.log.vote());
     if term_of(&id_at(last)) > vote.term {
         let detail = "the file vote is older than the log, so this member could vote twice; start \
                       it with an empty data directory";

@@ -43,6 +43,8 @@ pub(crate) struct LogStore {
     /// Where the last read from the segments has ended, with the entries that it can still give.
     /// Finding an entry anew reads its segment up to it.
     pub cursor: Option<(Range<u64>, Entries)>,
+    /// How far the log was compacted when the cursor filled its buffer.
+    pub cursor_compacted: u64,
     /// The last index and the tail's added bytes, as of the last message.
     pub added: (u64, u64),
 }
@@ -57,6 +59,9 @@ impl LogStore {
             let tail = self.tail.lock();
             if wanted.start >= tail.first_index() || wanted.is_empty() {
                 return Ok(take_bytes(tail.range(wanted).cloned(), max_bytes));
+            }
+            if std::mem::replace(&mut self.cursor_compacted, tail.compacted) != tail.compacted {
+                self.cursor = None;
             }
             tail.first_index()
         };
@@ -211,6 +216,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
             unreadable: self.unreadable.clone(),
             unreadable_pause: self.unreadable_pause,
             cursor: None,
+            cursor_compacted: 0,
             added: (0, 0),
         }
     }

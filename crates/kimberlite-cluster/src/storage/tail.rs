@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-use super::trust::{HistoryMark, Trust};
+use super::trust::{HistoryMark, Trust, UNKNOWN_DIGEST};
 use crate::environment::lock;
 use crate::types::{LogId, UNPLACED, entry_bytes, log_id};
 
@@ -37,6 +37,10 @@ pub(crate) struct TailState {
     /// Of all entries that were added since the start.
     pub added_bytes: u64,
     pub applied: u64,
+    /// As the leader, it adds no more entries to this segment.
+    pub closed_segment: u64,
+    /// The position up to which the log's files are known to be compacted.
+    pub compacted: u64,
     pub trust: Trust,
     /// The newest vote, from before it is durable.
     pub vote: Vote,
@@ -101,6 +105,8 @@ impl Tail {
             segment_bytes,
             added_bytes: 0,
             applied,
+            closed_segment: 0,
+            compacted: 0,
             trust,
             vote,
             writing_since: None,
@@ -157,9 +163,10 @@ impl Tail {
     /// Compares a leader's digest with this member's, now or when it has applied that entry.
     pub(crate) fn compare(&self, mark: HistoryMark) -> Result<(), Error> {
         let mut state = self.lock();
+        let differs = |own| own != mark.digest && ![own, mark.digest].contains(&UNKNOWN_DIGEST);
         if mark.applied > state.applied {
             state.trust.expected.get_or_insert(mark);
-        } else if state.digest_at(mark.applied).is_some_and(|digest| digest != mark.digest) {
+        } else if state.digest_at(mark.applied).is_some_and(differs) {
             drop(state);
             return Err(self.diverge(format!("the events up to entry {} differ", mark.applied)));
         }
@@ -257,6 +264,7 @@ impl TailState {
         let last = self.back();
         if entry.segment == UNPLACED {
             entry.segment = last.end.segment_for(&entry.draft, self.segment_bytes);
+            entry.segment += u64::from(entry.segment == self.closed_segment);
             if entry.draft.timestamp_ns == 0 {
                 Arc::make_mut(&mut entry.draft).timestamp_ns = last.entry.draft.timestamp_ns;
             }
@@ -274,6 +282,14 @@ impl TailState {
     pub(crate) fn cut_after(&mut self, index: u64) {
         while self.last().index > index.max(self.applied) {
             self.bytes -= self.entries.pop_back().map_or(0, |cut| entry_bytes(&cut.entry.draft));
+        }
+    }
+
+    /// Drops the entries that compaction may have changed, so that no member gets removed events.
+    pub(crate) fn forget_before(&mut self, compacted: u64) {
+        self.compacted = compacted;
+        while self.first_index() < compacted.min(self.applied) {
+            self.bytes -= self.entries.pop_front().map_or(0, |old| entry_bytes(&old.entry.draft));
         }
     }
 

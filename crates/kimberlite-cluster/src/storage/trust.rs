@@ -1,9 +1,18 @@
 //! How far a member trusts its own log: whom it may vote for after a possible loss, and whether its
 //! applied entries match the leader's.
 
+use kimberlite_engine::member::MemberCommitter;
 use kimberlite_log::LogIntegrity;
 
 use crate::types::{LogId, log_id, term_of};
+
+/// Matches any digest.
+pub(super) const UNKNOWN_DIGEST: u64 = u64::MAX;
+
+/// Expired blocks have no hashes, so there is no digest until their records are applied.
+pub(super) fn history_digest(committer: &MemberCommitter) -> u64 {
+    if committer.is_complete() { committer.history_digest() } else { UNKNOWN_DIGEST }
+}
 
 /// What a leader says about its log in every message of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

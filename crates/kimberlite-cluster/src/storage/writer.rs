@@ -26,6 +26,7 @@ pub(crate) enum LogCommand {
     Append(Vec<LogEntry>, IOFlushed<RaftTypes>),
     SaveVote(Vote, oneshot::Sender<()>),
     CutAfter(u64, oneshot::Sender<()>),
+    StoreCommitted(oneshot::Sender<()>),
     Stop,
 }
 
@@ -124,6 +125,9 @@ impl LogWriterTask {
             }
             LogCommand::CutAfter(index, done) => {
                 self.insist(move |log| log.cut_after(index)).await.map(|()| done)
+            }
+            LogCommand::StoreCommitted(done) => {
+                self.insist(MemberLog::store_committed).await.map(|()| done)
             }
             LogCommand::Stop => Err(stopped()),
         };

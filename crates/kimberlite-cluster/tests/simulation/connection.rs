@@ -41,7 +41,7 @@ pub struct Connection {
 impl Connection {
     pub fn new(server: Server, principal: &str) -> Connection {
         let caller = server.member.engine().caller(principal, TENANT, Role::Admin, true);
-        Connection { server, caller, relay: None }
+        Connection { server, caller: Arc::new(caller.allowing_removal(true)), relay: None }
     }
 
     /// As through a balancer: a follower passes the writes on to the leader.

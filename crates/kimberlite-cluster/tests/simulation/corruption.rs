@@ -7,7 +7,8 @@ use tracing::info;
 
 use crate::encryption::{self, decrypting, stored_at};
 use crate::machine::Machine;
-use crate::random::{one_in, within};
+use crate::random::{index, one_in, within};
+use crate::removal::{damage_packed, packed_segments};
 use crate::trace::count;
 
 const FRAME_BYTES: u64 = 40;
@@ -61,14 +62,18 @@ pub fn corrupt(machine: &mut Machine, kind: Corruption, depth: u64) {
         return;
     }
     let name = segment_file(entry.segment);
+    machine.disk.state().was_corrupted = true;
+    HAS_HAPPENED.store(true, Ordering::Relaxed);
+    let packed = packed_segments(machine);
+    if packed.contains(&name) || (!packed.is_empty() && one_in(2)) {
+        return damage_packed(machine, &packed[index(packed.len())]);
+    }
     let mut bytes = disk.content(&name).unwrap();
     let (start, end) = (entry.position - FRAME_BYTES, entry.position + u64::from(entry.entry_len));
     let [first, start, end] = [64, start, end].map(|position| stored_at(&bytes, position));
     let at = if one_in(2) { start } else { within(start..=end - 1) } as usize;
     info!("{kind:?} in entry {} of m{}, at byte {at} of {name}", entry.index, machine.number);
     count(&format!("storage faults: {kind:?}"));
-    machine.disk.state().was_corrupted = true;
-    HAS_HAPPENED.store(true, Ordering::Relaxed);
     match kind {
         BitFlip => bytes[at] ^= 1 << within(0..=7),
         LostSegment if entry.segment > 1 && start == first => {

@@ -63,6 +63,10 @@ impl SimulatedDisk {
         SimulatedDisk { faulty, state: Arc::new(Mutex::new(state)), is_copy: false }
     }
 
+    pub fn copy(faulty: FaultyDisk) -> SimulatedDisk {
+        SimulatedDisk { is_copy: true, ..SimulatedDisk::new(faulty, 0) }
+    }
+
     pub fn state(&self) -> MutexGuard<'_, DiskState> {
         lock(&self.state)
     }
@@ -92,7 +96,7 @@ impl SimulatedDisk {
         }
         let copy = self.faulty.duplicate().power_cycle(UnsyncedWrites::Random);
         copy.set_capacity(None);
-        let copy = SimulatedDisk { is_copy: true, ..SimulatedDisk::new(copy, 0) };
+        let copy = SimulatedDisk::copy(copy);
         let storage = Storage::Disk(decrypting(copy));
         let options = EngineOptions { storage, segment_bytes: SEGMENT_BYTES, ..Default::default() };
         if member::folder_kind(&options) == Ok(FolderKind::Member)

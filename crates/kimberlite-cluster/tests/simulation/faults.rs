@@ -99,6 +99,16 @@ impl Faults {
     }
 
     pub fn run(&mut self, world: &mut World, for_ms: u64) {
+        self.run_with(world, for_ms, &mut |_| {});
+    }
+
+    /// Also calls `each_step` every millisecond.
+    pub fn run_with(
+        &mut self,
+        world: &mut World,
+        for_ms: u64,
+        each_step: &mut dyn FnMut(&mut World),
+    ) {
         let (end, longest_gap_ms) = (now() + for_ms, pick(&[1, 2, 3]) * ELECTION_MS);
         let mut next = now() + within(0..=100);
         while now() < end {
@@ -109,6 +119,7 @@ impl Faults {
             let due = self.repairs.extract_if(.., |(at, _)| *at <= now());
             due.for_each(|(_, repair)| repair(world));
             world.step();
+            each_step(world);
         }
     }
 
@@ -153,7 +164,7 @@ impl Faults {
         }
     }
 
-    fn replace(
+    pub fn replace(
         &mut self,
         world: &mut World,
         fault: Fault,

@@ -195,7 +195,14 @@ impl Machine {
         runtime.spawn(async move {
             let member = Member::start(options, environment).await;
             if let Ok(member) = &member {
-                member.engine().set_signing_keys(crate::signing::keys());
+                // With a signing key, an erasure would wait for real threads.
+                match crate::removal::is_enabled() {
+                    true => member.engine().enable_removal(),
+                    false => member.engine().set_signing_keys(crate::signing::keys()),
+                }
+                if !member.engine().is_complete() {
+                    count("restarts before a removal's record was applied");
+                }
                 let told = network.state().votes.last_term(member.id());
                 let term = member.view().status.term;
                 assert!(term >= told, "{member:?} has forgotten its vote of term {told}");

@@ -19,6 +19,7 @@ mod operation_stories;
 mod processes;
 mod random;
 mod recovery_stories;
+mod removal;
 mod repair_stories;
 mod run;
 mod signing;
@@ -45,6 +46,15 @@ const REACHED: [&str; 7] = [
     "votes granted",
 ];
 
+const REACHED_BY_REMOVAL: [&str; 6] = [
+    "commits of a named reader",
+    "events expired",
+    "old appends repeated",
+    "packed segments",
+    "shared blocks redacted",
+    "streams fully expired",
+];
+
 fn variable(name: &str) -> Option<u64> {
     env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
 }
@@ -52,11 +62,26 @@ fn variable(name: &str) -> Option<u64> {
 /// Whatever goes wrong, a cluster keeps what it has acknowledged, shows nothing stale, and recovers.
 #[test]
 fn clusters_keep_their_promises() {
+    sweep("", &REACHED, replay);
+}
+
+/// Erasure and expiry remove exactly what they may, from every member, whatever goes wrong.
+#[test]
+fn removals_reach_every_member() {
+    sweep(removal::REMOVAL, &REACHED_BY_REMOVAL, |seed| {
+        format!(
+            "KIMBERLITE_TRACE=info KIMBERLITE_SEED={seed} cargo test --test simulation removals"
+        )
+    });
+}
+
+/// Runs the selected seeds, and prints the totals of what they have exercised.
+fn sweep(kind: &str, reached: &[&str], replay: fn(u64) -> String) {
     let (first, rounds) = (variable("KIMBERLITE_SEED"), variable("KIMBERLITE_ROUNDS"));
     let (first, seeds) = (first.unwrap_or(1), rounds.or(first.map(|_| 1)));
     let (mut counts, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
     for (seed, result) in
-        run_seeds("", first..first.saturating_add(seeds.unwrap_or(test_size(4, 12))))
+        run_seeds(kind, first..first.saturating_add(seeds.unwrap_or(test_size(4, 12))))
     {
         if seed % 1_000 == 0 {
             println!("at seed {seed}, {} have failed", failed.len());
@@ -79,8 +104,8 @@ fn clusters_keep_their_promises() {
     }
     counts.iter().for_each(|(what, times)| println!("{times:>12} {what}"));
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    for what in REACHED.iter().filter(|_| seeds.is_none()) {
-        assert!(counts.contains_key(*what), "no run had {what}");
+    for what in reached.iter().filter(|_| seeds.is_none()) {
+        assert!(counts.get(*what).is_some_and(|times| *times > 0), "no run had {what}");
     }
 }
 

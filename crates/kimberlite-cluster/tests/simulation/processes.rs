@@ -7,7 +7,7 @@ use std::process::{Command, exit};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::{encryption, random, run, stories, trace};
+use crate::{encryption, random, removal, run, stories, trace};
 
 const BATCH: &str = "KIMBERLITE_SIMULATED_SEEDS";
 const STORY: &str = "KIMBERLITE_SIMULATED_STORY";
@@ -80,6 +80,7 @@ fn run_and_exit(seed: u64) -> ! {
         random::seed(seed);
         match stories::ALL.iter().find(|(name, _)| env::var(STORY).as_deref() == Ok(name)) {
             Some((_, story)) => stories::tell(*story),
+            None if env::var(STORY).as_deref() == Ok(removal::REMOVAL) => removal::simulate(),
             None => {
                 let is_named = env::var(STORY).as_deref() == Ok(encryption::ENCRYPTED);
                 if is_named || env::var_os("KIMBERLITE_ENCRYPT").is_some() {

@@ -123,7 +123,7 @@ pub fn wait_for_append(world: &mut World) -> u64 {
 }
 
 /// Waits until all machines have voters that have applied the same entries.
-fn bring_all_back(world: &mut World, deadline: u64) {
+pub fn bring_all_back(world: &mut World, deadline: u64) {
     let is_steady = |world: &World| {
         let position = |machine: &Machine| machine.member().map(|m| m.engine().position());
         let first = position(&world.machines[0]);
@@ -137,7 +137,7 @@ fn bring_all_back(world: &mut World, deadline: u64) {
 }
 
 /// Completes a scrub of the damaged members without its pauses, and waits for their repairs.
-fn wait_for_repairs(world: &mut World) {
+pub fn wait_for_repairs(world: &mut World) {
     for machine in world.machines.iter().filter(|machine| machine.disk.state().was_corrupted) {
         let scrubber = machine.member().unwrap().engine().scrubber();
         let passes = scrubber.stats().passes;

@@ -14,6 +14,7 @@ use crate::machine::{ELECTION_MS, address};
 use crate::network::Cut;
 use crate::operation_stories;
 use crate::recovery_stories;
+use crate::removal;
 use crate::repair_stories;
 use crate::run::{SETTLING_MS, wait_for_append};
 use crate::signing;
@@ -24,7 +25,9 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 26] = [
+pub const ALL: [(&str, Story); 28] = [
+    ("the status covers every member", removal::stories::the_status_covers_every_member),
+    ("a packed first segment heals", removal::stories::a_packed_first_segment_heals),
     ("an unapplied copy is used", stall_stories::an_unapplied_copy_is_used),
     ("a copy in memory is used", stall_stories::a_copy_in_memory_is_used),
     ("a stall is explained", stall_stories::a_stall_is_explained),

@@ -1,0 +1,157 @@
+//! Runs a member's compactor, and collects the progress of all members for `removal_status`.
+//!
+//! Members compact independently. Only completing the active segment needs the leader, because
+//! segments end at the same entry everywhere.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kimberlite_engine::member::position_reached;
+use kimberlite_log::{CompactionStep, EntryDraft, EntryKind};
+use kimberlite_wire::{Error, ErrorCode, MemberCompaction};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::commit::propose;
+use super::state::{Node, Role};
+use crate::environment::{run_blocking, unavailable};
+use crate::link::request::Request;
+use crate::members::is_majority;
+use crate::storage::writer::{LogCommand, stopped};
+
+/// The longest pause between attempts, in election timeouts.
+const MAX_RETRY_TIMEOUTS: u32 = 30;
+
+pub(super) async fn run(node: Arc<Node>, commands: mpsc::UnboundedSender<LogCommand>) -> Error {
+    let (heartbeat, mut retry) = (node.options.heartbeat(), Duration::ZERO);
+    loop {
+        sleep(heartbeat).await;
+        if !node.engine.compactor().has_work() {
+            continue;
+        }
+        match compact(&node, &commands).await {
+            Ok(()) => retry = Duration::ZERO,
+            Err(error) if error.code == ErrorCode::Panic => return error,
+            Err(error) => {
+                tracing::warn!(%error, "compaction is incomplete and will be retried");
+                let longest = node.options.election_timeout * MAX_RETRY_TIMEOUTS;
+                retry = (retry * 2).clamp(heartbeat, longest);
+                // A repair or an election may remove the obstacle earlier.
+                let situation = || (node.reader.damage().len(), node.leader());
+                let (before, due) = (situation(), Instant::now() + retry);
+                while Instant::now() < due && situation() == before {
+                    sleep(heartbeat).await;
+                }
+            }
+        }
+    }
+}
+
+/// Does all work that is due.
+async fn compact(node: &Node, commands: &mpsc::UnboundedSender<LogCommand>) -> Result<(), Error> {
+    let compactor = node.engine.compactor();
+    store_committed(commands).await?;
+    while compactor.has_work() {
+        let (started, shared) = (Instant::now(), compactor.clone());
+        let step = run_blocking(&*node.environment, move || shared.step()).await??;
+        node.tail.lock().forget_before(compactor.status().compacted_through);
+        if let CompactionStep::Roll(position) = step {
+            let rolled = complete_segment(node, position).await;
+            node.observed().roll_failure = rolled.clone().err();
+            rolled?;
+            store_committed(commands).await?;
+        } else {
+            node.observed().roll_failure = None;
+        }
+        let pause = step.pause(started.elapsed());
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+    }
+    Ok(())
+}
+
+/// Completes the segments that are committed. A restart then resumes after them, so it does not
+/// need any entry of a compacted segment.
+async fn store_committed(commands: &mpsc::UnboundedSender<LogCommand>) -> Result<(), Error> {
+    let (sender, done) = oneshot::channel();
+    commands.send(LogCommand::StoreCommitted(sender)).map_err(|_| stopped())?;
+    done.await.map_err(|_| stopped())
+}
+
+/// Waits until this member has applied an entry after the segment with this position.
+async fn complete_segment(node: &Node, position: u64) -> Result<(), Error> {
+    let segment = node.tail.lock().range(position..u64::MAX).next().map(|entry| entry.segment);
+    let segment = segment.ok_or_else(stopped)?;
+    let rolled = async {
+        let position = node.ask_leader(|| Request::Roll(segment), || roll(node, segment)).await?;
+        position_reached(&node.engine, position).await
+    };
+    timeout(node.options.patience(), rolled).await.unwrap_or_else(|_| Err(node.refusal()))
+}
+
+/// As the leader, makes sure that the log continues after a segment. Returns a position there.
+pub(super) async fn roll(node: &Node, segment: u64) -> Result<u64, Error> {
+    let mut epoch_term = node.proposer.lock().await;
+    let Role::Leader { term } = node.role() else { return Err(node.refusal()) };
+    let last = node.tail.lock().last().clone();
+    if last.segment > segment {
+        return Ok(last.index);
+    }
+    // Members cannot reject the entry, and it gives up their preallocated space.
+    let has_room = |id| node.observed().peers.get(&id).is_none_or(|peer| peer.report.has_room);
+    let is_full = node.tail.lock().is_full();
+    if is_full || !is_majority(node.members().membership(), has_room) {
+        let detail = "the members' disks are too full to start the segment that compaction needs";
+        return Err(Error::new(ErrorCode::Storage, detail));
+    }
+    node.tail.lock().closed_segment = last.segment;
+    let epoch = epoch_term.take();
+    let position = propose(node, term, vec![EntryDraft::of_kind(EntryKind::Blank)]).await;
+    *epoch_term = position.and(epoch);
+    position.ok_or_else(|| node.refusal())
+}
+
+/// This member's progress with the removals up to a position. `start` makes them due.
+pub(super) fn local_status(node: &Node, position: u64, start: bool) -> MemberCompaction {
+    let mut status = node.engine.compaction_status(position, start);
+    let roll_failure = node.observed().roll_failure.clone().filter(|_| !status.is_removed);
+    let is_current = node.lag().is_some_and(|lag| lag <= node.options.max_lag());
+    if let Some(error) = roll_failure {
+        status.obstacle = error.detail;
+    } else if !is_current && node.engine.position() < position {
+        status.obstacle = "it has not caught up with the removal yet".into();
+    }
+    status
+}
+
+/// The same for every member, ordered by address. One that does not respond is pending.
+pub(crate) async fn status(node: Arc<Node>, position: u64, start: bool) -> Vec<MemberCompaction> {
+    let (members, mut calls) = (node.members(), Vec::new());
+    for (id, info) in members.membership().nodes() {
+        calls.push(member_status(&node, *id, info.address.clone(), position, start));
+    }
+    let mut all = join_all(calls).await;
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all
+}
+
+async fn member_status(
+    node: &Node,
+    id: u64,
+    name: String,
+    position: u64,
+    start: bool,
+) -> MemberCompaction {
+    // Before the first removal, there may be members of releases without this request.
+    if id == node.id || position == 0 {
+        return MemberCompaction { name, ..local_status(node, position, start) };
+    }
+    let reply = async { node.link(id)?.call(Request::Compaction { position, start }).await };
+    let silent = |_| Err(unavailable("it does not respond"));
+    match timeout(node.options.election_timeout, reply).await.unwrap_or_else(silent) {
+        Ok(status) => MemberCompaction { name, ..status },
+        Err(error) => MemberCompaction { name, obstacle: error.detail, ..Default::default() },
+    }
+}
