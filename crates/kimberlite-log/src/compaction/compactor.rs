@@ -216,12 +216,14 @@ impl Compactor {
             return Ok(CompactionStep::Idle);
         }
         let position = work.target.unwrap_or_else(|| self.removals.last_position());
-        if position < work.progress.newest() {
+        let last_segment = self.index.segment_to_search(position);
+        let is_outside = |segment| !(1..=last_segment).contains(segment);
+        if position < work.progress.newest() || work.progress.segments.keys().any(is_outside) {
             // The log is not the one that the record describes, so nothing in it can be trusted.
             work.progress = Progress::default();
         }
         work.target = Some(position);
-        if self.index.segment_to_search(position) > self.index.complete_count() {
+        if last_segment > self.index.complete_count() {
             return Ok(CompactionStep::Roll(position));
         }
         if let Some(indexer) = self.indexer()
