@@ -177,7 +177,7 @@ fn invalid_tokens_are_rejected() {
         (json!({ "exp": null }), "aud and exp"),
         (json!({ "nbf": now + 3_600 }), "not valid yet"),
         (json!({ "aud": "account" }), "oidc.audience"),
-        (json!({ "aud": null }), "aud and exp"),
+        (json!({ "aud": [] }), "oidc.audience"),
         (json!({ "iss": "https://example.org" }), "oidc.issuer"),
         (json!({ "sub": "two\nlines" }), "name_claim"),
         (json!({ "typ": "ID" }), "ID token"),
