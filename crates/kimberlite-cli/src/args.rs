@@ -5,8 +5,9 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, audit, backup, bench, cluster, dev, export, follow, holds, import, key, pages,
-    policies, prove, query, read, readers, repair, restore, sign, streams, tail, transact, verify,
+    append, audit, backup, bench, cluster, dev, erase, expire, export, follow, holds, import, key,
+    pages, policies, prove, query, read, readers, removals, repair, restore, sign, streams, tail,
+    transact, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -27,7 +28,7 @@ const EXIT_CODES: &str = "Exit codes:
     0  success
     1  failure
     2  invalid arguments, SQL or input
-    3  not found
+    3  not found, expired or erased
     4  authentication failed, permission denied, or a missing or wrong key
     5  unavailable or timed out; try again
     6  conflict with existing data
@@ -53,6 +54,9 @@ pub(crate) enum Command {
     Audit(audit::Args),
     Holds(holds::Args),
     Policies(policies::Args),
+    Erase(erase::Args),
+    Expire(expire::Args),
+    Removals(removals::Args),
     Import(import::Args),
     Export(export::Args),
     Cluster(cluster::Args),

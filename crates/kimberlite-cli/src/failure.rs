@@ -148,9 +148,10 @@ impl From<Error> for Failure {
 /// The exit code of each error; unknown ones have the general code.
 fn code_of(code: ErrorCode) -> u8 {
     match code {
-        ErrorCode::StreamNotFound | ErrorCode::TenantNotFound | ErrorCode::OffsetOutOfRange => {
-            exit::NOT_FOUND
-        }
+        ErrorCode::StreamNotFound
+        | ErrorCode::TenantNotFound
+        | ErrorCode::OffsetOutOfRange
+        | ErrorCode::Removed => exit::NOT_FOUND,
         ErrorCode::InvalidArgument
         | ErrorCode::InvalidDataClass
         | ErrorCode::InvalidUtf8
@@ -190,7 +191,11 @@ fn hint_of(error: &Error) -> Option<&'static str> {
         }
         // Its detail names the cure.
         ErrorCode::PermissionDenied if error.detail.contains("open read-only") => return None,
+        ErrorCode::PermissionDenied if error.detail.contains("removal") => return None,
         ErrorCode::PermissionDenied => "use a token with the required role on this tenant",
+        ErrorCode::Removed if error.detail.contains("has expired") => {
+            "read, tail, follow and export continue with --skip-expired"
+        }
         ErrorCode::TenantNotFound => "check --tenant",
         ErrorCode::StreamNotFound => {
             "`kimberlite streams list` shows all streams, `kimberlite streams create` creates one"

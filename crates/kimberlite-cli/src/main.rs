@@ -31,8 +31,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, audit, backup, bench, cluster, dev, export, follow, holds, import, key, pages,
-    policies, prove, query, read, readers, repair, restore, sign, streams, tail, transact, verify,
+    append, audit, backup, bench, cluster, dev, erase, expire, export, follow, holds, import, key,
+    pages, policies, prove, query, read, readers, removals, repair, restore, sign, streams, tail,
+    transact, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -103,6 +104,9 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Audit(args) => runtime.block_on(audit::run(&args, signals)),
         Command::Holds(args) => runtime.block_on(holds::run(&args, signals)),
         Command::Policies(args) => runtime.block_on(policies::run(&args, signals)),
+        Command::Erase(args) => runtime.block_on(erase::run(&args, signals)),
+        Command::Expire(args) => runtime.block_on(expire::run(&args, signals)),
+        Command::Removals(args) => runtime.block_on(removals::run(&args, signals)),
         Command::Import(args) => runtime.block_on(import::run(&args, signals)),
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
         Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kimberlite::{Config, Role};
-use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig, new_token};
+use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, new_token};
 
 use super::dev_cluster;
 use crate::failure::{CliResult, Failure, exit};
@@ -49,6 +49,10 @@ pub(crate) struct Args {
     /// Runs a cluster with this many members. Each uses two ports, starting at the --listen port
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u8).range(1..=9))]
     members: Option<u8>,
+
+    /// Enables erasure and expiry, and gives the token allow_removal
+    #[arg(long)]
+    allow_removal: bool,
 }
 
 /// Runs the server until a signal arrives.
@@ -89,7 +93,7 @@ fn start_single(args: &Args, config: ServerConfig) -> CliResult<Server> {
         return Err(Failure::new(exit::CONFLICT, message)
             .hint("give --members as before, or another --data-dir"));
     }
-    Server::start(config).map_err(|e| {
+    Server::start_with(settings(args, config)).map_err(|e| {
         if e.detail.contains("is reachable from other machines") {
             return beyond_loopback(&args.listen);
         }
@@ -116,7 +120,9 @@ async fn start_members(
     if !first.ip().is_loopback() {
         return Err(beyond_loopback(&args.listen));
     }
-    let servers = dev_cluster::start(dev_cluster::configs(&config, first, count.into())?).await?;
+    let configs = dev_cluster::configs(&config, first, count.into())?.into_iter();
+    let servers =
+        dev_cluster::start(configs.map(|config| settings(args, config)).collect()).await?;
     let client = Config::new(addresses(&servers)).tenant(args.tenant).token(token);
     dev_cluster::wait_until_formed(client).await?;
     Ok(servers)
@@ -158,6 +164,15 @@ fn config(args: &Args, folder: &DataFolder, token: &str) -> CliResult<ServerConf
         tokens: vec![token],
         ..ServerConfig::default()
     })
+}
+
+fn settings(args: &Args, config: ServerConfig) -> ServerSettings {
+    let mut settings = ServerSettings::from(config);
+    if args.allow_removal {
+        settings.removal.enabled = true;
+        settings.removal_tokens = settings.tokens.clone();
+    }
+    settings
 }
 
 /// The folder of the database.

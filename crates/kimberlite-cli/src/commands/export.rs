@@ -5,9 +5,9 @@ use std::fs::File;
 use std::io::{IsTerminal, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId};
+use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId, StreamInfo};
 
-use super::read::{Pages, checked_range};
+use super::read::{Pages, checked_range, first_retained};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::{CloudEventWriter, SourceOption};
@@ -53,6 +53,10 @@ pub(crate) struct Args {
     #[arg(long, allow_negative_numbers = true, value_name = "OFFSET", default_value_t = 0)]
     from: u64,
 
+    /// Starts at the first retained event if --from has expired
+    #[arg(long)]
+    skip_expired: bool,
+
     /// The end offset (exclusive)
     #[arg(long, allow_negative_numbers = true, value_name = "OFFSET")]
     to: Option<u64>,
@@ -73,7 +77,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 
 async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()> {
     let info = signals.interruptible(find_stream(client, &args.stream)).await?;
-    let range = checked_range(args.from, args.to, info.next_offset, "--from")?;
+    let range = signals.interruptible(range(args, client, &info)).await?;
     let id = StreamId(info.stream_id);
     let is_open_ended = args.to.is_none_or(|to| to > info.next_offset);
     // As usual, `-` is standard output.
@@ -122,6 +126,20 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let added = range.end.saturating_sub(completed.start);
     out.line(&format!("exported: {count} events, {added} of them now"))?;
     out.flush()
+}
+
+async fn range(args: &Args, client: &Client, info: &StreamInfo) -> CliResult<std::ops::Range<u64>> {
+    let range = checked_range(args.from, args.to, info.next_offset, "--from")?;
+    let first = first_retained(client, info).await?.clamp(range.start, range.end);
+    if args.skip_expired {
+        return Ok(first..range.end);
+    }
+    // A resumed export may already contain the expired events.
+    if first > range.start && !args.resume {
+        let message = format!("the events of {:?} before offset {first} have expired", info.name);
+        return Err(Failure::new(exit::NOT_FOUND, message).hint("--skip-expired exports the rest"));
+    }
+    Ok(range)
 }
 
 /// The existing file to continue, if any.
@@ -180,7 +198,8 @@ async fn check_last_event(
             path.display()
         );
         Failure::new(exit::CONFLICT, message).hint(format!(
-            "check the stream, --from, --to{source} and --format, or choose another file"
+            "check the stream, --from, --to{source} and --format, or choose another file\n  if \
+             the event has been erased since, delete the file and export again"
         ))
     };
     if let Some((offset, bytes)) = &last.event

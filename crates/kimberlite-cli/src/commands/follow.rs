@@ -2,7 +2,7 @@
 //! reader.
 
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{CallOptions, Client, EventFilter, FROM_NOW, Page, Subscription};
+use kimberlite::{Client, EventFilter, FROM_NOW, Page, SubscribeOptions, Subscription};
 
 use super::append::Class;
 use super::filter_options::FilterOptions;
@@ -38,6 +38,10 @@ pub(crate) struct Args {
     /// Exits after this many events
     #[arg(short, long, value_name = "COUNT")]
     limit: Option<u64>,
+
+    /// Skips expired events instead of failing
+    #[arg(long)]
+    skip_expired: bool,
 
     /// The output format; all except lines and raw include the position, stream and writer
     #[arg(short, long, value_enum, default_value_t = EventFormat::Text)]
@@ -87,11 +91,11 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Subscription> {
-    let (core, options) = (client.as_core(), CallOptions::default());
-    Ok(match &args.reader {
-        Some(name) => core.reader(name, args.from, filter, &options).await?,
-        None => core.follow(args.from, filter, &options).await?,
-    })
+    let options = match &args.reader {
+        Some(name) => SubscribeOptions::reader(name, args.from),
+        None => SubscribeOptions::all_streams(args.from),
+    };
+    Ok(client.subscribe_with(options.filter(filter).skip_expired(args.skip_expired)).await?)
 }
 
 async fn follow(args: &Args, subscription: &Subscription, signals: &Signals) -> CliResult<()> {

@@ -10,13 +10,13 @@ use kimberlite::{Client, NewEvent, Page, StreamId, limit};
 
 use super::append::{Appender, Class, open_stream};
 use super::attribute_options::AttributeOptions;
-use super::read::Pages;
+use super::read::{Pages, first_retained};
 use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, add_hint, note, progress};
 use crate::signals::Signals;
-use crate::transfer::attributes::{event_bytes, is_stored};
+use crate::transfer::attributes::{ERASED_TYPE, event_bytes, is_stored};
 use crate::transfer::check::{FileSummary, check_in_background};
 use crate::transfer::json;
 use crate::transfer::options::{FileOptions, shell_word};
@@ -352,11 +352,13 @@ async fn continued(
     let mut reader = EventReader::open_at(&file.source, &file.settings, at, before, lines)?;
     // If it cannot be read now, it is not what was read before.
     let last = reader.next().unwrap_or_default();
-    let page = Pages::new(client, stream, done - 1..done).next().await?;
+    let page = unremoved_event(client, stream, done - 1).await?;
     // If it was the last line, its line end may have been added since.
     let ends = reader.last_text_end..=reader.last_end;
     let is_place = ends.contains(&progress.position);
-    if is_place && is_first_of(page.as_ref(), last.as_ref()) {
+    // A removed event cannot be compared, so its place in the file has to suffice.
+    if is_place && ((page.is_none() && last.is_some()) || is_first_of(page.as_ref(), last.as_ref()))
+    {
         if progress.finished {
             reader.learn_line_ends(progress.position);
         }
@@ -386,6 +388,22 @@ async fn continued(
             .hint("write the new lines to a separate file and import that"));
     }
     Err(other_file(&reader, progress.options.as_deref(), &file.options))
+}
+
+/// A page with one event; `None` if that has expired or was erased.
+async fn unremoved_event(
+    client: &Client,
+    stream: StreamId,
+    offset: u64,
+) -> CliResult<Option<Page>> {
+    if offset < first_retained(client, &client.stream_info(stream).await?).await? {
+        return Ok(None);
+    }
+    let page = Pages::new(client, stream, offset..offset + 1).next().await?;
+    Ok(page.filter(|page| {
+        page.events_with_attributes()
+            .all(|(_, attributes)| attributes.event_type != Some(ERASED_TYPE))
+    }))
 }
 
 /// Whether both exist, and the page begins with this event of the file.
@@ -508,6 +526,13 @@ impl<'a> Import<'a> {
                 };
                 if is_stored(&wanted, event.data, attributes) {
                     self.advance(1);
+                } else if attributes.event_type == Some(ERASED_TYPE) {
+                    // Continuing could append the erased event again.
+                    let message = format!(
+                        "the event at offset {} was erased, and may have been the file's next",
+                        event.offset
+                    );
+                    return Err(Failure::new(exit::CONFLICT, message).hint(self.remaining_hint()));
                 } else if self.progress.met_others {
                     held = Some(wanted);
                 } else {

@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
-use kimberlite::{Client, SetPolicyOptions};
+use kimberlite::{Client, SetPolicyOptions, SetPolicyResult};
 
 use super::holds::ListArgs;
-use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
+use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::CliResult;
 use crate::output::Output;
 use crate::output::confirm::confirm;
 use crate::signals::Signals;
 use crate::time::parse_duration;
 
-const LIST: &str =
-    "SELECT stream, prefix, keep_for_ms / 86400000.0 AS keep_for_days, locked FROM _policies";
+const LIST: &str = "SELECT stream, prefix, keep_for_ms / 86400000.0 AS keep_for_days, locked, \
+     expire_after_ms / 86400000.0 AS expire_after_days, whole_stream, pack_blocks FROM _policies";
 
 /// Lists or sets retention policies
 #[derive(Debug, clap::Args)]
@@ -22,7 +22,7 @@ const LIST: &str =
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   kimberlite policies set --stream trades --keep-for 6y --locked
-  kimberlite policies set --prefix cart- --keep-for 90d
+  kimberlite policies set --prefix cart- --expire-after 90d --whole-stream
   kimberlite policies"
 )]
 pub(crate) struct Args {
@@ -37,12 +37,15 @@ pub(crate) struct Args {
 enum Action {
     /// Lists the tenant's policies; the default
     List(ListArgs),
-    /// Replaces the policy of a stream, a prefix or the tenant; needs allow_removal
+    /// Sets the policy of a stream, a prefix or the tenant; needs allow_removal
+    ///
+    /// Omitted settings stay unchanged, unless --replace is given.
     Set(SetArgs),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("scope").required(true)))]
+#[command(group(ArgGroup::new("settings").required(true).multiple(true)))]
 struct SetArgs {
     /// Applies to this stream
     #[arg(long, group = "scope", value_name = "NAME")]
@@ -56,19 +59,35 @@ struct SetArgs {
     #[arg(long, group = "scope")]
     all: bool,
 
-    /// The minimum time to keep events, such as 90d or 6y; 0 removes the policy
-    #[arg(long, value_name = "PERIOD", value_parser = parse_period)]
-    keep_for: Duration,
+    /// The minimum time to keep events, such as 90d or 6y; 0 for none
+    #[arg(long, group = "settings", value_name = "PERIOD", value_parser = parse_period)]
+    keep_for: Option<Duration>,
 
     /// Permanently forbids shortening the period or removing the policy
-    #[arg(long)]
+    #[arg(long, requires = "keep_for")]
     locked: bool,
+
+    /// Permanently removes events at this age; 0 for never
+    #[arg(long, group = "settings", value_name = "PERIOD", value_parser = parse_period)]
+    expire_after: Option<Duration>,
+
+    /// Expires a stream's events only when all of them are due
+    #[arg(long, requires = "expire_after")]
+    whole_stream: bool,
+
+    /// Lets subjects share blocks, which saves space but weakens verification after an erasure
+    #[arg(long, group = "settings")]
+    pack_blocks: bool,
+
+    /// Clears the omitted settings; without others, removes the policy
+    #[arg(long, group = "settings")]
+    replace: bool,
 
     /// Validates the policy and counts its streams without changing anything
     #[arg(long)]
     dry_run: bool,
 
-    /// Locks the policy without asking
+    /// Locks the policy or enables expiry without asking
     #[arg(long)]
     yes: bool,
 
@@ -101,30 +120,60 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     let mut options = SetPolicyOptions::default();
     options.prefix.clone_from(&args.prefix);
     if let Some(name) = &args.stream {
-        options.stream = Some(find_stream(client, name).await?.stream_id.into());
+        let info = match name.as_str() {
+            AUDIT_STREAM => client.stream_by_name(name).await?,
+            name => find_stream(client, name).await?,
+        };
+        options.stream = Some(info.stream_id.into());
     }
-    (options.keep_for, options.locked) = (Some(args.keep_for), args.locked);
+    (options.keep_for, options.locked) = (args.keep_for, args.locked);
+    (options.expire_after, options.whole_stream) = (args.expire_after, args.whole_stream);
+    (options.pack_blocks, options.replace) = (args.pack_blocks, args.replace);
     options.dry_run = true;
-    let mut streams = client.set_policy(&options).await?.streams;
+    let preview = client.set_policy(&options).await?;
+    let summary = describe(args, &preview);
     if !args.dry_run {
-        if args.locked {
-            let scope = describe(args, streams);
-            confirm(&format!("{scope}. A lock cannot be undone. Lock?"), args.yes).await?;
+        let question = match (args.locked, args.expires() || preview.expiring > 0) {
+            (true, true) => Some("Neither a lock nor expiry can be undone. Continue?"),
+            (true, false) => Some("A lock cannot be undone. Lock?"),
+            (false, true) => Some("Expired events are removed permanently. Continue?"),
+            (false, false) => None,
+        };
+        if let Some(question) = question {
+            confirm(&format!("{summary}. {question}"), args.yes).await?;
         }
         options.dry_run = false;
-        streams = client.set_policy(&options).await?.streams;
+        client.set_policy(&options).await?;
     }
     let (mut out, state) = (Output::stdout(), if args.dry_run { "dry run" } else { "policy set" });
-    out.line(&format!("{state}: {}", describe(args, streams)))?;
+    out.line(&format!("{state}: {summary}"))?;
     out.flush()
 }
 
-fn describe(args: &SetArgs, streams: u64) -> String {
-    let period = match args.keep_for.as_secs() {
-        0 => "no minimum period".to_string(),
-        seconds if seconds.is_multiple_of(86_400) => format!("keep for {}d", seconds / 86_400),
-        seconds => format!("keep for {seconds}s"),
+impl SetArgs {
+    fn expires(&self) -> bool {
+        self.expire_after.is_some_and(|period| !period.is_zero())
+    }
+}
+
+fn describe(args: &SetArgs, preview: &SetPolicyResult) -> String {
+    let period = |label: &str, none: &str, period: Duration| match period.as_secs() {
+        0 => none.to_string(),
+        seconds if seconds.is_multiple_of(86_400) => format!("{label} {}d", seconds / 86_400),
+        seconds => format!("{label} {seconds}s"),
     };
-    let locked = if args.locked { ", locked" } else { "" };
-    format!("{period}{locked}; matching streams: {streams}")
+    let settings = [
+        args.keep_for.map(|value| period("keep for", "no minimum period", value)),
+        args.locked.then(|| "locked".into()),
+        args.expire_after.map(|value| period("expire after", "no expiry", value)),
+        args.whole_stream.then(|| "whole streams".into()),
+        args.pack_blocks.then(|| "packed blocks".into()),
+        args.replace.then(|| "omitted settings cleared".into()),
+    ];
+    let settings = Vec::from_iter(settings.into_iter().flatten()).join(", ");
+    let mut summary = format!("{settings}; matching streams: {}", preview.streams);
+    if args.expires() || preview.expiring > 0 {
+        summary += &format!("; events already due: {}", preview.expiring);
+    }
+    summary
 }

@@ -1,6 +1,6 @@
 //! The command `kimberlite read`: prints a range of events.
 
-use kimberlite::{CallOptions, Client, EventFilter, StreamId, StreamInfo, limit};
+use kimberlite::{Client, ErrorCode, EventFilter, ReadOptions, StreamId, StreamInfo, limit};
 
 use super::filter_options::FilterOptions;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
@@ -48,6 +48,10 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "COUNT")]
     limit: Option<u64>,
 
+    /// Skips expired events instead of failing
+    #[arg(long)]
+    skip_expired: bool,
+
     /// The output format
     #[arg(short, long, value_enum, default_value_t = EventFormat::Text)]
     format: EventFormat,
@@ -77,13 +81,20 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 async fn read(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliResult<()> {
     let info = find_stream(client, &args.stream).await?;
     let from = match args.since {
-        Some(since) => offset_at(client, &info, since).await?,
+        Some(since) => {
+            let first = first_retained(client, &info).await?;
+            let found = offset_at(client, &info, first, since).await?;
+            // Expired events may also be within the period, which the read has to report.
+            if found == first { 0 } else { found }
+        }
         None => args.from,
     };
     let range = checked_range(from, args.to, info.next_offset, "--from")?;
     let source = args.source.of(args.connection.tenant()?, &info.name);
     let writer = EventWriter::new(args.format, args.raw, source);
-    let pages = Pages::new(client, StreamId(info.stream_id), range).filter(filter);
+    let pages = Pages::new(client, StreamId(info.stream_id), range)
+        .filter(filter)
+        .skip_expired(args.skip_expired);
     print(pages.limit(args.limit.unwrap_or(u64::MAX)), writer).await
 }
 
@@ -101,21 +112,37 @@ pub(super) fn table_name(info: &StreamInfo) -> String {
     format!("\"{}\"", info.name.replace('"', "\"\""))
 }
 
-/// The offset of the first event committed at this time or later. Times never decrease, so a binary
-/// search within one statement finds it.
-pub(crate) async fn offset_at(client: &Client, info: &StreamInfo, since_ns: u64) -> CliResult<u64> {
+/// The offset of the first event that has not expired.
+pub(super) async fn first_retained(client: &Client, info: &StreamInfo) -> CliResult<u64> {
+    let sql = "SELECT first_offset FROM _streams WHERE id = ?";
+    let found: Vec<(u64,)> = match client.query_as(sql, [integer(info.stream_id)]).await {
+        // Servers without expiry lack the column.
+        Err(error) if error.code == ErrorCode::QuerySyntax => return Ok(0),
+        result => result?,
+    };
+    Ok(found.first().map_or(0, |(first,)| *first).min(info.next_offset))
+}
+
+/// The first offset from `first` on that was committed at this time or later. Times never decrease,
+/// so a binary search within one statement finds it.
+pub(crate) async fn offset_at(
+    client: &Client,
+    info: &StreamInfo,
+    first: u64,
+    since_ns: u64,
+) -> CliResult<u64> {
     let stream = table_name(info);
     let time = format!("(SELECT timestamp_ns FROM {stream} WHERE id = (low + high) / 2)");
     let sql = format!(
         "WITH RECURSIVE search(low, high) AS (
-           SELECT 0, ?2
+           SELECT ?3, ?2
            UNION ALL
            SELECT CASE WHEN {time} < ?1 THEN (low + high) / 2 + 1 ELSE low END,
                   CASE WHEN {time} < ?1 THEN high ELSE (low + high) / 2 END
            FROM search WHERE low < high)
          SELECT low FROM search WHERE low = high"
     );
-    let params = [integer(since_ns), integer(info.next_offset)];
+    let params = [integer(since_ns), integer(info.next_offset), integer(first)];
     let found: Vec<(u64,)> = client.query_as(&sql, params).await?;
     Ok(found.first().map_or(info.next_offset, |(low,)| *low))
 }
@@ -149,6 +176,7 @@ pub(crate) struct Pages<'a> {
     filter: Option<EventFilter>,
     /// How many more events are wanted at most.
     limit: u64,
+    skip_expired: bool,
 }
 
 impl<'a> Pages<'a> {
@@ -157,12 +185,17 @@ impl<'a> Pages<'a> {
         stream: StreamId,
         range: std::ops::Range<u64>,
     ) -> Pages<'a> {
-        Pages { client, stream, range, filter: None, limit: u64::MAX }
+        Pages { client, stream, range, filter: None, limit: u64::MAX, skip_expired: false }
     }
 
     /// Reads only the events that pass a filter. The last page may then go beyond the range.
     pub(super) fn filter(self, filter: Option<EventFilter>) -> Pages<'a> {
         Pages { filter, ..self }
+    }
+
+    /// Skips expired events. The last page may then go beyond the range.
+    pub(super) fn skip_expired(self, skip_expired: bool) -> Pages<'a> {
+        Pages { skip_expired, ..self }
     }
 
     /// Ends after this many events.
@@ -177,14 +210,9 @@ impl<'a> Pages<'a> {
         if wanted == 0 {
             return Ok(None);
         }
-        let (core, from) = (self.client.as_core(), self.range.start);
-        let options = CallOptions::default();
-        let page = match self.filter.clone() {
-            None => core.read(self.stream, from, wanted, PAGE_BYTES, &options).await?,
-            Some(filter) => {
-                core.read_filtered(self.stream, from, filter, wanted, PAGE_BYTES, &options).await?
-            }
-        };
+        let mut read = ReadOptions::from_offset(self.range.start).skip_expired(self.skip_expired);
+        (read.max_events, read.max_bytes, read.filter) = (wanted, PAGE_BYTES, self.filter.clone());
+        let page = self.client.read_with(self.stream, read).await?;
         self.limit -= page.count() as u64;
         self.range.start = page.next_offset();
         Ok((!page.is_empty()).then_some(page))

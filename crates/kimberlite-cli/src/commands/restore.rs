@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use indicatif::HumanBytes;
-use kimberlite_backup::{RestoreOptions, RestorePoint, RestoreReport, Store, restore_with, verify};
+use kimberlite_backup::{
+    RestoreOptions, RestoreOutcome, RestorePoint, RestoreReport, Store, restore_with, verify,
+};
 
 use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::failure::CliResult;
@@ -18,6 +20,8 @@ use crate::time;
 /// its final name only after full verification. Clients, cluster members and backups of the
 /// original treat it as a different database. To resume an interrupted restore, run the command
 /// again.
+///
+/// Erasures that the backup knows of are reapplied, even if they came after the restored state.
 ///
 /// The new database is encrypted with the backup's first key, unless --data-key-file,
 /// --data-key-command or --plaintext is given.
@@ -47,6 +51,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = time::parse_inclusive)]
     at_time: Option<u64>,
 
+    /// Does not reapply erasures after this position, to recover from a mistake. Combine it with
+    /// --at-position or --at-time. The new database's audit trail records this
+    #[arg(long, value_name = "POSITION", conflicts_with = "verify")]
+    skip_erasures_after: Option<u64>,
+
     /// Reads this generation, instead of the one that ends last
     #[arg(long, value_name = "NUMBER")]
     generation: Option<u64>,
@@ -74,6 +83,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let mut options = RestoreOptions::default();
     let data_keys = args.keys.data_keys()?.or(keys).filter(|_| !args.plaintext);
     options.encryption = encryption(data_keys, args.plaintext);
+    options.skip_erasures_after = args.skip_erasures_after;
     if let Some(time) = args.at_time {
         note(&format!("restoring the state at {} (UTC)", time::rfc3339(time)));
     }
@@ -88,17 +98,40 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         async { restore_with(&store, folder, point, &options, &mut show).await.map_err(failure) };
     let report = signals.interruptible(work).await;
     progress::end(&bar);
-    let RestoreReport { position, timestamp_ns, backup_position, bytes } = report?;
+    let outcome = report?;
+    let RestoreReport { position, timestamp_ns, backup_position, bytes } = outcome.report;
     if args.at_time.is_some_and(|time| time > timestamp_ns) && position == backup_position {
         note("the backup ends before --at-time, so it may lack changes up to that time");
     }
     let (time, size) = (time::rfc3339(timestamp_ns), HumanBytes(bytes));
     let mut out = Output::stdout();
     out.line(&format!("restored to position {position} ({time}): {size}, verified"))?;
+    print_removals(&mut out, &outcome)?;
     if let Some(keys) = options.encryption.keys() {
         out.line(&format!("the database is encrypted with the key {}", keys.current()))?;
     }
     out.flush()
+}
+
+fn print_removals(out: &mut Output, outcome: &RestoreOutcome) -> CliResult<()> {
+    for parts in outcome.reapplied.chunk_by(|a, b| {
+        (a.position, a.tenant_id, a.is_expiry) == (b.position, b.tenant_id, b.is_expiry)
+    }) {
+        let (first, events) = (parts[0], parts.iter().map(|part| part.events).sum::<u64>());
+        out.line(&format!(
+            "reapplied the {} at position {} ({}) in tenant {}; events: {events}",
+            if first.is_expiry { "expiry" } else { "erasure" },
+            first.position,
+            time::short(first.timestamp_ns),
+            first.tenant_id
+        ))?;
+    }
+    if outcome.skipped > 0 || outcome.skipped_unreadable {
+        let more = if outcome.skipped_unreadable { ", and unreadable ones" } else { "" };
+        out.line(&format!("skipped erasure records: {}{more}", outcome.skipped))?;
+        note("warning: erased events are readable again; repeat the erasures that were justified");
+    }
+    Ok(())
 }
 
 /// Verifies a whole backup, and prints its last position.

@@ -1,9 +1,9 @@
 //! The command `kimberlite tail`: shows the last events of a stream and follows it.
 
-use kimberlite::{Client, EventFilter, Offset, StreamId, StreamInfo, Value};
+use kimberlite::{Client, EventFilter, StreamId, StreamInfo, SubscribeOptions, Value};
 
 use super::filter_options::FilterOptions;
-use super::read::{Pages, offset_at, print, table_name};
+use super::read::{Pages, first_retained, offset_at, print, table_name};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::SourceOption;
@@ -38,6 +38,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = time::parse_since, conflicts_with = "lines")]
     since: Option<u64>,
 
+    /// Skips events that expire while the command runs, instead of failing
+    #[arg(long)]
+    skip_expired: bool,
+
     /// The output format
     #[arg(long, value_enum, default_value_t = EventFormat::Text)]
     format: EventFormat,
@@ -71,22 +75,28 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliResult<()> {
     let info = find_stream(client, &args.stream).await?;
     let id = StreamId(info.stream_id);
+    let retained = first_retained(client, &info).await?;
     let first = match (args.since, &filter) {
-        (Some(since), _) => offset_at(client, &info, since).await?,
+        (Some(since), _) => offset_at(client, &info, retained, since).await?,
         (None, Some(filter)) if args.lines > 0 => {
             first_of_last(client, &info, filter, args.lines).await?
         }
-        (None, _) => info.next_offset.saturating_sub(args.lines),
+        (None, _) => info.next_offset.saturating_sub(args.lines).max(retained),
     };
+    if first == retained && retained > 0 && args.lines > 0 && !args.skip_expired {
+        output::note(&format!("the events before offset {retained} have expired"));
+    }
     let source = args.source.of(args.connection.tenant()?, &info.name);
     let mut writer = EventWriter::new(args.format, args.raw, source);
     if !args.follow {
-        return print(Pages::new(client, id, first..info.next_offset).filter(filter), writer).await;
+        let pages = Pages::new(client, id, first..info.next_offset).filter(filter);
+        return print(pages.skip_expired(args.skip_expired), writer).await;
     }
-    let subscription = match filter {
-        Some(filter) => client.subscribe_filtered(id, Offset(first), filter).await?,
-        None => client.subscribe(id, Offset(first)).await?,
-    };
+    let mut options = SubscribeOptions::stream(id, first).skip_expired(args.skip_expired);
+    if let Some(filter) = filter {
+        options = options.filter(filter);
+    }
+    let subscription = client.subscribe_with(options).await?;
     let mut out = Output::stdout();
     let follow = async {
         loop {

@@ -79,7 +79,7 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         streams.extend(internal_stream(client, LEDGER_STREAM).await?);
     }
     let mut out = Output::stdout();
-    let (mut bad, mut skipped) = (0, BTreeSet::new());
+    let (mut bad, mut removed, mut skipped) = (0, 0, BTreeSet::new());
     for info in &streams {
         let id = StreamId(info.stream_id);
         let found = match args.local && ![AUDIT_STREAM, LEDGER_STREAM].contains(&&*info.name) {
@@ -87,6 +87,12 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
             false => verify_members(client, id, &mut skipped).await,
         };
         let name = escape::text(&info.name);
+        if found.as_ref().is_err_and(|error| error.code == ErrorCode::Removed) {
+            removed += 1;
+            out.line(&format!("PART {name}: it has erased or expired events"))?;
+            out.flush()?;
+            continue;
+        }
         bad += usize::from(!found.as_ref().is_ok_and(|found| found.valid));
         out.line(&match found {
             Ok(found) if found.valid => {
@@ -107,6 +113,13 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     }
     for member in skipped {
         note(&format!("warning: did not verify the copy at {}", escape::text(&member)));
+    }
+    if bad == 0 && removed > 0 {
+        return Err(Failure::new(
+            exit::NOT_VERIFIED,
+            "--local cannot verify streams with removals",
+        )
+        .hint("--signed-checkpoint verifies them and lists the removals"));
     }
     if bad == 0 {
         return Ok(());

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kimberlite::{Client, EventRange, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
+use kimberlite::{Client, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
 
+use super::ranges::print_ranges;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
@@ -115,7 +116,9 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
     let spinner = progress::spinner("verifying");
     let report = client.verify_history(text, keys).await;
     spinner.finish_and_clear();
-    let HistoryReport { events, streams, restores, erased, rewritten, unverifiable, .. } = report?;
+    let HistoryReport {
+        events, streams, restores, erased, expired, rewritten, unverifiable, ..
+    } = report?;
     let status = if unverifiable.is_empty() { "ok  " } else { "PART" };
     out.line(&format!(
         "{status} events that match the signed checkpoint: {events} (streams: {streams})"
@@ -124,6 +127,7 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
         out.line(&format!("restores since the checkpoint: {restores}"))?;
     }
     print_ranges(&mut out, client, "erased", &erased).await?;
+    print_ranges(&mut out, client, "expired", &expired).await?;
     print_ranges(&mut out, client, "rewritten", &rewritten).await?;
     print_ranges(&mut out, client, "UNVERIFIABLE", &unverifiable).await?;
     out.finish()?;
@@ -134,27 +138,4 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
         "only admins can read every stream; if an erasure rewrote the events' blocks, compare them \
          with a backup or an earlier proof, then sign again",
     ))
-}
-
-async fn print_ranges(
-    out: &mut Output,
-    client: &Client,
-    label: &str,
-    ranges: &[EventRange],
-) -> CliResult<()> {
-    for ranges in ranges.chunk_by(|a, b| a.stream_id == b.stream_id) {
-        let stream = ranges[0].stream_id;
-        let name = match client.stream_info(stream).await {
-            Ok(info) => escape::text(&info.name),
-            // The role may not be allowed to look it up.
-            Err(_) => format!("stream {}", stream.0),
-        };
-        for range in ranges {
-            out.line(&match (range.first_offset, range.end_offset - 1) {
-                (first, last) if first == last => format!("{label} {name}: offset {first}"),
-                (first, last) => format!("{label} {name}: offsets {first} to {last}"),
-            })?;
-        }
-    }
-    Ok(())
 }

@@ -4,7 +4,8 @@ use crate::output::escape;
 
 const COMMANDS: [&str; 7] = [".at", ".format", ".help", ".quit", ".schema", ".streams", ".timing"];
 const COLUMNS: [&str; 5] = ["id", "timestamp", "data", "timestamp_ns", "text"];
-const TABLES: [&str; 6] = ["_streams", "_events", "_audit", "_access", "_holds", "_policies"];
+const TABLES: [&str; 7] =
+    ["_streams", "_events", "_audit", "_access", "_holds", "_policies", "_removals"];
 const KEYWORDS: [&str; 48] = [
     "ALL",
     "AND",

@@ -2,6 +2,7 @@
 
 use kimberlite::{AsEvent, NewEvent, limit};
 
+use super::attributes::{ERASED_TYPE, PLACEHOLDER_TYPE};
 use super::cloud_events::CloudEvents;
 use super::csv::TableReader;
 use super::documents::Document;
@@ -52,6 +53,8 @@ pub(crate) struct EventReader {
     pub(crate) is_cut: bool,
     /// Whether such a line is left for later, because whoever writes the file ends its lines.
     has_line_ends: bool,
+    /// The number of erased events read so far.
+    placeholders: u64,
 }
 
 impl EventReader {
@@ -110,6 +113,7 @@ impl EventReader {
             events: 0,
             is_cut: false,
             has_line_ends: false,
+            placeholders: 0,
         })
     }
 
@@ -193,8 +197,13 @@ impl EventReader {
             );
             return Err(Failure::usage(message).hint("remove it from the file, or split it"));
         }
-        // Even in an unterminated last line, such an error must stop the import before it starts.
-        self.set_attributes(&mut found).inspect_err(|_| self.is_cut = false)?;
+        if found.event.data.is_empty() && found.event.event_type.as_deref() == Some(ERASED_TYPE) {
+            found.event.event_type = Some(PLACEHOLDER_TYPE.into());
+            self.placeholders += 1;
+        } else {
+            // Even in an unterminated last line, an error must stop the import before it starts.
+            self.set_attributes(&mut found).inspect_err(|_| self.is_cut = false)?;
+        }
         attributes::remove_empty(&mut found.event);
         attributes::check(found.event.event_attributes(), "its")
             .map_err(|why| Failure::usage(format!("{}: {why}", self.place_of(&found))))?;
@@ -295,7 +304,13 @@ impl EventReader {
             FormatState::Csv(table) => table.line_notes(&self.input.name),
             _ => Vec::new(),
         };
-        [table, self.mapping_notes.texts(&self.input.name)].concat()
+        let erased = (self.placeholders > 0).then(|| {
+            format!(
+                "erased events become empty events of type {PLACEHOLDER_TYPE}: {}",
+                self.placeholders
+            )
+        });
+        [table, self.mapping_notes.texts(&self.input.name), Vec::from_iter(erased)].concat()
     }
 
     /// Learns whether lines have ends, also the last one: the file ended at `position` when the

@@ -7,7 +7,9 @@ use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 
 use crate::backup::visits;
-use crate::common::{CommandResult, Home, TOKEN, client, dead_address, ran};
+use crate::common::{
+    CommandResult, Home, TOKEN, client, dead_address, has_residue, ran, with_removal, words,
+};
 
 const KEY: (&str, &str) = ("kimberlite", "a secret for this test");
 /// Nobody may change or delete an object for a day.
@@ -122,10 +124,11 @@ fn a_locked_bucket_holds_a_backup() {
 }
 
 /// Concurrent runs renew an encrypted backup under object lock, and the old generation can go.
+/// An erasure holds although the lock keeps the erased bytes.
 #[test]
 #[ignore = "needs MinIO and curl"]
 fn a_locked_bucket_holds_encrypted_generations() {
-    let server = crate::common::server();
+    let server = Server::start_with(with_removal(ServerConfig::development(TOKEN))).unwrap();
     let (home, client, to) = (Home::of(&server), client(&server), "s3://backups/clinic");
     let (minio, stream) = (Minio::start(&home), client.create_stream("visits", DataClass::Phi));
     let keyed = |args: &[&str]| minio.command(&home, &[args, &["--key-file", "keys"]].concat());
@@ -136,6 +139,7 @@ fn a_locked_bucket_holds_encrypted_generations() {
     };
     assert_eq!(home.run(&["key", "new", "keys"]).code, 0);
     let append = || client.append(stream.clone().unwrap(), ["event"]).unwrap().position;
+    home.ok(&words("append notes fracture --create phi --subject p7"));
     let (early, first) = (append().to_string(), visits(&home, &home.address));
     for _ in 0..3 {
         (0..150).for_each(|_| _ = append());
@@ -163,9 +167,15 @@ fn a_locked_bucket_holds_encrypted_generations() {
     assert_eq!(with_state("needed").count(), 1, "{listing}");
     assert!(with_state("deletable").all(|line| line.contains(" 0 B ")), "{listing}");
     append();
+    home.ok(&words("erase --subject p7 --reference r1 --yes"));
     run(&["backup", to]);
     run(&["restore", to, "latest"]);
     assert!(visits(&home, "embedded:latest?key_file=keys") == visits(&home, &home.address));
     run(&["restore", to, "early", "--at-position", &early, "--plaintext"]);
     assert_eq!(visits(&home, "embedded:early"), first);
+    assert!(!has_residue(&home.path("early"), "fracture"));
+    run(&words(&format!(
+        "restore {to} undone --plaintext --at-position {early} --skip-erasures-after {early}"
+    )));
+    assert!(has_residue(&home.path("undone"), "fracture"));
 }

@@ -10,7 +10,7 @@ use kimberlite_server::{ClusterConfig, Server, ServerConfig, Tenants, TokenConfi
 use kimberlite_testbed::{poll, wait_for, wait_until};
 use serde_json::Value;
 
-use crate::common::{CommandResult, Home, TOKEN, signal};
+use crate::common::{CommandResult, Home, TOKEN, has_residue, signal, words};
 
 /// `kimberlite dev --members 3` with the folder `db`. It is killed if the test fails.
 struct DevCluster(Child);
@@ -18,10 +18,14 @@ struct DevCluster(Child);
 impl DevCluster {
     /// Starts it, and makes its first member the home's address.
     fn start(home: &mut Home, listen: &str) -> DevCluster {
+        DevCluster::start_with(home, listen, &[])
+    }
+
+    fn start_with(home: &mut Home, listen: &str, options: &[&str]) -> DevCluster {
         home.write("token.txt", TOKEN);
         let args =
             format!("dev --members 3 --listen {listen} --data-dir db --token-file token.txt");
-        let mut command = home.command(&args.split(' ').collect::<Vec<&str>>());
+        let mut command = home.command(&[&words(&args), options].concat());
         let mut dev = DevCluster(command.stdout(std::process::Stdio::piped()).spawn().unwrap());
         let mut lines = BufReader::new(dev.0.stdout.take().unwrap()).lines().map(Result::unwrap);
         let line = lines.find(|line| line.contains("address  ")).expect("it greets");
@@ -221,4 +225,36 @@ fn without_a_cluster() {
     }
     let ran = Home::new().run(&["cluster", "transfer", ""]);
     assert!(ran.code == 2 && ran.err.contains("it is empty"), "{ran:?}");
+}
+
+/// When `--now` returns, the events have left the files of all three members.
+#[test]
+fn removals_reach_every_member() {
+    let mut home = Home::new();
+    let dev = DevCluster::start_with(&mut home, "127.0.0.1:0", &["--allow-removal"]);
+    let run = |line: &str| {
+        let result = home.run(&words(line));
+        assert_eq!(result.code, 0, "{line}: {result:?}");
+        result.out
+    };
+    let copies =
+        |text| [1, 2, 3].map(|n| has_residue(&home.path(&format!("db/member-{n}/data")), text));
+    run("append carts abandoned --create non-phi");
+    run("append visits fracture --create phi --subject p7");
+    run("append visits check-up --subject p9");
+    wait_until("the events are replicated", || copies("fracture") == [true; 3]);
+    run("erase --subject p7 --reference r1 --yes --now");
+    assert_eq!(copies("fracture"), [false; 3]);
+    assert_eq!(run("removals status r1").matches(": removed").count(), 3);
+
+    change(&home, &["transfer"]);
+    run("policies set --stream carts --expire-after 1s --yes");
+    wait_until("the event is due", || run("expire --dry-run").contains("expire: 1"));
+    run("expire --yes --now");
+    assert_eq!(copies("abandoned"), [false; 3]);
+    run("verify");
+    run("backup copy");
+    run("restore copy restored");
+    assert_eq!(run("read visits -f lines --address embedded:restored"), "\ncheck-up\n");
+    dev.stop();
 }

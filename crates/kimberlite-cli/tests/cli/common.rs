@@ -6,7 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 
 use kimberlite::Config;
 use kimberlite::blocking::Client;
-use kimberlite_server::{Server, ServerConfig};
+use kimberlite_server::{Server, ServerConfig, ServerSettings};
 use tempfile::TempDir;
 
 /// The token of the test servers.
@@ -188,4 +188,23 @@ pub fn dead_address() -> String {
 
 pub fn exists(path: impl AsRef<Path>) -> bool {
     path.as_ref().exists()
+}
+
+/// Whether a file directly in this directory contains the text.
+pub fn has_residue(folder: &Path, text: &str) -> bool {
+    // A running database may replace a file meanwhile.
+    let mut files = folder.read_dir().unwrap().flat_map(|file| std::fs::read(file?.path()));
+    files.any(|bytes| memchr::memmem::find(&bytes, text.as_bytes()).is_some())
+}
+
+/// The arguments in a command line without quotes.
+pub fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// A server's settings with removal enabled, and allowed for all of its tokens.
+pub fn with_removal(config: ServerConfig) -> ServerSettings {
+    let mut settings = ServerSettings::from(config);
+    (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+    settings
 }

@@ -31,6 +31,7 @@ mod proofs;
 #[cfg(unix)]
 mod providers;
 mod released;
+mod removal;
 mod resume;
 mod retention;
 mod tables;

@@ -1,15 +1,11 @@
 //! The commands `holds` and `policies`.
 
-use crate::common::{Home, failed};
+use crate::common::{Home, failed, words};
 
 fn home() -> Home {
     let home = Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() };
     home.ok(&words("streams create trades --class phi"));
     home
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
 }
 
 /// Placing a hold needs no flag, but releasing it does. An empty subject is not a wider hold.
@@ -41,4 +37,18 @@ fn a_lock_is_confirmed_and_permanent() {
     assert_eq!(set("--stream trades --keep-for 6y --yes").code, 0);
     failed(&set("--stream trades --keep-for 2191d --yes"), 6, &["RETAINED", "2192"]);
     assert!(home.ok(&words("policies -f csv")).contains("trades,,2192"));
+}
+
+/// Expiry needs confirmation, and setting one period keeps the other.
+#[test]
+fn settings_are_merged() {
+    let home = home();
+    home.ok(&words("policies set --all --keep-for 1d"));
+    failed(&home.run(&words("policies set --all")), 2, &["--expire-after"]);
+    failed(&home.run(&words("policies set --all --expire-after 2d")), 2, &["--yes"]);
+    home.ok(&words("policies set --all --expire-after 2d --whole-stream --yes"));
+    home.ok(&words("policies set --all --pack-blocks"));
+    assert_eq!(home.ok(&words("policies -f csv")).lines().nth(1), Some(",,1.0,0,2.0,1,1"));
+    home.ok(&words("policies set --all --replace"));
+    assert_eq!(home.ok(&words("policies -f ndjson")), "");
 }

@@ -411,3 +411,18 @@ fn ctrl_c_ends_tail() {
     tail.keys("\x03");
     assert_eq!(tail.finish().0, Some(130));
 }
+
+/// `erase` shows its dry run, and proceeds only if the user agrees.
+#[test]
+fn an_erasure_is_confirmed() {
+    let home = Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() };
+    home.ok(&["append", "s", "event", "--create", "phi"]);
+    for (keys, code, left) in [("\r", 1, "event\n"), ("y\r", 0, "\n")] {
+        let mut terminal = Terminal::start(&home, &["erase", "--stream", "s", "--reference", "r"]);
+        terminal.expect("erase s: offset 0");
+        terminal.expect("[y/N]");
+        terminal.keys(keys);
+        assert_eq!(terminal.finish().0, Some(code));
+        assert_eq!(home.ok(&["read", "s", "-f", "lines"]), left);
+    }
+}

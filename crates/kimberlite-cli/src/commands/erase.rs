@@ -1,0 +1,144 @@
+//! The command `kimberlite erase`: permanently erases selected events.
+
+use std::path::PathBuf;
+
+use clap::ArgGroup;
+use kimberlite::{Client, EraseOptions, ErasureReceipt};
+
+use super::ranges::print_first_ranges;
+use super::removals::{RemovalOptions, conclude, with_spinner};
+use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::confirm::confirm;
+use crate::output::{Output, add_hint, note};
+use crate::signals::Signals;
+
+/// Permanently erases the events of a subject or a stream
+///
+/// Shows a dry run and asks first. Needs allow_removal. The exit code is 6 if a hold or retention
+/// period protects some of the events; the others are still erased. To finish an interrupted
+/// erasure, run the command again.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite erase --subject patient/7 --reference request-81 --dry-run
+  kimberlite erase --subject patient/7 --reference request-81 --now
+  kimberlite erase --stream visits --offsets 41,42 --reference incident-5")]
+#[command(group(ArgGroup::new("selection").required(true).multiple(true)))]
+pub(crate) struct Args {
+    /// Identifies the request, such as a ticket number. It is kept permanently, so it must not name
+    /// a person
+    #[arg(long)]
+    reference: String,
+
+    /// Erases only events with exactly this subject
+    #[arg(long, group = "selection")]
+    subject: Option<String>,
+
+    /// Erases only events of this stream
+    #[arg(long, group = "selection", value_name = "NAME")]
+    stream: Option<String>,
+
+    /// Searches only streams whose names start with this; not a pattern
+    #[arg(long, conflicts_with = "stream")]
+    prefix: Option<String>,
+
+    /// Erases only the events at these offsets of the stream
+    #[arg(long, requires = "stream", value_delimiter = ',', value_name = "OFFSET,...")]
+    offsets: Option<Vec<u64>>,
+
+    /// Writes a signed receipt to this new file, for `kimberlite verify --proof`. The database
+    /// needs a signing key
+    #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
+    receipt: Option<PathBuf>,
+
+    #[command(flatten)]
+    removal: RemovalOptions,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let work = async |client: Client| signals.interruptible(erase(args, &client)).await;
+    let result = args.connection.with_client(DatabaseMode::MustExist, signals, work).await;
+    result.map_err(|failure| args.removal.unfinished(failure))
+}
+
+async fn erase(args: &Args, client: &Client) -> CliResult<()> {
+    let file = args.receipt.as_ref().map(|path| Output::create(path, true)).transpose()?;
+    let (mut options, mut out) = (selection(args, client).await?, Output::stdout());
+    options.dry_run = true;
+    let preview = with_spinner("searching", client.erase(&args.reference, &options)).await?;
+    print_preview(&mut out, client, &preview).await?;
+    if args.removal.dry_run {
+        return Ok(());
+    }
+    let question = format!("Events to erase: {}. This cannot be undone. Erase?", new(&preview));
+    confirm(&question, args.removal.yes).await?;
+    if file.is_some() {
+        let signed = with_spinner("signing", client.signed_checkpoint(&Default::default())).await;
+        signed.map_err(|e| e.during("nothing was erased, because --receipt needs a signature"))?;
+    }
+    options.dry_run = false;
+    let receipt = with_spinner("erasing", client.erase(&args.reference, &options)).await;
+    let receipt = receipt.map_err(|e| add_hint(e, "the erasure may be incomplete; repeat it"))?;
+    if let Some(mut file) = file {
+        if receipt.proof.is_empty() {
+            return Err(Failure::failed(
+                "the events were erased, but the server signed no receipt",
+            )
+            .hint("give every member the signing key, then repeat the command"));
+        }
+        file.text(&receipt.proof)?;
+        file.finish()?;
+    }
+    let (erased, kept, position) = (new(&receipt), receipt.kept, receipt.position);
+    out.line(&format!("erased: {erased}, kept: {kept}; searched up to position {position}"))?;
+    out.flush()?;
+    conclude(client, Some(&args.reference), args.removal.now).await?;
+    if kept == 0 {
+        return Ok(());
+    }
+    Err(Failure::new(exit::CONFLICT, format!("protected events were not erased: {kept}"))
+        .hint("see `kimberlite holds` and `kimberlite policies`; repeat this when they end"))
+}
+
+async fn selection(args: &Args, client: &Client) -> CliResult<EraseOptions> {
+    let mut options = EraseOptions::default();
+    (options.subject, options.prefix) = (args.subject.clone(), args.prefix.clone());
+    options.offsets.clone_from(&args.offsets);
+    if let Some(name) = &args.stream {
+        options.stream = Some(find_stream(client, name).await?.stream_id.into());
+    }
+    Ok(options)
+}
+
+/// The events that this call erases.
+fn new(receipt: &ErasureReceipt) -> u64 {
+    receipt.erased.saturating_sub(receipt.erased_earlier)
+}
+
+async fn print_preview(
+    out: &mut Output,
+    client: &Client,
+    preview: &ErasureReceipt,
+) -> CliResult<()> {
+    out.line(&format!("dry run: events to erase: {}", new(preview)))?;
+    print_first_ranges(out, client, "  erase", &preview.ranges).await?;
+    print_first_ranges(out, client, "  keep", &preview.kept_ranges).await?;
+    let counts = [
+        (preview.erased_earlier, "listed events that were erased earlier under this reference"),
+        (preview.kept, "events that a hold or retention period protects"),
+        (preview.shared, "other events that earlier signed checkpoints will no longer cover"),
+        (preview.unsalted, "unsalted events, whose hashes can confirm a guess"),
+        (preview.audit_records, "audit records that will still name the subject"),
+    ];
+    for (count, label) in counts.iter().filter(|(count, _)| *count > 0) {
+        out.line(&format!("  {label}: {count}"))?;
+    }
+    out.flush()?;
+    if new(preview) == 0 && preview.kept == 0 {
+        note("warning: no remaining event matches; subjects are compared byte for byte");
+    }
+    Ok(())
+}

@@ -1,0 +1,67 @@
+//! The command `kimberlite expire`: removes the events that are due.
+
+use indicatif::HumanBytes;
+use kimberlite::{Client, ExpireOptions, ExpireResult};
+
+use super::ranges::print_first_ranges;
+use super::removals::{RemovalOptions, conclude, with_spinner};
+use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::failure::CliResult;
+use crate::output::confirm::confirm;
+use crate::output::{Output, escape};
+use crate::signals::Signals;
+
+/// Permanently removes the events that are due under the tenant's policies
+///
+/// Shows a dry run and asks first. Needs allow_removal. Also resumes daily expiry after a restore
+/// or a jump in time.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite expire --dry-run
+  kimberlite expire --now
+  kimberlite expire --deleted-tenant 7")]
+pub(crate) struct Args {
+    /// Removes all events of this deleted tenant instead, except its audit trail
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
+    deleted_tenant: Option<u64>,
+
+    #[command(flatten)]
+    removal: RemovalOptions,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let work = async |client: Client| signals.interruptible(expire(args, &client)).await;
+    let result = args.connection.with_client(DatabaseMode::MustExist, signals, work).await;
+    result.map_err(|failure| args.removal.unfinished(failure))
+}
+
+async fn expire(args: &Args, client: &Client) -> CliResult<()> {
+    let (mut options, mut out) = (ExpireOptions::default(), Output::stdout());
+    (options.deleted_tenant, options.dry_run) = (args.deleted_tenant, true);
+    let preview = with_spinner("searching", client.expire(&options)).await?;
+    out.line(&format!("dry run: events to expire: {}", describe(args, &preview)))?;
+    print_first_ranges(&mut out, client, "  expire", &preview.ranges).await?;
+    for reader in &preview.readers {
+        out.line(&format!("  reader {} has not read all of them", escape::text(reader)))?;
+    }
+    out.flush()?;
+    if args.removal.dry_run {
+        return Ok(());
+    }
+    confirm("This cannot be undone. Expire?", args.removal.yes).await?;
+    options.dry_run = false;
+    let result = with_spinner("expiring", client.expire(&options)).await?;
+    out.line(&format!("expired: {}", describe(args, &result)))?;
+    out.flush()?;
+    conclude(client, None, args.removal.now).await
+}
+
+fn describe(args: &Args, result: &ExpireResult) -> String {
+    match args.deleted_tenant {
+        Some(tenant) => format!("{} of deleted tenant {tenant}", result.expired),
+        None => format!("{} ({}), kept: {}", result.expired, HumanBytes(result.bytes), result.kept),
+    }
+}

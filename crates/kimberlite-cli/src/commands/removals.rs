@@ -1,0 +1,177 @@
+//! The command `kimberlite removals`, and what `erase` and `expire` have in common.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use clap::builder::NonEmptyStringValueParser;
+use kimberlite::{Client, Error, MemberRemoval, RemovalStatus, RemovalStatusOptions};
+
+use super::holds::ListArgs;
+use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::{Output, escape, note, progress};
+use crate::signals::Signals;
+
+const LIST: &str = "SELECT position, strftime('%Y-%m-%dT%H:%M:%SZ', timestamp, 'unixepoch') \
+                    AS removed, kind, stream, first_offset, end_offset FROM _removals";
+const POLL_PAUSE: Duration = Duration::from_millis(250);
+
+/// Lists erased and expired events, or shows whether they have left the disks
+#[derive(Debug, clap::Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  kimberlite removals
+  kimberlite removals status request-81
+  kimberlite removals status --now"
+)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
+
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Lists the tenant's erased and expired ranges; the default
+    List(ListArgs),
+    /// Shows which members have compacted their files; exits with code 5 until all have
+    Status(StatusArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct StatusArgs {
+    /// An erasure's reference [default: all removals]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    reference: Option<String>,
+
+    /// Compacts immediately and waits for every member; needs allow_removal
+    #[arg(long)]
+    now: bool,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// How `erase` and `expire` proceed after their dry run.
+#[derive(Debug, clap::Args)]
+pub(super) struct RemovalOptions {
+    /// Only shows what would be removed
+    #[arg(long, conflicts_with = "now")]
+    pub dry_run: bool,
+
+    /// Proceeds without asking
+    #[arg(long)]
+    pub yes: bool,
+
+    /// Compacts immediately and waits until the events have left every member's files
+    #[arg(long)]
+    pub now: bool,
+}
+
+impl RemovalOptions {
+    /// A closed pipe usually counts as success, but here it may have prevented the removal.
+    pub(super) fn unfinished(&self, failure: Failure) -> Failure {
+        match failure {
+            Failure::OutputClosed if !self.dry_run => {
+                Failure::failed("standard output was closed, so the removal may be incomplete")
+            }
+            other => other,
+        }
+    }
+}
+
+/// Runs the action.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    match &args.action {
+        None => args.list.print(LIST, signals).await,
+        Some(Action::List(list)) => list.print(LIST, signals).await,
+        Some(Action::Status(args)) => {
+            let work = async |client: Client| signals.interruptible(show(&client, args)).await;
+            args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+        }
+    }
+}
+
+async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
+    let status = status(client, args.reference.as_deref(), args.now).await?;
+    let mut out = Output::stdout();
+    if status.position > 0 {
+        status.members.iter().try_for_each(|member| out.line(&describe(member)))?;
+        out.line(match status.is_backed_up {
+            true => "backup: has the removal's records",
+            false => "backup: none has reported the removal's records to this server",
+        })?;
+    } else {
+        out.line("nothing has been removed")?;
+    }
+    if status.is_expiry_suspended {
+        out.line("automatic expiry is suspended; check the clock, then run `kimberlite expire`")?;
+    }
+    out.flush()?;
+    if status.is_removed || status.position == 0 {
+        return Ok(());
+    }
+    Err(Failure::new(exit::UNAVAILABLE, "compaction is pending").hint("--now starts it and waits"))
+}
+
+/// Reports whether the events of a committed removal have left the disks.
+pub(super) async fn conclude(client: &Client, reference: Option<&str>, now: bool) -> CliResult<()> {
+    let status = status(client, reference, now).await;
+    let status =
+        status.map_err(|e| e.during("the removal is committed, but its status is unknown"))?;
+    let mut out = Output::stdout();
+    out.line(match status.is_removed {
+        true => "compaction is complete",
+        false => "compaction is pending; `kimberlite removals status` shows its progress",
+    })?;
+    out.flush()
+}
+
+/// With `now`, returns only once every member has compacted.
+async fn status(client: &Client, reference: Option<&str>, now: bool) -> CliResult<RemovalStatus> {
+    let mut options = RemovalStatusOptions::default();
+    (options.reference, options.compact) = (reference.map(str::to_string), now);
+    let bar = progress::bytes_bar("compacting", Some(0));
+    let mut reported = Vec::new();
+    let result = loop {
+        // Every poll repeats the request, which a restarted member has forgotten.
+        let members = match client.removal_status(&options).await {
+            Ok(status) if now && !status.is_removed => status.members,
+            result => break result,
+        };
+        let pending = members.iter().filter(|member| !member.is_removed);
+        bar.set_length(pending.clone().map(|member| member.total_bytes).sum());
+        bar.set_position(pending.clone().map(|member| member.done_bytes).sum());
+        let lines = Vec::from_iter(pending.map(describe));
+        for line in lines.iter().filter(|line| !reported.contains(*line)) {
+            bar.suspend(|| note(&format!("waiting for {line}")));
+        }
+        reported = lines;
+        tokio::time::sleep(POLL_PAUSE).await;
+    };
+    bar.finish_and_clear();
+    Ok(result?)
+}
+
+fn describe(member: &MemberRemoval) -> String {
+    let name = if member.name.is_empty() { "the database" } else { &member.name };
+    escape::text(&match (member.is_removed, member.obstacle.as_str()) {
+        (true, _) => format!("{name}: removed"),
+        (false, "") => format!("{name}: pending"),
+        (false, obstacle) => format!("{name}: pending; {obstacle}"),
+    })
+}
+
+/// Shows the elapsed time while a call runs.
+pub(super) async fn with_spinner<T>(
+    what: &'static str,
+    call: impl Future<Output = Result<T, Error>>,
+) -> CliResult<T> {
+    let spinner = progress::spinner(what);
+    let result = call.await;
+    spinner.finish_and_clear();
+    Ok(result?)
+}

@@ -1,0 +1,149 @@
+//! The commands `erase`, `expire` and `removals`, and the others after a removal.
+
+use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::wait_until;
+
+use crate::common::{Home, TOKEN, client, exists, failed, has_residue, with_removal, words};
+
+const VISITS: &str = "who,why\np7,secret-a\np9,cough\np7,secret-b\n";
+const IMPORT: &str = "import visits visits.csv --create phi --subject-from {who}";
+const ERASE: &str = "erase --subject p7 --reference r1";
+
+fn embedded() -> Home {
+    imported(Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() })
+}
+
+fn imported(home: Home) -> Home {
+    home.write("visits.csv", VISITS);
+    succeeds(&home, IMPORT);
+    home
+}
+
+/// The output of a command that may also print notes.
+fn succeeds(home: &Home, line: &str) -> String {
+    let result = home.run(&words(line));
+    assert_eq!(result.code, 0, "{line}: {result:?}");
+    result.out
+}
+
+/// Nothing is erased without permission, confirmation and a usable receipt file, or under a hold.
+#[test]
+fn an_erasure_is_guarded() {
+    let home = embedded();
+    let erase = |more: &str| home.run_with(&words(&format!("{ERASE} {more}")), b"y\n");
+    let preview =
+        "dry run: events to erase: 2\n  erase visits: offset 0\n  erase visits: offset 2\n";
+    assert_eq!(erase("--dry-run").out, preview);
+    failed(&erase("--now"), 2, &["--yes"]);
+    failed(&erase("--yes --address embedded:db"), 4, &["allow_removal"]);
+    failed(&erase("--yes --offsets 0"), 2, &["--stream"]);
+    failed(&erase("--yes --offsets 0 --prefix vi"), 2, &["stream"]);
+    failed(&erase("--yes --receipt visits.csv"), 6, &["already exists"]);
+    assert!(erase("--yes --receipt receipt").err.contains("nothing was erased"));
+    failed(
+        &home.run(&words("erase --reference r --yes --stream visits --subject ")),
+        2,
+        &["empty"],
+    );
+    failed(&home.run(&words("removals status r1")), 2, &["no such erasure"]);
+    succeeds(&home, "holds place case --subject p7");
+    failed(&erase("--yes"), 6, &["were not erased: 2"]);
+    assert!(has_residue(&home.path("db"), "secret-a") && !exists(home.path("receipt")));
+
+    succeeds(&home, "holds release case");
+    assert!(erase("--yes").out.ends_with("compaction is complete\n"));
+    assert!(!has_residue(&home.path("db"), "secret"));
+    assert!(succeeds(&home, "removals -f csv").contains("erased,visits,2,3"));
+    let other = succeeds(&home, "erase --subject typo --reference r1 --yes");
+    assert!(other.contains("erased: 0,") && other.contains("this reference: 2"), "{other}");
+}
+
+/// Exports and imports keep their offsets, a resumed import does not repeat erased events, and
+/// local verification does not hide them.
+#[test]
+fn commands_work_after_an_erasure() {
+    let home = embedded();
+    succeeds(&home, "export visits old.ndjson");
+    succeeds(&home, &format!("{ERASE} --yes"));
+    failed(&home.run(&words("export visits old.ndjson --resume")), 6, &["erased"]);
+    home.write("visits.csv", format!("{VISITS}p9,fever\n"));
+    assert_eq!(succeeds(&home, IMPORT), "imported: 4 events, offsets 0 to 3\n");
+    assert!(!has_residue(&home.path("db"), "secret"));
+    for format in ["ndjson", "raw", "cloudevents"] {
+        succeeds(&home, &format!("export visits {format} -f {format}"));
+        succeeds(&home, &format!("import {format} {format} -f {format} --create phi"));
+        let copy = succeeds(&home, &format!("read {format} --type kimberlite.placeholder"));
+        assert_eq!(Vec::from_iter(copy.lines().map(|line| &line[..1])), ["0", "2"]);
+    }
+    assert!(succeeds(&home, "tail visits --type kimberlite.erased -n 1").starts_with("2\t"));
+    succeeds(&home, "verify");
+    failed(&home.run(&words("verify --local")), 7, &["--signed-checkpoint"]);
+}
+
+/// Commands that would omit expired events need `--skip-expired`.
+#[test]
+fn commands_work_after_an_expiry() {
+    let home = embedded();
+    succeeds(&home, "follow --reader slow --limit 1");
+    succeeds(&home, "policies set --all --expire-after 1s --yes");
+    wait_until("the events are due", || succeeds(&home, "expire --dry-run").contains("expire: 3"));
+    failed(&home.run(&["expire"]), 2, &["--yes"]);
+    let out = succeeds(&home, "expire --yes");
+    assert!(out.contains("reader slow") && out.contains("expired: 3"), "{out}");
+    assert!(!has_residue(&home.path("db"), "secret"));
+    assert_eq!(succeeds(&home, "read visits --skip-expired"), "");
+    home.write("visits.csv", format!("{VISITS}p9,fever\n"));
+    succeeds(&home, IMPORT);
+    let has_new_event = |out: String| out.lines().count() == 1 && out.contains("fever");
+    for line in [
+        "read visits",
+        "read visits --since 1h",
+        "read visits --subject p9",
+        "export visits",
+        "follow --limit 1",
+        "follow --reader slow --limit 1",
+    ] {
+        failed(&home.run(&words(line)), 3, &["visits", "--skip-expired"]);
+        assert!(has_new_event(succeeds(&home, &format!("{line} --skip-expired"))), "{line}");
+    }
+    for line in ["tail visits", "tail visits --since 1h", "read visits --from 3"] {
+        assert!(has_new_event(succeeds(&home, line)), "{line}");
+    }
+    assert_eq!(succeeds(&home, "read visits --to 2 --skip-expired"), "");
+    succeeds(&home, "verify");
+}
+
+/// A server compacts on request, also a deleted tenant's events, and knows what is backed up.
+#[test]
+fn a_server_reports_pending_removals() {
+    let home = Home::new();
+    let config = ServerConfig {
+        memory: false,
+        data_dir: home.path("db"),
+        tenants: vec![1, 2],
+        ..ServerConfig::development(TOKEN)
+    };
+    let server = Server::start_with(with_removal(config)).unwrap();
+    let home = imported(Home { address: server.local_addr().to_string(), ..home });
+    succeeds(&home, "append notes secret-c --create phi --tenant 2");
+    let before = server.engine().position();
+    assert!(succeeds(&home, &format!("{ERASE} --yes")).contains("compaction is pending"));
+    failed(&home.run(&words("removals status r1")), 5, &["--now"]);
+    failed(&home.run(&words("backup copy --renew now")), 0, &["compaction is pending"]);
+    let status = succeeds(&home, "removals status r1 --now");
+    assert_eq!(status, "the database: removed\nbackup: has the removal's records\n");
+    client(&server).delete_tenant(2).unwrap();
+    succeeds(&home, "expire --deleted-tenant 2 --yes --now");
+    assert!(!has_residue(&home.path("db"), "secret-"));
+
+    let restore = format!("restore copy --at-position {before}");
+    assert!(succeeds(&home, &format!("{restore} erased")).contains("reapplied the erasure"));
+    succeeds(&home, &format!("{restore} undone --skip-erasures-after {before}"));
+    assert_eq!(
+        ["erased", "undone"].map(|name| has_residue(&home.path(name), "secret-a")),
+        [false, true]
+    );
+    succeeds(&home, "backup copy --renew now --verify");
+    succeeds(&home, "restore copy latest");
+    assert!(!has_residue(&home.path("latest"), "secret-"));
+}
