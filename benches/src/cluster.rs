@@ -95,7 +95,8 @@ impl Cluster {
         Ok(blocking::Client::connect(Config::new(addresses).tenant(1).token(TOKEN))?)
     }
 
-    fn wait_for_voters(&self, count: usize) -> Result<(), Failure> {
+    /// Waits until this many members vote.
+    pub fn wait_for_voters(&self, count: usize) -> Result<(), Failure> {
         let started = Instant::now();
         while !self.client().is_ok_and(|client| voters(&client) == count) {
             if started.elapsed() > JOIN_TIMEOUT {

@@ -81,8 +81,8 @@ struct Arguments {
 fn main() -> ExitCode {
     let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;
-    if experiment == experiment::Experiment::Join {
-        // Each round would write 40 GB.
+    if matches!(experiment, experiment::Experiment::Join | experiment::Experiment::Removal) {
+        // Each round of `join` would write 40 GB, and `removal` repeats its own comparisons.
         arguments.rounds = 1;
     }
     let context = BenchContext::new(arguments);

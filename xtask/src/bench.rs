@@ -40,6 +40,8 @@ pub enum Experiment {
     Attributes,
     /// The cost of encryption at rest and of key rotation.
     Encryption,
+    /// The cost of erasable blocks and of compaction, and the space that expiry frees.
+    Removal,
     /// Finding events by type and subject among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.

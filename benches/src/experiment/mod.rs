@@ -10,6 +10,7 @@ mod index;
 mod join;
 mod load;
 mod logs;
+mod removal;
 mod sdks;
 mod sizes;
 mod sql;
@@ -41,6 +42,8 @@ pub enum Experiment {
     Attributes,
     /// The cost of encryption at rest and of key rotation.
     Encryption,
+    /// The cost of erasable blocks and of compaction, and the space that expiry frees.
+    Removal,
     /// Finding events by type and subject among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.
@@ -73,6 +76,7 @@ impl Experiment {
             Experiment::Sql => sql::run(context),
             Experiment::Attributes => attributes::run(context),
             Experiment::Encryption => encryption::run(context),
+            Experiment::Removal => removal::run(context),
             Experiment::Index => index::run(context),
             Experiment::Sdks => sdks::run(context),
             Experiment::Follow => follow::run(context),
