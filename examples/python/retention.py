@@ -1,4 +1,4 @@
-"""Protects events with a locked retention period and a legal hold.
+"""Protects events with a retention period and a legal hold, and expires and erases others.
 
 python retention.py
 """
@@ -15,6 +15,21 @@ with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:
     client.set_policy(stream=trades, keep_for=timedelta(days=2192), locked=True)
     client.place_hold("case-12", subject="client/9")
     client.release_hold("case-12")
+    # cut-end
+
+    cart = client.create_stream("cart-1", DataClass.NON_PHI)
+    client.append(cart, [NewEvent(b"add 3 books", subject="client/9")])
+
+    # cut-begin expire
+    client.set_policy(prefix="cart-", expire_after=timedelta(days=90), whole_stream=True)
+    print(client.expire(dry_run=True).expired, "events are due")
+    page = client.read(cart, skip_expired=True)
+    # cut-end
+
+    # cut-begin erase
+    receipt = client.erase("request-81", subject="client/9")
+    print(receipt.erased, "erased,", receipt.kept, "kept")
+    print(client.removal_status(reference="request-81").is_removed)
     # cut-end
 
     try:
