@@ -168,6 +168,9 @@ def _are_attributes(names: set[str], fields: dict[str, Any]) -> bool:
 def _with_attributes(data: bytes, fields: dict[str, Any]) -> NewEvent:
     """Returns the event of an exported line. It is checked now, before anything is appended."""
     kind, subject, event_id, time, metadata = map(fields.get, _ATTRIBUTES)
+    if kind == "kimberlite.erased" and not data:
+        # Only an erasure may write that type. The placeholder preserves the offsets.
+        kind = "kimberlite.placeholder"
     time_ns = _time_ns(time)
     event = NewEvent(
         data, type=kind, subject=subject, event_id=event_id, time_ns=time_ns, metadata=metadata

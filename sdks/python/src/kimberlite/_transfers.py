@@ -367,7 +367,7 @@ async def _recognise(
             if not is_same:
                 raise OffsetMismatchError(
                     f"the stream's event at offset {offset + index} differs from the source's:"
-                    " another client has appended events, or the source has changed",
+                    " another client has appended or erased events, or the source has changed",
                     value=end,
                 )
         offset += len(stored)
