@@ -94,7 +94,7 @@ scenarios:
     steps:
       - stream_info: {stream: s, expected_stream_id: $id, expected_name: s, expected_data_class: Deidentified, expected_next_offset: 0, expected_data_bytes: 0, expected_last_timestamp_ns: 0, save_created_ns: created}
       - append: {stream: s, events: [abc, "", de], save_timestamp_ns: t, expected_timestamp_ns_at_least: $created}
-      - stream_info: {stream: s, expected_next_offset: 3, expected_data_bytes: 5, expected_last_timestamp_ns: $t, expected_created_ns: $created}
+      - stream_info: {stream: s, expected_next_offset: 3, expected_data_bytes_at_least: 5, expected_last_timestamp_ns: $t, expected_created_ns: $created}
 
   - name: stream_not_found
     setup: [{create_stream: {name: s, data_class: NonPHI, save_stream_id: id}}]
@@ -1495,6 +1495,14 @@ scenarios:
       - signed_checkpoint: {since: "", expected_error: INVALID_ARGUMENT}
       - verify_proof: {proof: {file: proofs/visit.tlog-proof}, public_key: *key, origin: "", expected_error: INVALID_ARGUMENT}
       - prove: {stream: 0, offset: 0, expected_error: INVALID_ARGUMENT}
+
+  - name: data_bytes
+    doc: Without removal, which the scenarios' servers enable, plain events have no salt or origin to count.
+    backends: [embedded]
+    steps:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [abc, de]}
+      - stream_info: {stream: s, expected_data_bytes: 5}
 
   - name: erasure
     doc: Erasing a subject leaves tombstones, spares held events, and can be repeated.
