@@ -41,6 +41,8 @@ type ReadParams struct {
 	Backwards bool
 	// BeforeOffset is the exclusive offset at which a backwards read begins; nil means the end.
 	BeforeOffset *Offset
+	// SkipExpired skips expired events instead of returning [ErrRemoved].
+	SkipExpired bool
 	// MinPosition makes the read wait for a position that another call returned.
 	MinPosition Position
 	// Stale allows older data, from a member that lags behind.
@@ -68,6 +70,9 @@ func (p *ReadParams) request(defaultEvents int) (r readRequest, err error) {
 	}
 	if p.Backwards {
 		r.options.Flags |= native.ReadBackwards
+	}
+	if p.SkipExpired {
+		r.options.Flags |= native.ReadSkipExpired
 	}
 	if p.BeforeOffset != nil {
 		r.options.Flags |= native.ReadBeforeOffset

@@ -22,6 +22,8 @@ type SubscribeParams struct {
 	Prefix string
 	// DataClasses selects streams by class; nil selects all, and an empty list is rejected.
 	DataClasses []DataClass
+	// SkipExpired skips expired events instead of returning [ErrRemoved].
+	SkipExpired bool
 	// OnState is called when the subscription catches up, falls behind or is disconnected. It runs
 	// within [Subscription.Next] or [Subscription.Events], on the caller's goroutine.
 	OnState func(SubscriptionState)
@@ -110,6 +112,9 @@ func (c *Client) subscribe(
 		return nil, err
 	}
 	defer call.Release()
+	if params.SkipExpired {
+		options.Flags |= native.SubscribeSkipExpired
+	}
 	options.Size, options.Filter = uint32(unsafe.Sizeof(*options)), filter.pinned(pinner)
 	err = c.finish(ctx, call, native.SubmitSubscriptionOpen(c.handle, call.Queue(), options,
 		&call.Options, call.Tag, &call.Operation, &call.Detail))

@@ -74,6 +74,7 @@ class Arguments {
                                     number("max_bytes", 0)};
     if (has_filter()) options.filter = filter();
     options.backwards = flag("backwards");
+    options.skip_expired = flag("skip_expired");
     if (has("before_offset")) options.before_offset = number("before_offset", 0);
     options.min_position = number("min_position", 0);
     options.timeout = timeout();
@@ -123,11 +124,12 @@ const std::map<std::string, std::vector<std::string>> operations = {
       "producer_id", "sequence", "idempotent", "condition_subjects", "condition_offsets"}},
     {"read",
      {"stream", "backwards", "before_offset", "from_offset", "max_events", "max_bytes",
-      "min_position"}},
+      "min_position", "skip_expired"}},
     {"read_all",
      {"stream", "backwards", "before_offset", "from_offset", "page_events", "with_types",
-      "with_subjects"}},
-    {"subscribe", {"stream", "from_offset", "subscription", "with_types", "with_subjects"}},
+      "with_subjects", "skip_expired"}},
+    {"subscribe",
+     {"stream", "from_offset", "subscription", "with_types", "with_subjects", "skip_expired"}},
     {"next", {"subscription", "wanted"}},
     {"take", {"subscription", "wanted"}},
     {"acting_for", {"user", "purpose", "as"}},
@@ -137,14 +139,14 @@ const std::map<std::string, std::vector<std::string>> operations = {
       "condition_subjects", "condition_offsets"}},
     {"read_filtered",
      {"stream", "backwards", "before_offset", "from_offset", "max_events", "with_types",
-      "with_subjects"}},
+      "with_subjects", "skip_expired"}},
     {"follow",
      {"subscription", "prefix", "data_classes", "with_types", "with_subjects", "from_position",
-      "from_now", "from_stream", "from_offset"}},
+      "from_now", "from_stream", "from_offset", "skip_expired"}},
     {"place", {"subscription"}},
     {"reader",
      {"name", "subscription", "prefix", "data_classes", "with_types", "with_subjects",
-      "from_position", "from_now"}},
+      "from_position", "from_now", "skip_expired"}},
     {"commit", {"subscription", "event"}},
     {"list_readers", {}},
     {"delete_reader", {"name"}},
@@ -368,6 +370,7 @@ class World {
 
   Json subscribe(Client &client, const Arguments &a) {
     kimberlite::SubscribeOptions options{a.number("from_offset", 0)};
+    options.skip_expired = a.flag("skip_expired");
     if (a.has_filter()) options.filter = a.filter();
     options.timeout = a.timeout();
     return keep(a, client.subscribe(stream(a), options));
@@ -375,6 +378,7 @@ class World {
 
   kimberlite::FollowOptions follow_options(const Arguments &a) {
     kimberlite::FollowOptions options;
+    options.skip_expired = a.flag("skip_expired");
     options.from = {a.number("from_position", 0), stream_of(a["from_stream"]),
                     a.number("from_offset", 0)};
     if (a.has("from_now") && a["from_now"].get<bool>()) options.from = kimberlite::Place::now();

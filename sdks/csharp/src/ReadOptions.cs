@@ -29,6 +29,10 @@ namespace Kimberlite.Client
         /// end.</summary>
         public long? BeforeOffset { get; set; }
 
+        /// <summary>Skips expired events instead of throwing
+        /// <see cref="RemovedException"/>.</summary>
+        public bool SkipExpired { get; set; }
+
         /// <summary>Iterators start later, and must not see changes made in the meantime.</summary>
         internal static ReadOptions Snapshot(ReadOptions? options) =>
             (ReadOptions?)options?.MemberwiseClone() ?? new ReadOptions();
@@ -42,6 +46,7 @@ namespace Kimberlite.Client
                 {
                     Size = (uint)sizeof(KmbReadOptions),
                     Flags = (Backwards ? Abi.ReadBackwards : 0)
+                        | (SkipExpired ? Abi.ReadSkipExpired : 0)
                         | (BeforeOffset.HasValue ? Abi.ReadBeforeOffset : 0),
                     FromOffset = Times.Count(FromOffset, "fromOffset"),
                     BeforeOffset = Times.Count(BeforeOffset ?? 0, "beforeOffset"),

@@ -19,6 +19,10 @@ namespace Kimberlite.Client
         /// <summary>Selects streams and events; null selects all.</summary>
         public EventFilter? Filter { get; set; }
 
+        /// <summary>Skips expired events instead of throwing
+        /// <see cref="RemovedException"/>.</summary>
+        public bool SkipExpired { get; set; }
+
         /// <summary>Called when the subscription catches up, falls behind or is disconnected. It
         /// runs within the call or loop that waits for events, which throws any exception from
         /// it.</summary>
@@ -38,7 +42,8 @@ namespace Kimberlite.Client
                     var options = new KmbSubscribeOptions
                     {
                         Size = (uint)sizeof(KmbSubscribeOptions),
-                        Flags = stream == null ? Abi.SubscribeAllStreams : 0,
+                        Flags = (stream == null ? Abi.SubscribeAllStreams : 0)
+                            | (SkipExpired ? Abi.SubscribeSkipExpired : 0),
                         StreamId = (ulong)(stream?.Value ?? 0),
                         FromOffset = Times.Count(FromOffset, "fromOffset"),
                         From = stream == null ? &from : null,

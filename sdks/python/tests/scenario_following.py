@@ -87,6 +87,7 @@ class FollowingOperations(Operations):
         before_offset: Json = None,
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
+        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -98,6 +99,7 @@ class FollowingOperations(Operations):
                 backwards=backwards,
                 before_offset=plain(before_offset),
                 **filter_of(with_types, with_subjects),
+                skip_expired=skip_expired,
                 timeout_ms=timeout_ms,
             )
         )
@@ -114,6 +116,7 @@ class FollowingOperations(Operations):
         from_stream: Json = 0,
         from_offset: Json = 0,
         from_now: bool = False,
+        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -123,6 +126,7 @@ class FollowingOperations(Operations):
                 "now" if from_now else place,
                 **streams_of(prefix, data_classes),
                 **filter_of(with_types, with_subjects),
+                skip_expired=skip_expired,
                 timeout_ms=timeout_ms,
             )
         )
@@ -138,6 +142,7 @@ class FollowingOperations(Operations):
         with_subjects: list[Json] | None = None,
         from_position: Json = 0,
         from_now: bool = False,
+        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -147,6 +152,7 @@ class FollowingOperations(Operations):
                 "now" if from_now else plain(from_position),
                 **streams_of(prefix, data_classes),
                 **filter_of(with_types, with_subjects),
+                skip_expired=skip_expired,
                 timeout_ms=timeout_ms,
             )
         )

@@ -240,6 +240,7 @@ class Operations:
         backwards: bool = False,
         before_offset: Json = None,
         min_position: Json = 0,
+        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -252,6 +253,7 @@ class Operations:
                 before_offset=plain(before_offset),
                 max_bytes=plain(max_bytes),
                 min_position=plain(min_position),
+                skip_expired=skip_expired,
                 timeout_ms=timeout_ms,
             )
         )
@@ -266,6 +268,7 @@ class Operations:
         before_offset: Json = None,
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
+        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -276,6 +279,7 @@ class Operations:
             backwards=backwards,
             before_offset=plain(before_offset),
             page_events=plain(page_events),
+            skip_expired=skip_expired,
             timeout_ms=timeout_ms,
         )
         return page_result(await self.items(events))
@@ -287,6 +291,7 @@ class Operations:
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
         subscription: str = "sub",
+        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -295,6 +300,7 @@ class Operations:
                 self.stream(stream),
                 plain(from_offset),
                 **filter_of(with_types, with_subjects),
+                skip_expired=skip_expired,
                 timeout_ms=timeout_ms,
             )
         )

@@ -78,12 +78,14 @@ export type NativeRead = readonly [
   filter: NativeFilter | undefined,
   minPosition: U64,
   stale: boolean,
+  skipExpired: boolean,
 ];
 
 /** @internal */
 export interface NativeSubscription {
   /** If false, it subscribes to the stream of `from`. */
   readonly allStreams: boolean;
+  readonly skipExpired: boolean;
   readonly from: NativePlace;
   readonly filter: NativeFilter | undefined;
   /** The name of a named reader. */

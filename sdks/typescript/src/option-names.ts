@@ -14,10 +14,11 @@ const range = [
   'fromOffset',
   'backwards',
   'beforeOffset',
+  'skipExpired',
   'maxBytes',
   'zeroCopy',
 ] as const;
-const subscription = [...call, ...filter, 'onState'] as const;
+const subscription = [...call, ...filter, 'onState', 'skipExpired'] as const;
 
 /** @internal */
 export const OPTIONS = {

@@ -29,6 +29,7 @@ export function readOf(options: RangeOptions, events: U64): NativeRead {
     eventFilterOf(options),
     u64(options.minPosition ?? 0, 'minPosition'),
     flag(options.stale, 'stale'),
+    flag(options.skipExpired, 'skipExpired'),
   ];
 }
 

@@ -1,5 +1,5 @@
 import './dispose.js';
-import { deadline, u64, wrongType } from './arguments.js';
+import { deadline, flag, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
 import { nativePlaceOf } from './filters.js';
@@ -18,16 +18,18 @@ import type { CallOptions, Place, StateOptions } from './types.js';
 export async function openFeed<E extends StreamEvent>(
   call: TracedCall,
   caller: Caller,
-  request: NativeSubscription,
+  request: Omit<NativeSubscription, 'skipExpired'>,
   options: StateOptions,
 ): Promise<SubscriptionFeed<E>> {
   const { onState, signal } = options;
   if (onState !== undefined && typeof onState !== 'function') {
     throw wrongType('onState', 'a function', onState);
   }
+  const skipExpired = flag(options.skipExpired, 'skipExpired');
   const handle = await caller.run(
     call,
-    (client, timeoutMs, tag) => queue.subscribe(client, request, timeoutMs, tag),
+    (client, timeoutMs, tag) =>
+      queue.subscribe(client, { ...request, skipExpired }, timeoutMs, tag),
     (answer) => answer.exact(0),
     options,
   );

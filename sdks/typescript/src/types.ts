@@ -199,6 +199,8 @@ export interface StateOptions extends CallOptions {
    * consuming call or loop, which awaits its result and receives any error that it throws.
    */
   onState?: ((state: SubscriptionState) => unknown) | undefined;
+  /** Skips expired events instead of throwing {@link RemovedError}. */
+  skipExpired?: boolean | undefined;
 }
 
 /** The options of {@link Client.follow}. */
@@ -224,6 +226,8 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
   backwards?: boolean | undefined;
   /** With `backwards`, reads the events before this offset; by default the stream's end. */
   beforeOffset?: Offset | bigint | undefined;
+  /** Skips expired events instead of throwing {@link RemovedError}. */
+  skipExpired?: boolean | undefined;
   /**
    * The approximate size limit of a page in bytes, but at least one event is read; by default the
    * limit of the database.

@@ -153,9 +153,10 @@ export function writeMessage(client: U64, timeoutMs: U64, options?: NativeWrite)
 
 /** Encodes a read or a reader. @internal */
 export function readMessage(client: U64, stream: U64, timeoutMs: U64, read: NativeRead): Encoded {
-  const [from, backwards, before, maxEvents, maxBytes, filter, minPosition, stale] = read;
+  const [from, backwards, before, maxEvents, maxBytes, filter, minPosition, stale, skip] = read;
   const call = [client, timeoutMs, minPosition, Number(stale)];
-  const range = [stream, from, Number(backwards), ...(before === undefined ? [0] : [1, before])];
+  const flags = [Number(backwards), Number(skip)];
+  const range = [stream, from, ...flags, ...(before === undefined ? [0] : [1, before])];
   return [[...call, ...range, maxEvents, maxBytes, ...filterNumbers(filter)], filterPieces(filter)];
 }
 

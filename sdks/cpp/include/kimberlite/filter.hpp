@@ -76,6 +76,8 @@ struct FollowOptions {
   Timeout timeout = std::nullopt;
   /// Reports changes of the state.
   StateCallback on_state{};
+  /// Skips expired events instead of failing with REMOVED.
+  bool skip_expired = false;
 };
 
 namespace internal {

@@ -71,6 +71,8 @@ struct PageOptions {
   bool stale = false;
   /// The deadline of each page.
   Timeout timeout = std::nullopt;
+  /// Skips expired events instead of failing with REMOVED.
+  bool skip_expired = false;
 };
 
 /// The options of `subscribe`.
@@ -83,6 +85,8 @@ struct SubscribeOptions {
   StateCallback on_state{};
   /// The deadline for opening.
   Timeout timeout = std::nullopt;
+  /// Skips expired events instead of failing with REMOVED.
+  bool skip_expired = false;
 };
 
 }  // namespace KIMBERLITE_MODE

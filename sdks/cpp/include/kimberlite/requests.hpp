@@ -88,6 +88,7 @@ Result<T> pass_read(StreamId stream, const PageOptions &options, std::uint64_t d
   raw.size = sizeof raw;
   raw.flags |= options.backwards ? KMB_READ_BACKWARDS : 0U;
   raw.flags |= options.before_offset ? KMB_READ_BEFORE_OFFSET : 0U;
+  raw.flags |= options.skip_expired ? KMB_READ_SKIP_EXPIRED : 0U;
   raw.from_offset = options.from_offset;
   raw.before_offset = options.before_offset.value_or(0);
   raw.max_events = options.max_events.value_or(default_events);
@@ -105,6 +106,7 @@ Result<T> pass_subscribe(StreamId stream, const SubscribeOptions &options, Send 
   }
   KmbSubscribeOptions raw{};
   raw.size = sizeof raw;
+  raw.flags |= options.skip_expired ? KMB_SUBSCRIBE_SKIP_EXPIRED : 0U;
   raw.stream_id = stream.value;
   raw.from_offset = options.from_offset;
   raw.filter = filter->raw();
@@ -123,6 +125,7 @@ Result<T> pass_follow(std::optional<std::string_view> name, const FollowOptions 
   KmbSubscribeOptions raw{};
   raw.size = sizeof raw;
   raw.flags = KMB_SUBSCRIBE_ALL_STREAMS;
+  raw.flags |= options.skip_expired ? KMB_SUBSCRIBE_SKIP_EXPIRED : 0U;
   raw.from = &from;
   raw.filter = filter->raw();
   if (name) {

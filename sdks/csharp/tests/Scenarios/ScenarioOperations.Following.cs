@@ -125,8 +125,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             EventFilter filter = StreamFilter(arguments);
             StreamId stream = StreamOf(arguments.Take("from_stream") ?? BigInteger.Zero);
             Place from = Start(arguments, stream, arguments.Number("from_offset", 0));
+            SubscribeOptions options = Subscribing(arguments, filter, from);
             arguments.Done();
-            subscriptions[name] = await client.FollowAsync(filter, from);
+            subscriptions[name] = await client.FollowWithAsync(options);
             return new Result();
         }
 
@@ -137,8 +138,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             string reader = arguments.Text("name");
             EventFilter filter = StreamFilter(arguments);
             Place from = Start(arguments, default, 0);
+            SubscribeOptions options = Subscribing(arguments, filter, from);
             arguments.Done();
-            subscriptions[name] = await client.OpenReaderAsync(reader, filter, from);
+            subscriptions[name] = await client.OpenReaderWithAsync(reader, options);
             return new Result();
         }
 

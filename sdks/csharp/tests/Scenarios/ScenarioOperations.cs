@@ -252,6 +252,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 MaxBytes = arguments.Number("max_bytes", 0),
                 Filter = filter,
                 Backwards = arguments.Take("backwards") is true,
+                SkipExpired = arguments.Take("skip_expired") is true,
                 BeforeOffset = OptionalNumber(arguments, "before_offset"),
             };
 
@@ -286,6 +287,14 @@ namespace Kimberlite.Client.Tests.Scenarios
             return All(events);
         }
 
+        private static SubscribeOptions Subscribing(
+            ScenarioArguments arguments, EventFilter? filter, Place from) => new SubscribeOptions
+            {
+                Filter = filter,
+                From = from,
+                SkipExpired = arguments.Take("skip_expired") is true,
+            };
+
         private async Task<Result> SubscribeAsync(ScenarioArguments arguments)
         {
             KimberliteClient client = Client(arguments);
@@ -293,10 +302,11 @@ namespace Kimberlite.Client.Tests.Scenarios
             long from = arguments.Number("from_offset", 0);
             string name = arguments.Text("subscription", "sub");
             EventFilter filter = Filter(arguments);
+            SubscribeOptions options =
+                Subscribing(arguments, filter == EventFilter.All ? null : filter, default);
+            options.FromOffset = from;
             arguments.Done();
-            subscriptions[name] = filter == EventFilter.All
-                ? await client.SubscribeAsync(stream, from)
-                : await client.SubscribeFilteredAsync(stream, filter, from);
+            subscriptions[name] = await client.SubscribeWithAsync(stream, options);
             return new Result();
         }
 

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	filterKeys   = "with_types with_subjects"
-	followKeys   = filterKeys + " subscription prefix data_classes from_position from_now"
+	filterKeys = "with_types with_subjects"
+	followKeys = filterKeys +
+		" subscription prefix data_classes from_position from_now skip_expired"
 	transactKeys = "streams! counts! events! offsets types subjects unchanged_streams " +
 		"unchanged_offsets producer_id sequence event_ids condition_streams" + writeKeys
 )
@@ -159,6 +160,7 @@ func follow(
 	if err != nil {
 		return nil, err
 	}
+	options.SkipExpired = args["skip_expired"] == true
 	follower, err := client.FollowWith(ctx, options)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = follower
@@ -173,6 +175,7 @@ func reader(
 	if err != nil {
 		return nil, err
 	}
+	options.SkipExpired = args["skip_expired"] == true
 	opened, err := client.ReaderWith(ctx, args.text("name", ""), options)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = opened.Subscription

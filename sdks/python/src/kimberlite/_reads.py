@@ -6,7 +6,7 @@ import ctypes
 from functools import partial
 from typing import Any, Callable
 
-from kimberlite._abi import READ_BACKWARDS, READ_BEFORE_OFFSET, READ_OPTIONS
+from kimberlite._abi import READ_BACKWARDS, READ_BEFORE_OFFSET, READ_OPTIONS, READ_SKIP_EXPIRED
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation
 from kimberlite._filters import Filter
@@ -27,12 +27,14 @@ class Selection:
         wanted: Filter = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
     ) -> None:
         self.stream_id = stream_id
         self._from_offset = from_offset
         self._wanted = wanted
         self._backwards = backwards
         self._before_offset = before_offset
+        self._skip_expired = skip_expired
         self.sourced = backwards or wanted is not None
         """Whether the pages have origins."""
 
@@ -40,6 +42,7 @@ class Selection:
         """Returns the stream and a KmbReadOptions, which is valid as long as this object."""
         stream_id, start = u64(self.stream_id, "stream_id"), u64(self._from_offset, "from_offset")
         flags, before = flag(self._backwards, "backwards", READ_BACKWARDS), 0
+        flags |= flag(self._skip_expired, "skip_expired", READ_SKIP_EXPIRED)
         if self._before_offset is not None:
             flags |= READ_BEFORE_OFFSET
             before = u64(self._before_offset, "before_offset")

@@ -284,6 +284,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         max_bytes: int = 0,
         min_position: int = 0,
         stale: bool = False,
@@ -293,7 +294,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
 
         The page has at most ``max_events`` events and about ``max_bytes`` bytes (0 means the limit
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
-        Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
+        Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end, and RemovedError at
+        expired events unless ``skip_expired`` is true.
 
         ``types`` and ``subjects``, each a string or a non-empty list, select only matching events.
         ``backwards`` reads the newest events first, starting below ``before_offset`` or at the end.
@@ -305,7 +307,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         behind.
         """
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         call = operations.call_options(timeout_ms, min_position, stale)
         return await self._queue.run(
             reads.read(self._handle, selection, max_events, max_bytes, call)
@@ -320,6 +324,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
         timeout_ms: int | None = None,
@@ -330,7 +335,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         or a cancellation, the iterator continues where it stopped.
         """
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
 
     def pages(
@@ -342,13 +349,16 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
         timeout_ms: int | None = None,
     ) -> AsyncGenerator[Page, None]:
         """Iterates like ``events``, but over whole pages."""
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
 
     def _iterate(
@@ -368,6 +378,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
@@ -381,7 +392,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
             frame = await client.event_table(visits).to_polars()
         """
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         arguments = selection, page_events, 0, timeout_ms
         return AsyncEventTable(lambda: reads.Reader(self._handle, *arguments), attributes)
 
@@ -427,13 +440,14 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        skip_expired: bool = False,
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> AsyncSubscription:
         """Delivers the events from an offset on, then each new event as it is committed.
 
-        ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
-        ``SubscriptionState``, from within the loop or ``next_page``::
+        ``types``, ``subjects`` and ``skip_expired`` are as in ``read``. ``on_state`` is called with
+        each new ``SubscriptionState``, from within the loop or ``next_page``::
 
             async with await client.subscribe(visits) as subscription:
                 async for event in subscription:
@@ -442,7 +456,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         wanted = packed_filter(types, subjects)
         opened = self._opener(AsyncSubscription, wanted is not None, on_state)
         return await self._queue.run(
-            following.subscribe(self._handle, stream_id, from_offset, wanted, timeout_ms, opened)
+            following.subscribe(
+                self._handle, stream_id, from_offset, wanted, skip_expired, timeout_ms, opened
+            )
         )
 
     def _opener(
@@ -462,6 +478,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        skip_expired: bool = False,
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> AsyncFollower:
@@ -479,7 +496,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(AsyncFollower, True, on_state)
         return await self._queue.run(
-            following.follow(self._handle, start, wanted, timeout_ms, opened)
+            following.follow(self._handle, start, wanted, skip_expired, timeout_ms, opened)
         )
 
     async def reader(
@@ -491,6 +508,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        skip_expired: bool = False,
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> AsyncNamedReader:
@@ -508,7 +526,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(AsyncNamedReader, True, on_state)
         return await self._queue.run(
-            following.open_reader(self._handle, name, start, wanted, timeout_ms, opened)
+            following.open_reader(
+                self._handle, name, start, wanted, skip_expired, timeout_ms, opened
+            )
         )
 
     async def list_readers(self, *, timeout_ms: int | None = None) -> list[ReaderInfo]:

@@ -284,6 +284,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         max_bytes: int = 0,
         min_position: int = 0,
         stale: bool = False,
@@ -293,7 +294,8 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
         The page has at most ``max_events`` events and about ``max_bytes`` bytes (0 means the limit
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
-        Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
+        Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end, and RemovedError at
+        expired events unless ``skip_expired`` is true.
 
         ``types`` and ``subjects``, each a string or a non-empty list, select only matching events.
         ``backwards`` reads the newest events first, starting below ``before_offset`` or at the end.
@@ -305,7 +307,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         behind.
         """
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         call = operations.call_options(timeout_ms, min_position, stale)
         return self._queue.run(reads.read(self._handle, selection, max_events, max_bytes, call))
 
@@ -318,6 +322,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
         timeout_ms: int | None = None,
@@ -328,7 +333,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         or a cancellation, the iterator continues where it stopped.
         """
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
 
     def pages(
@@ -340,13 +347,16 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
         timeout_ms: int | None = None,
     ) -> Iterator[Page]:
         """Iterates like ``events``, but over whole pages."""
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
 
     def _iterate(
@@ -366,6 +376,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
+        skip_expired: bool = False,
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
@@ -379,7 +390,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
             frame = client.event_table(visits).to_polars()
         """
         wanted = packed_filter(types, subjects)
-        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        selection = reads.Selection(
+            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+        )
         arguments = selection, page_events, 0, timeout_ms
         return EventTable(lambda: reads.Reader(self._handle, *arguments), attributes)
 
@@ -425,13 +438,14 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        skip_expired: bool = False,
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> Subscription:
         """Delivers the events from an offset on, then each new event as it is committed.
 
-        ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
-        ``SubscriptionState``, from within the loop or ``next_page``::
+        ``types``, ``subjects`` and ``skip_expired`` are as in ``read``. ``on_state`` is called with
+        each new ``SubscriptionState``, from within the loop or ``next_page``::
 
             with client.subscribe(visits) as subscription:
                 for event in subscription:
@@ -440,7 +454,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         wanted = packed_filter(types, subjects)
         opened = self._opener(Subscription, wanted is not None, on_state)
         return self._queue.run(
-            following.subscribe(self._handle, stream_id, from_offset, wanted, timeout_ms, opened)
+            following.subscribe(
+                self._handle, stream_id, from_offset, wanted, skip_expired, timeout_ms, opened
+            )
         )
 
     def _opener(
@@ -460,6 +476,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        skip_expired: bool = False,
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> Follower:
@@ -476,7 +493,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         """
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(Follower, True, on_state)
-        return self._queue.run(following.follow(self._handle, start, wanted, timeout_ms, opened))
+        return self._queue.run(
+            following.follow(self._handle, start, wanted, skip_expired, timeout_ms, opened)
+        )
 
     def reader(
         self,
@@ -487,6 +506,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        skip_expired: bool = False,
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> NamedReader:
@@ -504,7 +524,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(NamedReader, True, on_state)
         return self._queue.run(
-            following.open_reader(self._handle, name, start, wanted, timeout_ms, opened)
+            following.open_reader(
+                self._handle, name, start, wanted, skip_expired, timeout_ms, opened
+            )
         )
 
     def list_readers(self, *, timeout_ms: int | None = None) -> list[ReaderInfo]:

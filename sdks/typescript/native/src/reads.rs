@@ -1,8 +1,8 @@
 //! Reads of one page, and readers of a whole stream.
 
 use kimberlite_ffi::{
-    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KmbReadOptions, kmb_reader_close, kmb_reader_open,
-    kmb_submit_reader_next, kmb_submit_stream_read,
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KmbReadOptions,
+    kmb_reader_close, kmb_reader_open, kmb_submit_reader_next, kmb_submit_stream_read,
 };
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
@@ -20,10 +20,13 @@ fn range(
     before: Option<U64>,
     events: U64,
     bytes: U64,
+    skip_expired: bool,
 ) -> KmbReadOptions {
     KmbReadOptions {
         size: size_of::<KmbReadOptions>() as u32,
-        flags: flag(backwards, KMB_READ_BACKWARDS) | flag(before.is_some(), KMB_READ_BEFORE_OFFSET),
+        flags: flag(backwards, KMB_READ_BACKWARDS)
+            | flag(before.is_some(), KMB_READ_BEFORE_OFFSET)
+            | flag(skip_expired, KMB_READ_SKIP_EXPIRED),
         from_offset: from.0,
         before_offset: before.map_or(0, |offset| offset.0),
         max_events: events.0,
@@ -51,8 +54,10 @@ impl Queue {
         filter: Option<Filter>,
         min_position: U64,
         stale: bool,
+        skip_expired: bool,
     ) -> Started {
-        let range = range(from_offset, backwards, before_offset, max_events, max_bytes);
+        let range =
+            range(from_offset, backwards, before_offset, max_events, max_bytes, skip_expired);
         let (call, tag) = (reading(timeout_ms, min_position, stale), page_tag(tag, zero_copy));
         with_filter(filter, |filter| {
             let options = KmbReadOptions { filter, ..range };
@@ -75,8 +80,10 @@ impl Queue {
         filter: Option<Filter>,
         min_position: U64,
         stale: bool,
+        skip_expired: bool,
     ) -> Either<U64, Failure> {
-        let range = range(from_offset, backwards, before_offset, max_events, max_bytes);
+        let range =
+            range(from_offset, backwards, before_offset, max_events, max_bytes, skip_expired);
         let (each, mut reader) = (reading(timeout_ms, min_position, stale), std::ptr::null_mut());
         let opened = with_filter(filter, |filter| {
             let options = KmbReadOptions { filter, ..range };

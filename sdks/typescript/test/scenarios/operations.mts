@@ -88,9 +88,13 @@ export class Arguments {
     return this.json('from_now') === true ? 'now' : this.number('from_position', 0);
   }
 
+  get reading(): Pick<RangeOptions, 'timeoutMs' | 'skipExpired'> {
+    return { ...this.call, skipExpired: this.json('skip_expired') === true };
+  }
+
   get range(): RangeOptions {
     return {
-      ...this.call,
+      ...this.reading,
       ...this.eventFilter,
       fromOffset: this.number('from_offset'),
       backwards: this.json('backwards') === true,
@@ -257,8 +261,9 @@ const APPEND = ['stream', 'events'];
 const ATTRIBUTES = ['types', 'subjects', 'event_ids', 'times', 'metadata'];
 const FILTER = ['with_types', 'with_subjects'];
 const CHECKS = ['idempotent', 'condition_subjects', 'condition_offsets'];
-const RANGE = ['from_offset', 'backwards', 'before_offset'];
-const FOLLOW = [...FILTER, 'subscription', 'prefix', 'data_classes', 'from_position', 'from_now'];
+const RANGE = ['from_offset', 'backwards', 'before_offset', 'skip_expired'];
+const SUBSCRIBE = [...FILTER, 'subscription', 'skip_expired'];
+const FOLLOW = [...SUBSCRIBE, 'prefix', 'data_classes', 'from_position', 'from_now'];
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
   ...ADMIN_CALLS,
@@ -345,10 +350,10 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   subscribe: {
     required: ['stream'],
-    optional: ['from_offset', 'subscription', ...FILTER],
+    optional: ['from_offset', ...SUBSCRIBE],
     async run(given) {
       const options = {
-        ...given.call,
+        ...given.reading,
         ...given.eventFilter,
         fromOffset: given.number('from_offset', 0) as number,
       };
@@ -411,7 +416,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         offset: given.number('from_offset', 0) as number,
       };
       const from = given.has('from_stream') || given.has('from_offset') ? place : given.from;
-      const options = { ...given.call, ...given.streamFilter, from };
+      const options = { ...given.reading, ...given.streamFilter, from };
       const follower = await this.client(given).follow(options);
       this.subscriptions.set(given.text('subscription', 'sub'), follower);
       return {};
@@ -429,7 +434,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
     required: ['name'],
     optional: FOLLOW,
     async run(given) {
-      const options = { ...given.call, ...given.streamFilter, from: given.from };
+      const options = { ...given.reading, ...given.streamFilter, from: given.from };
       const reader = await this.client(given).reader(given.text('name', ''), options);
       this.subscriptions.set(given.text('subscription', 'sub'), reader);
       return {};

@@ -160,7 +160,7 @@ async fn connect(a: &mut Arguments) -> CallResult {
 /// Subscribes to one stream, follows many, or opens a named reader.
 async fn subscribe(a: &mut Arguments) -> CallResult {
     let (client, options) = (handles::client(a.number())?, options(a));
-    let (of_many, has_name, from) = (a.flag(), a.flag(), place(a));
+    let (of_many, has_name, skip_expired, from) = (a.flag(), a.flag(), a.flag(), place(a));
     let filter = filter(a)?;
     let mut subscribe = match (has_name, of_many) {
         (true, _) => SubscribeOptions::reader(a.text()?, from.position),
@@ -170,7 +170,8 @@ async fn subscribe(a: &mut Arguments) -> CallResult {
     if let Some(filter) = filter {
         subscribe = subscribe.filter(filter);
     }
-    let subscription = client.subscribe_with(subscribe, &options).await?;
+    let subscription =
+        client.subscribe_with(subscribe.skip_expired(skip_expired), &options).await?;
     Ok(CallResponse::of(&[handles::add(Handle::Subscription(subscription.into()))], Vec::new()))
 }
 

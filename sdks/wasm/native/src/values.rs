@@ -36,6 +36,7 @@ pub fn read_options(a: &mut Arguments) -> Result<ReadOptions, Error> {
     let mut options = ReadOptions::default();
     options.from_offset = a.number();
     options.backwards = a.flag();
+    options.skip_expired = a.flag();
     options.before_offset = a.flag().then(|| a.number());
     options.max_events = a.number();
     options.max_bytes = a.number();

@@ -10,11 +10,11 @@ package com.kimberlite;
 public final class ReadOptions {
     /** Reads forwards from the start of the stream, without a filter. */
     public static final ReadOptions DEFAULT =
-            new ReadOptions(0, null, false, null, 0, PackedFilter.NONE, false);
+            new ReadOptions(0, null, 0, null, 0, PackedFilter.NONE, false);
 
     private final long fromOffset;
     private final Long beforeOffset;
-    private final boolean backwards;
+    private final int flags;
     private final Long maxEvents;
     private final long maxBytes;
     private final PackedFilter filter;
@@ -23,14 +23,14 @@ public final class ReadOptions {
     private ReadOptions(
             long fromOffset,
             Long beforeOffset,
-            boolean backwards,
+            int flags,
             Long maxEvents,
             long maxBytes,
             PackedFilter filter,
             boolean zeroCopy) {
         this.fromOffset = fromOffset;
         this.beforeOffset = beforeOffset;
-        this.backwards = backwards;
+        this.flags = flags;
         this.maxEvents = maxEvents;
         this.maxBytes = maxBytes;
         this.filter = filter;
@@ -45,7 +45,7 @@ public final class ReadOptions {
      */
     public ReadOptions withFromOffset(long fromOffset) {
         return new ReadOptions(
-                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -55,8 +55,23 @@ public final class ReadOptions {
      * @return a copy with this option
      */
     public ReadOptions withBackwards(boolean backwards) {
+        return withFlag(Abi.READ_BACKWARDS, backwards);
+    }
+
+    /**
+     * Skips expired events instead of failing with {@link RemovedException}.
+     *
+     * @param skipExpired whether to skip them
+     * @return a copy with this option
+     */
+    public ReadOptions withSkipExpired(boolean skipExpired) {
+        return withFlag(Abi.READ_SKIP_EXPIRED, skipExpired);
+    }
+
+    private ReadOptions withFlag(int flag, boolean isSet) {
+        int changed = isSet ? flags | flag : flags & ~flag;
         return new ReadOptions(
-                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+                fromOffset, beforeOffset, changed, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -69,7 +84,7 @@ public final class ReadOptions {
         return new ReadOptions(
                 fromOffset,
                 AppendOptions.checkOffset(beforeOffset, "beforeOffset"),
-                backwards,
+                flags,
                 maxEvents,
                 maxBytes,
                 filter,
@@ -85,7 +100,7 @@ public final class ReadOptions {
      */
     public ReadOptions withMaxEvents(long maxEvents) {
         return new ReadOptions(
-                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -96,7 +111,7 @@ public final class ReadOptions {
      */
     public ReadOptions withMaxBytes(long maxBytes) {
         return new ReadOptions(
-                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -110,7 +125,7 @@ public final class ReadOptions {
         return new ReadOptions(
                 fromOffset,
                 beforeOffset,
-                backwards,
+                flags,
                 maxEvents,
                 maxBytes,
                 PackedFilter.of(filter),
@@ -128,17 +143,15 @@ public final class ReadOptions {
      */
     public ReadOptions withZeroCopy(boolean zeroCopy) {
         return new ReadOptions(
-                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /** The numbers of the library's options, in order. */
     long[] numbers(long defaultEvents) {
         long events = maxEvents == null ? defaultEvents : maxEvents;
-        int flags =
-                (backwards ? Abi.READ_BACKWARDS : 0)
-                        | (beforeOffset == null ? 0 : Abi.READ_BEFORE_OFFSET);
+        int all = flags | (beforeOffset == null ? 0 : Abi.READ_BEFORE_OFFSET);
         long before = beforeOffset == null ? 0 : beforeOffset;
-        return new long[] {flags, fromOffset, before, events, maxBytes};
+        return new long[] {all, fromOffset, before, events, maxBytes};
     }
 
     PackedFilter filter() {

@@ -13,22 +13,25 @@ import java.util.function.Consumer;
 public final class SubscribeOptions {
     /** Delivers all events from the start. */
     public static final SubscribeOptions DEFAULT =
-            new SubscribeOptions(0, null, PackedFilter.NONE, state -> {});
+            new SubscribeOptions(0, null, PackedFilter.NONE, state -> {}, false);
 
     private final long fromOffset;
     private final Place from;
     private final PackedFilter filter;
     private final Consumer<? super SubscriptionState> onState;
+    private final boolean skipExpired;
 
     private SubscribeOptions(
             long fromOffset,
             Place from,
             PackedFilter filter,
-            Consumer<? super SubscriptionState> onState) {
+            Consumer<? super SubscriptionState> onState,
+            boolean skipExpired) {
         this.fromOffset = fromOffset;
         this.from = from;
         this.filter = filter;
         this.onState = onState;
+        this.skipExpired = skipExpired;
     }
 
     /**
@@ -38,7 +41,7 @@ public final class SubscribeOptions {
      * @return a copy with this option
      */
     public SubscribeOptions withFromOffset(long fromOffset) {
-        return new SubscribeOptions(fromOffset, from, filter, onState);
+        return new SubscribeOptions(fromOffset, from, filter, onState, skipExpired);
     }
 
     /**
@@ -50,7 +53,7 @@ public final class SubscribeOptions {
      */
     public SubscribeOptions withFrom(Place from) {
         return new SubscribeOptions(
-                fromOffset, Objects.requireNonNull(from, "from"), filter, onState);
+                fromOffset, Objects.requireNonNull(from, "from"), filter, onState, skipExpired);
     }
 
     /**
@@ -60,7 +63,8 @@ public final class SubscribeOptions {
      * @return a copy with this option
      */
     public SubscribeOptions withFilter(EventFilter filter) {
-        return new SubscribeOptions(fromOffset, from, PackedFilter.of(filter), onState);
+        return new SubscribeOptions(
+                fromOffset, from, PackedFilter.of(filter), onState, skipExpired);
     }
 
     /**
@@ -73,11 +77,22 @@ public final class SubscribeOptions {
      */
     public SubscribeOptions withOnState(Consumer<? super SubscriptionState> onState) {
         return new SubscribeOptions(
-                fromOffset, from, filter, Objects.requireNonNull(onState, "onState"));
+                fromOffset, from, filter, Objects.requireNonNull(onState, "onState"), skipExpired);
+    }
+
+    /**
+     * Skips expired events instead of failing with {@link RemovedException}.
+     *
+     * @param skipExpired whether to skip them
+     * @return a copy with this option
+     */
+    public SubscribeOptions withSkipExpired(boolean skipExpired) {
+        return new SubscribeOptions(fromOffset, from, filter, onState, skipExpired);
     }
 
     /** The flags, the stream and the offset, then the place if there is one. */
-    long[] numbers(int flags, long stream) {
+    long[] numbers(int scope, long stream) {
+        int flags = scope | (skipExpired ? Abi.SUBSCRIBE_SKIP_EXPIRED : 0);
         if (from == null) {
             return new long[] {flags, stream, fromOffset};
         }

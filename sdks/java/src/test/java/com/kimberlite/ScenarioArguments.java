@@ -92,6 +92,7 @@ final class ScenarioArguments {
                         .withFromOffset(number("from_offset", 0))
                         .withMaxEvents(number(pageSize, Abi.READ_EVENTS))
                         .withMaxBytes(number("max_bytes", 0))
+                        .withSkipExpired(flag("skip_expired"))
                         .withBackwards(flag("backwards"));
         if (left.containsKey("before_offset")) {
             options = options.withBeforeOffset(number("before_offset"));
@@ -100,6 +101,11 @@ final class ScenarioArguments {
         return alwaysFiltered || !filter.equals(EventFilter.ALL)
                 ? options.withFilter(filter)
                 : options;
+    }
+
+    /** Takes the options that every kind of subscription has. */
+    SubscribeOptions subscribeOptions() {
+        return SubscribeOptions.DEFAULT.withSkipExpired(flag("skip_expired"));
     }
 
     /** Takes the options of an append or a transaction. */

@@ -295,8 +295,8 @@ final class ScenarioOperations implements AutoCloseable {
         long from = arguments.number("from_offset", 0);
         String name = arguments.text("subscription", "sub");
         EventFilter filter = arguments.filter();
+        SubscribeOptions plain = arguments.subscribeOptions().withFromOffset(from);
         arguments.done();
-        SubscribeOptions plain = SubscribeOptions.DEFAULT.withFromOffset(from);
         SubscribeOptions options =
                 filter.equals(EventFilter.ALL) ? plain : plain.withFilter(filter);
         subscriptions.put(
@@ -396,7 +396,7 @@ final class ScenarioOperations implements AutoCloseable {
     private Map<String, Object> follow(String operation, ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
         String name = arguments.text("subscription", "sub");
-        SubscribeOptions options = SubscribeOptions.DEFAULT.withFilter(streamFilter(arguments));
+        SubscribeOptions options = arguments.subscribeOptions().withFilter(streamFilter(arguments));
         Place start = Place.before(arguments.number("from_position", 0));
         boolean now = arguments.flag("from_now");
         Place from = now ? Place.NOW : start;
