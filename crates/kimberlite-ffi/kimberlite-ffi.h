@@ -1819,7 +1819,7 @@ typedef struct {
 #define KMB_ERR_TENANT_NOT_FOUND 10
 
 /**
- * The token is missing or unknown.
+ * The token is missing, invalid or expired.
  */
 #define KMB_ERR_AUTH_FAILED 11
 

@@ -91,7 +91,7 @@ const (
 	ErrQueryExecution ErrorCode = 9
 	// ErrTenantNotFound: The tenant does not exist. Create the tenant, or check its id.
 	ErrTenantNotFound ErrorCode = 10
-	// ErrAuthFailed: The token is missing or unknown. Check the token.
+	// ErrAuthFailed: The token is missing, invalid or expired. Check the token.
 	ErrAuthFailed ErrorCode = 11
 	// ErrTimeout: The deadline expired before the call completed. Increase the timeout. An append
 	// may have committed; retry it with the same key.
@@ -189,7 +189,7 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrTenantNotFound:
 		return "TENANT_NOT_FOUND", "The tenant does not exist."
 	case ErrAuthFailed:
-		return "AUTH_FAILED", "The token is missing or unknown."
+		return "AUTH_FAILED", "The token is missing, invalid or expired."
 	case ErrTimeout:
 		return "TIMEOUT", "The deadline expired before the call completed."
 	case ErrInternal:

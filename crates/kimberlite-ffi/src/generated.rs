@@ -39,7 +39,7 @@ pub const KMB_ERR_QUERY_EXECUTION: KmbError = 9;
 /// The tenant does not exist.
 pub const KMB_ERR_TENANT_NOT_FOUND: KmbError = 10;
 
-/// The token is missing or unknown.
+/// The token is missing, invalid or expired.
 pub const KMB_ERR_AUTH_FAILED: KmbError = 11;
 
 /// The deadline expired before the call completed.

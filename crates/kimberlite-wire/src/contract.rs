@@ -848,7 +848,7 @@ pub enum ErrorCode {
     QueryExecution = 9,
     /// The tenant does not exist. Create the tenant, or check its id.
     TenantNotFound = 10,
-    /// The token is missing or unknown. Check the token.
+    /// The token is missing, invalid or expired. Check the token.
     AuthFailed = 11,
     /// The deadline expired before the call completed. Increase the timeout. An append may have committed; retry it with the same key.
     Timeout = 12,
@@ -1045,7 +1045,7 @@ impl ErrorCode {
             ErrorCode::QuerySyntax => "The SQL statement is not valid.",
             ErrorCode::QueryExecution => "The SQL statement failed during execution.",
             ErrorCode::TenantNotFound => "The tenant does not exist.",
-            ErrorCode::AuthFailed => "The token is missing or unknown.",
+            ErrorCode::AuthFailed => "The token is missing, invalid or expired.",
             ErrorCode::Timeout => "The deadline expired before the call completed.",
             ErrorCode::Internal => "An internal error occurred in Kimberlite.",
             ErrorCode::ClusterUnavailable => {

@@ -272,7 +272,7 @@ export class TenantNotFoundError extends KimberliteError {
   }
 }
 
-/** The token is missing or unknown. Check the token. */
+/** The token is missing, invalid or expired. Check the token. */
 export class AuthFailedError extends KimberliteError {
   declare readonly code: 'AUTH_FAILED';
 
@@ -282,7 +282,7 @@ export class AuthFailedError extends KimberliteError {
       name: 'AuthFailedError',
       code: 'AUTH_FAILED',
       number: 11,
-      meaning: "The token is missing or unknown.",
+      meaning: "The token is missing, invalid or expired.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}AUTH_FAILED.html`,
     };

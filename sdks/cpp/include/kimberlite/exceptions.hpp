@@ -85,7 +85,7 @@ class TenantNotFoundError final : public Error {
   explicit TenantNotFoundError(Error error) : Error(std::move(error)) {}
 };
 
-/// The token is missing or unknown. Check the token.
+/// The token is missing, invalid or expired. Check the token.
 class AuthFailedError final : public Error {
  public:
   /// Made by the library, and by tests.

@@ -147,7 +147,7 @@ enum class ErrorCode : std::uint32_t {
   QueryExecution = 9,
   /// The tenant does not exist. Create the tenant, or check its id.
   TenantNotFound = 10,
-  /// The token is missing or unknown. Check the token.
+  /// The token is missing, invalid or expired. Check the token.
   AuthFailed = 11,
   /// The deadline expired before the call completed. Increase the timeout. An append may have
   /// committed; retry it with the same key.

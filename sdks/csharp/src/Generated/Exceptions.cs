@@ -160,7 +160,7 @@ namespace Kimberlite.Client
             "The tenant does not exist.";
     }
 
-    /// <summary>The token is missing or unknown. Check the token.</summary>
+    /// <summary>The token is missing, invalid or expired. Check the token.</summary>
     public sealed class AuthFailedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -172,7 +172,7 @@ namespace Kimberlite.Client
             : base(failure, "AUTH_FAILED", Meaning) { }
 
         private const string Meaning =
-            "The token is missing or unknown.";
+            "The token is missing, invalid or expired.";
     }
 
     /// <summary>The deadline expired before the call completed. Increase the timeout. An append may

@@ -369,14 +369,14 @@ class TenantNotFoundError(KimberliteError):
 
 
 class AuthFailedError(KimberliteError):
-    """The token is missing or unknown.
+    """The token is missing, invalid or expired.
 
     Check the token.
     """
 
     code = 11
     name = "AUTH_FAILED"
-    message = "The token is missing or unknown."
+    message = "The token is missing, invalid or expired."
     retryable = False
 
 

@@ -2,7 +2,7 @@
 package com.kimberlite;
 
 /**
- * The token is missing or unknown.
+ * The token is missing, invalid or expired.
  *
  * <p>Check the token.
  */
@@ -19,6 +19,6 @@ public final class AuthFailedException extends KimberliteException {
     }
 
     AuthFailedException(Failure failure) {
-        super(failure, "AUTH_FAILED", "The token is missing or unknown.");
+        super(failure, "AUTH_FAILED", "The token is missing, invalid or expired.");
     }
 }
