@@ -117,8 +117,21 @@ impl BlockLoader {
 
     /// What readers get instead of a stored block, if it has erased events. REMOVED if compaction
     /// has emptied it after its expiry.
-    #[inline]
+    #[inline(always)]
     pub(super) fn tombstone(
+        &self,
+        stream: &Stream,
+        block: &BlockLocation,
+        stored: &[u8],
+    ) -> Result<Option<Vec<u8>>, Error> {
+        match stream.has_removals() || may_be_compacted(stored) {
+            true => self.derive_tombstone(stream, block, stored),
+            false => Ok(None),
+        }
+    }
+
+    #[cold]
+    fn derive_tombstone(
         &self,
         stream: &Stream,
         block: &BlockLocation,

@@ -1,4 +1,4 @@
-//! Finds the events of a deleted tenant in the log, because the catalogue has forgotten its streams.
+//! Finds a deleted tenant's events in the log, because the catalogue has forgotten its streams.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -71,7 +71,7 @@ pub(crate) struct Retention {
     pub(crate) changed_at: u64,
     /// Set by a restore or a jump in time, until an explicit `expire`.
     pub(crate) is_suspended: bool,
-    /// When the policies of scopes last changed, for at least a day. This includes removed policies,
+    /// When each scope's policy last changed, for at least a day. This includes removed policies,
     /// which can expose a stream to a shorter period.
     changed_ns: BTreeMap<PolicyScope, u64>,
 }

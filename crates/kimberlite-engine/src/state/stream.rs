@@ -185,6 +185,11 @@ impl Stream {
         self.blocks().last_timestamp_ns
     }
 
+    #[inline]
+    pub(crate) fn has_removals(&self) -> bool {
+        self.removed.get().is_some()
+    }
+
     /// Its removed events, if it has any. The committer waits while this is held.
     #[inline]
     pub(crate) fn removed(&self) -> Option<MutexGuard<'_, RemovedEvents>> {
@@ -223,15 +228,18 @@ impl Stream {
     }
 
     /// REMOVED if the event at this offset has expired.
+    #[inline]
     pub(crate) fn check_retained(&self, offset: u64) -> Result<(), Error> {
+        if offset >= self.first_offset() { Ok(()) } else { Err(self.expired(offset)) }
+    }
+
+    #[cold]
+    fn expired(&self, offset: u64) -> Error {
         let (first, name) = (self.first_offset(), &self.identity.name);
-        if offset >= first {
-            return Ok(());
-        }
         let detail = format!(
             "offset {offset} of stream {name:?} has expired; the first retained offset is {first}"
         );
-        Err(Error::new(ErrorCode::Removed, detail).with_value(first))
+        Error::new(ErrorCode::Removed, detail).with_value(first)
     }
 
     /// Sets the chain hash if the stream ends at this offset. Compacted blocks have lost theirs.

@@ -36,7 +36,7 @@ static void contradictory_options(KmbClient *c, uint64_t s) {
   const uint32_t size = sizeof(KmbSubscribeOptions), all = KMB_SUBSCRIBE_ALL_STREAMS;
   const KmbPlace within = {1, 1, 1};
   const KmbSubscribeOptions rejected[] = {
-      {.size = size, .flags = 2},
+      {.size = size, .flags = 1u << 31},
       {.size = size, .stream_id = s, .name = "r", .name_len = 1},
       {.size = size, .stream_id = s, .from = &within},
       {.size = size, .flags = all, .stream_id = s},

@@ -1,4 +1,4 @@
-//! Random appends, holds, removals, compactions and restarts, compared with a model on all read paths.
+//! Random appends, holds, removals, compactions and restarts, compared with a model.
 
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::*;

@@ -1,6 +1,7 @@
 //! Removals during reads, and their effect on retries, conditions and old clients.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_wire::*;
@@ -124,4 +125,47 @@ fn read_only_processes_report_no_damage() {
         );
     }
     assert_eq!((copy.engine.damage().met(), open().texts("s")), (0, "-<b>".into()));
+}
+
+/// Readers that race removals and compactions never report damage, and never see a subject whose
+/// erasure returned before they began.
+#[test]
+fn concurrent_readers() {
+    let site = Site::new(1);
+    let (stream, erased) = (site.packed_stream("s"), AtomicU64::new(0));
+    site.policy(expiring("", 3));
+    let remove = || {
+        for round in 0..u64::from(rounds(12, 500)) {
+            let subjects = (round..round + 5).map(|number| format!("<{number}>"));
+            site.write(stream, &Vec::from_iter(subjects.map(|s| event(&s, &format!("{s:4000}")))));
+            site.pass_hours(1);
+            site.erase(of_subject(&format!("<{round}>"))).unwrap();
+            erased.store(round + 1, Ordering::SeqCst);
+            site.expire().unwrap();
+            site.compact();
+        }
+    };
+    std::thread::scope(|scope| {
+        let remover = scope.spawn(remove);
+        while !remover.is_finished() {
+            let next = erased.load(Ordering::SeqCst);
+            let (gone, first) = (
+                format!("<{}>", next.wrapping_sub(1)),
+                site.count("SELECT first_offset FROM _streams"),
+            );
+            let sql = format!("SELECT text FROM s WHERE subject IN ('{gone}', '<{next}>')");
+            for result in [
+                site.raw_read(stream, first as u64, 500).map(|b| format!("{:?}", block_events(&b))),
+                site.query(&sql).map(|rows| format!("{rows:?}")),
+                site.verify(stream).inspect(|v| assert!(v.valid)).map(|_| String::new()),
+                site.sign().map(|_| String::new()),
+            ] {
+                match result {
+                    Ok(seen) => assert!(!seen.contains(&gone)),
+                    Err(e) => assert!(e.is_retryable() || e.code == ErrorCode::Removed, "{e}"),
+                }
+            }
+        }
+    });
+    assert_eq!(site.engine.damage().met(), 0);
 }

@@ -67,7 +67,7 @@ fn released_data_can_be_removed() {
     }
 }
 
-/// Erasures are clipped to the restored events, and an expiry is repeated only if an erasure followed.
+/// Erasures are clipped to the restored events. An expiry is repeated only before an erasure.
 #[test]
 fn a_restore_reapplies_erasures() {
     let prepare = |subjects| {
