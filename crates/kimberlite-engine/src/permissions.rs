@@ -290,7 +290,10 @@ mod tests {
                 Hello | Query | StreamInfo | Verify | ListStreams | ListReaders
             ) || matches!(
                 operation,
-                Operation::SignLedger | Operation::Prove | Operation::ReadLedger
+                Operation::SignLedger
+                    | Operation::Prove
+                    | Operation::ReadLedger
+                    | Operation::RemovalStatus
             );
             let expected = if may { ErrorCode::Ok } else { ErrorCode::PermissionDenied };
             assert_eq!(code(check(&catalogue, &auditor, operation)), expected, "{operation:?}");

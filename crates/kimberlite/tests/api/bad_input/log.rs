@@ -73,6 +73,8 @@ fn log() {
             && !sequence.admit(EntryKind::Time, last, last, last)
     });
     table.finish(&[
+        ("BlockScan::read", "takes every buffer and index, and returns 0 if it finds nothing"),
+        ("LogReader::scan_blocks", "takes every location; the scan validates what it reads"),
         ("CompactionStep::pause", "takes every duration"),
         ("Compactor::new", "takes every log; the fuzz target `compaction` alters its files"),
         ("Compactor::request", "takes every number"),
