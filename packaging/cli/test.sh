@@ -46,6 +46,7 @@ fi
 kimberlite dev --listen 127.0.0.1:0 >dev.txt &
 pid=$!
 wait_for dev.txt 'Ctrl-C stops it'
+grep -q '^  console   http://' dev.txt || { cat dev.txt >&2; fail "the console is missing"; }
 sed -n 's/^  \(export KIMBERLITE_.*\)/\1/p; /^  echo /p; /^  kimberlite query /p' dev.txt >lines.sh
 [ "$(wc -l <lines.sh)" -eq 3 ] || { cat dev.txt >&2; fail "kimberlite dev printed other commands than expected"; }
 sh -eu lines.sh >shown.txt

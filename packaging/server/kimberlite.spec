@@ -58,6 +58,7 @@ fi
 /usr/lib/systemd/system/kimberlite.service
 /usr/share/bash-completion/completions/*
 /usr/share/fish/vendor_completions.d/*
+/usr/share/kimberlite
 /usr/share/zsh/site-functions/*
 %doc /usr/share/man/man1/*
 %license /usr/share/licenses/{{ name }}

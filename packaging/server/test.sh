@@ -15,6 +15,7 @@ fail() {
   echo "$*" >&2
   exit 1
 }
+[ -s "$1/../share/kimberlite/console/index.html" ] || fail "the console is missing"
 cp "$2" "$work/kimberlite.toml"
 cd "$work"
 unset KIMBERLITE_ADDRESS KIMBERLITE_TENANT KIMBERLITE_TOKEN

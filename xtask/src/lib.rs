@@ -8,6 +8,7 @@ pub mod bench;
 pub mod calls;
 pub mod cluster;
 pub mod compatibility;
+pub mod console;
 pub mod contract;
 pub mod counts;
 pub mod cpp;

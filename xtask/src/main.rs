@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use xtask::{bench, fuzz, native, prove, quickstart, scenario, site, test, wasm};
+use xtask::{bench, console, fuzz, native, prove, quickstart, scenario, site, test, wasm};
 
 const OTHER_COMMANDS: &str = "\
 More commands, each with its own --help:
@@ -33,6 +33,12 @@ enum Command {
     Test(test::Options),
     /// Build the native libraries, the server and the CLI for development, in target/debug.
     Build,
+    /// Build the web console for the server and `kimberlite dev`; needs Node.
+    Console {
+        /// Use the optimized WebAssembly module, which is much smaller.
+        #[arg(long)]
+        release: bool,
+    },
     /// Build the documentation site in target/site; fails on a dead link.
     Site {
         /// Also build the API references; needs Maven and Doxygen.
@@ -71,6 +77,9 @@ fn main() -> ExitCode {
         }
         Command::Test(options) => test::run(root, &options),
         Command::Build => native::build_all(root),
+        Command::Console { release } => {
+            console::install(root, if release { "release" } else { native::PROFILE })
+        }
         Command::Site { references } => site::prepare_and_build(root, references),
         Command::Bench(options) => bench::run_all(root, &options),
         Command::Prove { proof } => prove::run_proof(root, &proof),

@@ -15,7 +15,7 @@ use crate::typescript::{self, NEWEST_NODE, conda_node, script};
 pub const TARGET: &str = "wasm32-unknown-unknown";
 
 /// The profile of the module that ships. The default tests use the unoptimized [`PROFILE`].
-const SHIPPED: &str = "small";
+pub const SHIPPED: &str = "small";
 
 /// The token of the examples' servers.
 const TOKEN: &str = "wasm-token";
@@ -53,7 +53,7 @@ pub fn browser() -> Option<PathBuf> {
 }
 
 /// Builds the module; returns its path.
-fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
+pub fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
     once(&format!("wasm module {profile}"), || {
         let arguments = words!("rustc --lib --locked --package kimberlite-wasm --target {TARGET}");
         let mut build = cross::cargo(root, TARGET, Vec::new(), arguments)?;

@@ -12,9 +12,11 @@ use tracing::{debug, info, warn};
 
 use crate::auth::pending::PendingHandshake;
 use crate::connection::Connection;
+use crate::console::Console;
 use crate::handshake::{self, Authenticated, HandshakeError};
 use crate::metrics::ServerLimit;
 use crate::net::threads::AssignedThread;
+use crate::net::transport::Transport;
 use crate::state::SharedState;
 
 /// Pause after `accept` failed, for example because the process ran out of file descriptors.
@@ -27,12 +29,16 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_millis(200);
 const FILES_RETRY_MS: u32 = 1_000;
 
 /// Accepts connections until the server shuts down.
-pub(crate) async fn accept(shared: Arc<SharedState>, listener: TcpListener) {
+pub(crate) async fn accept(
+    shared: Arc<SharedState>,
+    console: Option<Arc<Console>>,
+    listener: TcpListener,
+) {
     let mut errors = AcceptErrors::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((tcp, peer)) => begin(&shared, tcp, peer),
+                Ok((tcp, peer)) => begin(&shared, console.clone(), tcp, peer),
                 Err(error) => errors.handle(&shared, &listener, &error).await,
             },
             () = shared.shutting_down() => return,
@@ -99,7 +105,12 @@ impl AcceptErrors {
 }
 
 /// Registers a new connection and hands it to an I/O thread.
-fn begin(shared: &Arc<SharedState>, tcp: TcpStream, peer: SocketAddr) {
+fn begin(
+    shared: &Arc<SharedState>,
+    console: Option<Arc<Console>>,
+    tcp: TcpStream,
+    peer: SocketAddr,
+) {
     shared.metrics.accepted.add(1);
     let (handshake, evicted) = shared.handshakes.enter();
     if evicted {
@@ -108,13 +119,14 @@ fn begin(shared: &Arc<SharedState>, tcp: TcpStream, peer: SocketAddr) {
     let task = shared.begin_task();
     let served = shared.clone();
     shared.io_threads.serve(tcp, move |tcp, thread| async move {
-        serve(served, tcp, peer, handshake, thread).await;
+        serve(served, console, tcp, peer, handshake, thread).await;
         drop(task);
     });
 }
 
 async fn serve(
     shared: Arc<SharedState>,
+    console: Option<Arc<Console>>,
     tcp: TcpStream,
     peer: SocketAddr,
     handshake: PendingHandshake,
@@ -141,14 +153,24 @@ async fn serve(
             return handshake::close_websocket(web, ErrorCode::ClusterUnavailable, why).await;
         }
     };
-    drop(handshake);
     match established {
-        Ok(authenticated) => serve_authenticated(shared, authenticated, peer, thread).await,
-        Err(HandshakeError::Refused(error)) => {
-            shared.metrics.refused(&error);
-            info!(%peer, code = error.code.name(), detail = error.detail, "connection refused");
+        Ok(authenticated) => {
+            drop(handshake);
+            serve_authenticated(shared, authenticated, peer, thread).await;
         }
+        Err(HandshakeError::Http(http)) => {
+            // The peer stays among the handshakes, so that downloads cannot keep clients out.
+            let bound = Duration::from_millis(shared.limits.stall_timeout_ms);
+            let response = Box::pin(serve_http(&shared, console, *http, peer));
+            tokio::select! {
+                _ = tokio::time::timeout(bound, response) => {}
+                () = handshake.evicted() => {}
+                () = shared.shutting_down() => {}
+            }
+        }
+        Err(HandshakeError::Refused(error)) => note_refusal(&shared, peer, &error),
         Err(HandshakeError::Disconnected(error)) => {
+            drop(handshake);
             shared.metrics.lost.add(1);
             if error.kind() == io::ErrorKind::InvalidData {
                 info!(%peer, %error, "connection refused: invalid TLS or WebSocket data");
@@ -158,6 +180,24 @@ async fn serve(
             }
         }
     }
+}
+
+fn note_refusal(shared: &SharedState, peer: SocketAddr, error: &Error) {
+    shared.metrics.refused(error);
+    info!(%peer, code = error.code.name(), detail = error.detail, "connection refused");
+}
+
+async fn serve_http(
+    shared: &Arc<SharedState>,
+    console: Option<Arc<Console>>,
+    (transport, request): (Transport, hyper::Request<()>),
+    peer: SocketAddr,
+) -> io::Result<()> {
+    if let Some(console) = console {
+        return console.serve(shared, transport, request, peer).await;
+    }
+    note_refusal(shared, peer, &Error::protocol("the client uses HTTP"));
+    handshake::refuse_http(shared, transport).await
 }
 
 async fn serve_authenticated(

@@ -68,6 +68,8 @@ pub(crate) enum HandshakeError {
     Refused(Error),
     /// The peer disconnected or its TLS was unacceptable.
     Disconnected(io::Error),
+    /// The peer sent an HTTP request other than an upgrade, and awaits a response.
+    Http(Box<(Transport, hyper::Request<()>)>),
 }
 
 impl From<io::Error> for HandshakeError {
@@ -151,24 +153,49 @@ async fn open(shared: &Arc<SharedState>, mut tcp: TcpStream) -> Result<Transport
     }
 }
 
-/// Upgrades to WebSocket if the HTTP request asks for it; any other request gets an explanation.
+/// Upgrades to WebSocket if the HTTP request asks for it.
 async fn upgrade(
     shared: &Arc<SharedState>,
     mut transport: Transport,
     received: &[u8],
 ) -> Result<Transport, HandshakeError> {
-    let (response, why) = if matches!(transport, Transport::Plain(_)) && !shared.allow_plaintext {
-        (TLS_ONLY_RESPONSE, "the client uses HTTP without TLS, but this server accepts TLS only")
-    } else {
-        match websocket::accept(transport, received).await? {
-            Ok(socket) => return Ok(Transport::WebSocket(Box::new(socket))),
-            Err(other) => transport = other,
-        }
-        (HTTP_RESPONSE, "the client uses HTTP")
-    };
-    transport.write_all(response).await?;
+    if matches!(transport, Transport::Plain(_)) && !shared.allow_plaintext {
+        transport.write_all(TLS_ONLY_RESPONSE).await?;
+        linger(shared, &mut transport).await;
+        let why = "the client uses HTTP without TLS, but this server accepts TLS only";
+        return Err(HandshakeError::Refused(Error::protocol(why)));
+    }
+    match websocket::accept(transport, received).await? {
+        Ok(socket) => Ok(Transport::WebSocket(Box::new(socket))),
+        Err(other) => Err(HandshakeError::Http(Box::new(other))),
+    }
+}
+
+/// Responds to an HTTP request if the server has no console.
+pub(crate) async fn refuse_http(shared: &SharedState, mut transport: Transport) -> io::Result<()> {
+    transport.write_all(HTTP_RESPONSE).await?;
     linger(shared, &mut transport).await;
-    Err(HandshakeError::Refused(Error::protocol(why)))
+    Ok(())
+}
+
+/// Authenticates the token of an HTTP request like that of a hello. Unlike a hello, it does not
+/// wait for a leader.
+pub(crate) async fn http_caller(
+    shared: &Arc<SharedState>,
+    token: &str,
+    tenant_id: u64,
+    peer: SocketAddr,
+) -> Result<Arc<Caller>, Error> {
+    let hello = HelloRequest {
+        protocol_version: PROTOCOL_VERSION,
+        tenant_id,
+        auth_token: token.into(),
+        ..HelloRequest::default()
+    };
+    let patience = Duration::from_millis(shared.limits.handshake_timeout_ms);
+    let grant = authenticate(shared, &hello, peer, patience).await?;
+    check_tenant(shared, tenant_id, &grant.rights)?;
+    grant.rights.caller(&shared.engine, tenant_id, PROTOCOL_VERSION)
 }
 
 /// Whether the bytes may be the beginning of an HTTP request.

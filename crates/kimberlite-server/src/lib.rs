@@ -27,8 +27,9 @@ extern crate self as kimberlite_server;
 //    threads, the other members.
 // 4. `state`: those and the engine, shared by all connections.
 // 5. `handshake`, `connection`: a client before and after its hello.
-// 6. `accept`, `admin`, `config_audit`, `certificate_monitor`, `oidc_refresh`: the client port, the
-//    admin port, audit records of configuration changes, certificate expiry, and a provider's keys.
+// 6. `admin`, `console`, `accept`, `config_audit`, `certificate_monitor`, `oidc_refresh`: the admin
+//    port, the web console, the client port, audit records of configuration changes, certificate
+//    expiry, and a provider's keys.
 // 7. `server`: starts, reloads and stops it all.
 //
 // The binary, `args` and `command`, uses only what this library exports.
@@ -44,6 +45,7 @@ mod cluster;
 mod config;
 mod config_audit;
 mod connection;
+mod console;
 mod handshake;
 mod key_reload;
 mod log_output;
@@ -59,9 +61,10 @@ mod token;
 mod truncate;
 
 pub use config::{
-    AdminConfig, AuditConfig, ClusterConfig, ConfigText, EncryptionConfig, LimitsConfig, LogConfig,
-    LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig, ServerConfig, ServerSettings,
-    SigningConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
+    AdminConfig, AuditConfig, ClusterConfig, ConfigText, ConsoleConfig, EncryptionConfig,
+    LimitsConfig, LogConfig, LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig,
+    ServerConfig, ServerSettings, SigningConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig,
+    parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -19,6 +19,7 @@ use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
 use crate::config::{ClusterConfig, Problems, ServerConfig, ServerSettings, addresses};
 use crate::config_audit::ConfigAudit;
+use crate::console::Console;
 use crate::key_reload::KeyReload;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
@@ -39,6 +40,7 @@ pub struct Server {
     /// The configuration at startup, to find changes that a reload does not apply.
     started_with: ServerSettings,
     config_audit: ConfigAudit,
+    console: Option<Arc<Console>>,
     addresses: Vec<SocketAddr>,
     admin_addresses: Vec<SocketAddr>,
     /// The tasks that accept connections; they end with the server.
@@ -94,15 +96,20 @@ impl Server {
         runtimes.first().spawn(monitor_certificates(shared.clone()));
         runtimes.first().spawn(refresh_keys(shared.clone()));
         let config_audit = ConfigAudit::start(&shared, &config, runtimes.first());
+        let checks = Arc::new(HealthChecks::new(&config));
+        let console = Console::load(&config, &checks);
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
         let mut listening = Vec::new();
         for (listener, _) in listeners {
-            listening.push(runtimes.first().spawn(accept(shared.clone(), listener)));
+            listening.push(runtimes.first().spawn(accept(
+                shared.clone(),
+                console.clone(),
+                listener,
+            )));
         }
         let admin_listeners = listen::listen(admin_sockets)?;
         let admin_addresses = admin_listeners.iter().map(|(_, address)| *address).collect();
-        let checks = Arc::new(HealthChecks::new(&config));
         for (listener, _) in admin_listeners {
             let serving = http::serve(shared.clone(), checks.clone(), listener);
             listening.push(runtimes.first().spawn(serving));
@@ -113,6 +120,7 @@ impl Server {
             shared,
             started_with,
             config_audit,
+            console,
             addresses,
             admin_addresses,
             listening,
@@ -135,6 +143,13 @@ impl Server {
     /// Every address of the admin port.
     pub fn admin_addrs(&self) -> &[SocketAddr] {
         &self.admin_addresses
+    }
+
+    /// The URL of the web console. The error says that it is disabled, or how to install its files.
+    pub fn console_url(&self) -> Result<String, Error> {
+        let console =
+            self.console.as_ref().ok_or_else(|| Error::invalid("console.enabled is false"))?;
+        console.url(self.local_addr(), self.started_with.tls.is_some())
     }
 
     /// Accounted bytes: of in-flight requests, and buffered for connections.
@@ -243,6 +258,7 @@ impl Server {
         let keys = KeyReload::prepare(self.engine(), &self.started_with, &config.encryption);
         let keys = keys.inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
         self.shared.reload(config)?;
+        self.console.iter().for_each(|console| console.reload(config));
         log_notes(config);
         if let (Some(thread), Some(tls)) = (&self.member_thread, tls) {
             thread.set_tls(tls);

@@ -13,7 +13,7 @@ use crate::needs::{
 };
 use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::run::ScenarioOptions;
-use crate::{compatibility, cpp, csharp, fuzz, go, java, native, once, prove, python};
+use crate::{compatibility, console, cpp, csharp, fuzz, go, java, native, once, prove, python};
 use crate::{quickstart, rust, scenario, site, typescript, wasm, wine};
 
 /// When a part runs without being named.
@@ -87,6 +87,8 @@ pub static PARTS: &[Part] = {
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
         part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
         part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
+        part(Default, "console", "the web console in Chromium", |root| console::test(root, false))
+            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Default, "csharp", "C# tests", csharp::test).needing(&[DOTNET]),
         scenarios(Default, "scenarios", "shared scenarios in every SDK", false),
         part(Default, "cpp", "C++ tests", cpp::test).needing(&[CPP, CMAKE, GTEST, JSON]),
@@ -104,6 +106,7 @@ pub static PARTS: &[Part] = {
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
         part(Check, "oidc-lint", "types of the test provider", oidc::lint).needing(&[NODE]),
+        part(Check, "console-lint", "style and types", console::lint).needing(&[NODE, WASM]),
         part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
         part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
             CPP,
@@ -142,6 +145,8 @@ pub static PARTS: &[Part] = {
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
         part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),
+        part(Long, "console-long", "the console on large data", |root| console::test(root, true))
+            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         scenarios(Long, "mutants", "falsified scenarios, which must all fail", true),
         part(Long, "c-sanitizers", "Valgrind and sanitizers", |root| {
             c(root, &["valgrind", "asan"])

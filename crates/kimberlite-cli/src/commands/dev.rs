@@ -6,7 +6,7 @@ use std::time::Duration;
 use kimberlite::{Config, Role};
 use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, new_token};
 
-use super::dev_cluster;
+use super::{dev_cluster, dev_demo};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, note};
 use crate::signals::Signals;
@@ -19,12 +19,13 @@ const FAILURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs a development server
 ///
-/// Prints connection instructions for each language and runs until Ctrl-C. Without --data-dir, the
-/// database is stored in a temporary directory that is removed on exit. Use `kimberlite-server` in
-/// production.
+/// Prints the web console's address and connection instructions for each language, and runs until
+/// Ctrl-C. Without --data-dir, the database is stored in a temporary directory that is removed on
+/// exit. Use `kimberlite-server` in production.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite dev
+  kimberlite dev --demo
   kimberlite dev --data-dir ./clinic --listen 127.0.0.1:7000
   kimberlite dev --token-file token.txt
   kimberlite dev --members 3")]
@@ -53,6 +54,10 @@ pub(crate) struct Args {
     /// Enables erasure and expiry, and gives the token allow_removal
     #[arg(long)]
     allow_removal: bool,
+
+    /// Loads a small synthetic clinic, and enables signing and erasure
+    #[arg(long, conflicts_with = "data_dir")]
+    demo: bool,
 }
 
 /// Runs the server until a signal arrives.
@@ -67,9 +72,11 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         None => vec![start_single(args, config)?],
         Some(count) => signals.interruptible(start_members(args, config, count, &token)).await?,
     };
+    let demo = signals.interruptible(load_demo(args, &servers, &token)).await?;
+    let greeting = greeting(args, &folder, &servers, &token, &demo);
     let mut out = Output::stdout();
     // The reader may have closed the pipe; the server runs anyway.
-    let _ = out.text(&greeting(args, &folder, &servers, &token)).and_then(|()| out.flush());
+    let _ = out.text(&greeting).and_then(|()| out.flush());
     let failure = wait_until_stopped(&servers, signals).await;
     note("shutting down");
     let stop = move || {
@@ -128,6 +135,19 @@ async fn start_members(
     Ok(servers)
 }
 
+/// Loads the demo if it was requested. Returns its lines of the greeting.
+async fn load_demo(args: &Args, servers: &[Server], token: &str) -> CliResult<String> {
+    if !args.demo {
+        return Ok(String::new());
+    }
+    let client = Config::new(addresses(servers)).tenant(args.tenant).token(token);
+    let key = dev_demo::load(servers, client).await?;
+    Ok(format!(
+        "  demo      a synthetic clinic; in the console, find the subject patient/7\n  \
+         proofs    {key}   (public key)\n"
+    ))
+}
+
 fn addresses(servers: &[Server]) -> Vec<String> {
     servers.iter().map(|server| server.local_addr().to_string()).collect()
 }
@@ -168,7 +188,8 @@ fn config(args: &Args, folder: &DataFolder, token: &str) -> CliResult<ServerConf
 
 fn settings(args: &Args, config: ServerConfig) -> ServerSettings {
     let mut settings = ServerSettings::from(config);
-    if args.allow_removal {
+    settings.console.enabled = true;
+    if args.allow_removal || args.demo {
         settings.removal.enabled = true;
         settings.removal_tokens = settings.tokens.clone();
     }
@@ -217,7 +238,13 @@ impl DataFolder {
 }
 
 /// How to connect from each language.
-fn greeting(args: &Args, folder: &DataFolder, servers: &[Server], token: &str) -> String {
+fn greeting(
+    args: &Args,
+    folder: &DataFolder,
+    servers: &[Server],
+    token: &str,
+    demo: &str,
+) -> String {
     // Every client takes several addresses in one text.
     let (address, tenant) = (addresses(servers).join(","), args.tenant);
     let cluster = if args.members.is_some() { "  kimberlite cluster status\n" } else { "" };
@@ -228,7 +255,8 @@ fn greeting(args: &Args, folder: &DataFolder, servers: &[Server], token: &str) -
   tenant    {tenant}
   token     {token}   (admin of every tenant, for development)
   database  {database}
-
+  console   {console}
+{demo}
 Shell
   export KIMBERLITE_ADDRESS={address} KIMBERLITE_TENANT={tenant} KIMBERLITE_TOKEN={token}
   echo 'hello' | kimberlite append greetings --create non-phi
@@ -251,5 +279,6 @@ Ctrl-C stops it.
 ",
         version = env!("CARGO_PKG_VERSION"),
         database = folder.description(),
+        console = servers[0].console_url().unwrap_or_else(|error| error.detail),
     )
 }

@@ -9,6 +9,7 @@ pub(crate) mod bench;
 pub(crate) mod cluster;
 pub(crate) mod dev;
 mod dev_cluster;
+mod dev_demo;
 pub(crate) mod erase;
 pub(crate) mod expire;
 pub(crate) mod export;

@@ -67,6 +67,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         }
         None => {}
     }
+    if config.console.enabled
+        && let Err(error) = server.console_url()
+    {
+        warn!("the console is unavailable: {}", error.detail);
+    }
     announce(&server, &config, development.as_ref());
     if let Some(file) = &args.port_file {
         // Whoever waits for the file then finds all startup messages in the log.
@@ -169,6 +174,9 @@ fn announce(server: &Server, config: &ServerSettings, development: Option<&Devel
     let tenant = config.tenants.first().map_or(String::new(), |id| format!(" as tenant {id}"));
     for address in server.admin_addrs() {
         text += &format!("  admin     http://{address}/metrics, /healthz, /readyz\n");
+    }
+    if let Ok(url) = server.console_url() {
+        text += &format!("  console   {url}\n");
     }
     text += &format!("Connect to {scheme}{}{tenant} with the token.\n", server.local_addr());
     print_greeting(text);

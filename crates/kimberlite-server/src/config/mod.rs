@@ -6,6 +6,7 @@ pub(crate) mod addresses;
 mod bounds;
 mod check;
 mod cluster;
+pub(crate) mod console;
 mod data_dir;
 mod differences;
 mod encryption;
@@ -35,6 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::token::{Tenants, TokenHash};
 
 pub use cluster::ClusterConfig;
+pub use console::ConsoleConfig;
 pub use encryption::EncryptionConfig;
 pub use file::TEMPLATE;
 pub use oidc::OidcConfig;

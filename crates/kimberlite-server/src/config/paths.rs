@@ -39,6 +39,7 @@ pub(super) fn resolve(config: &mut ServerSettings, file: &Path) {
     resolve_option("cluster.key_file", &mut config.cluster.key_file);
     resolve_option("cluster.ca_file", &mut config.cluster.ca_file);
     resolve_option("oidc.ca_file", &mut config.oidc.ca_file);
+    resolve_option("console.directory", &mut config.console.directory);
     config.notes.extend(notes);
     resolve_keys(&mut config.encryption.key_file, &mut config.encryption.key_command, &folder);
     resolve_keys(&mut config.signing.key_file, &mut config.signing.key_command, &folder);

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
+use super::console::ConsoleConfig;
 use super::encryption::EncryptionConfig;
 use super::oidc::OidcConfig;
 use super::problems::Problems;
@@ -32,6 +33,8 @@ pub struct ServerSettings {
     pub encryption: EncryptionConfig,
     /// Erasure and expiry. Changes need a restart.
     pub removal: RemovalConfig,
+    /// The web console. Changes need a restart.
+    pub console: ConsoleConfig,
     /// Single sign-on.
     pub oidc: OidcConfig,
 }
@@ -94,6 +97,7 @@ impl ServerSettings {
     pub(crate) fn find_problems(&self, problems: &mut Problems) {
         self.oidc.find_problems(&self.base, problems);
         self.base.find_problems(problems);
+        self.console.find_problems(self.oidc.is_on(), problems);
         self.removal.find_problems(problems);
         self.encryption.find_problems(&self.base, problems);
         for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {

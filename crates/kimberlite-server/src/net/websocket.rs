@@ -11,15 +11,15 @@ use kimberlite_wire::{ErrorCode, limit};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::{create_response, write_response};
-use tokio_tungstenite::tungstenite::http::{Method, Request, Version};
+use tokio_tungstenite::tungstenite::http::{Method, Request, Uri, Version};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use crate::truncate::truncated;
 
-/// Limits of an HTTP request's head; browsers need about a tenth of them.
-const MAX_HEAD_BYTES: usize = 16 << 10;
+/// Limits of an HTTP request's head, which can contain a token.
+const MAX_HEAD_BYTES: usize = (16 << 10) + limit::TOKEN_BYTES as usize;
 const MAX_FIELDS: usize = 100;
 
 /// The longest message to a client, and so roughly what a connection buffers for one that does not
@@ -43,11 +43,11 @@ pub(crate) struct WebSocket<S> {
 }
 
 /// Accepts a WebSocket upgrade whose first bytes have already been received. The inner error
-/// returns the transport of any other HTTP request, without a response.
+/// returns any other HTTP request and its transport, without a response.
 pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     mut transport: S,
     received: &[u8],
-) -> io::Result<Result<WebSocket<S>, S>> {
+) -> io::Result<Result<WebSocket<S>, (S, Request<()>)>> {
     let mut buffer = BytesMut::from(received);
     let (request, head_bytes) = loop {
         match parse(&buffer)? {
@@ -61,7 +61,7 @@ pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
             None => {}
         }
     };
-    let Ok(response) = create_response(&request) else { return Ok(Err(transport)) };
+    let Ok(response) = create_response(&request) else { return Ok(Err((transport, request))) };
     let mut upgrade = Vec::new();
     write_response(&mut upgrade, &response).map_err(|e| invalid(&e.to_string()))?;
     transport.write_all(&upgrade).await?;
@@ -117,7 +117,8 @@ fn parse(received: &[u8]) -> io::Result<Option<(Request<()>, usize)>> {
     let method = head.method.and_then(|method| method.parse::<Method>().ok()).unwrap_or_default();
     // Older HTTP versions have no upgrade.
     let version = if head.version == Some(1) { Version::HTTP_11 } else { Version::HTTP_10 };
-    let mut request = Request::builder().method(method).version(version);
+    let uri = head.path.and_then(|path| path.parse::<Uri>().ok()).unwrap_or_default();
+    let mut request = Request::builder().uri(uri).method(method).version(version);
     for field in head.headers.iter() {
         request = request.header(field.name, field.value);
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
+use xtask::console;
 use xtask::files::{self, named};
 use xtask::process::{cmd, quiet, target as target_folder};
 use xtask::targets::Target;
@@ -100,6 +101,10 @@ fn layer(tree: &Path, work: &Path, layout: &Path) -> Result<(Value, String), Str
     }
     for name in LICENSES {
         files::copy(&tree.join(name), &top.join("usr/share/licenses").join(NAME).join(name))?;
+    }
+    let installed = top.join("usr").join(console::DIRECTORY);
+    for entry in archive::entries(&tree.join(console::DIRECTORY), "")? {
+        files::copy(&entry.path, &installed.join(entry.name))?;
     }
     files::write(&top.join(CA_BUNDLE), &ca_bundle())?;
     files::write(&top.join("usr/share/licenses/ca-certificates/LICENSE"), CA_LICENSE)?;
@@ -239,6 +244,7 @@ mod tests {
             quiet(cmd!("{cc} {flag} main.c -o {name}").current_dir(tree.join("bin")))?;
         }
         LICENSES.iter().try_for_each(|name| files::write(&tree.join(name), name))?;
+        files::write(&tree.join(console::DIRECTORY).join("index.html"), "")?;
         pack_one(&tree, NAME, "amd64", work, &work.join("image.tar"))?;
         Ok(work.join("image.tar"))
     }
@@ -251,6 +257,7 @@ mod tests {
         assert_eq!(digest(&path), digest(&image(other.path(), "-static").unwrap()));
         let opened = opened.path();
         quiet(cmd!("env").arg(unpack(&path, opened).unwrap().join("usr/bin/kimberlite"))).unwrap();
+        assert!(opened.join("root/usr/share/kimberlite/console/index.html").is_file());
         let bundle = files::read(&opened.join("root").join(CA_BUNDLE)).unwrap();
         assert!(bundle.matches("-----BEGIN CERTIFICATE-----\nMII").count() > 50);
         let mut layer = tar::Archive::new(File::open(opened.join("layer.tar")).unwrap());

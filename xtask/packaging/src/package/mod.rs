@@ -88,8 +88,10 @@ impl Package {
     /// The tools that it is made with.
     fn needs(&self) -> impl Iterator<Item = &'static Need> {
         let own: &[Toolchain] = match self {
-            Package::C | Package::Cli => &[],
-            Package::System | Package::Image if cfg!(target_os = "linux") => &[system::NEEDS],
+            Package::C => &[],
+            Package::System | Package::Image if cfg!(target_os = "linux") => {
+                &[system::NEEDS, NODE, WASM]
+            }
             Package::System | Package::Image => &[],
             Package::Cpp => &[needs::CPP, cpp::CMAKE],
             Package::Python => &[PYTHON],
@@ -97,7 +99,7 @@ impl Package {
             Package::Typescript => &[NODE],
             Package::Java => &[JAVA],
             Package::Csharp => &[DOTNET],
-            Package::Wasm => &[NODE, WASM],
+            Package::Wasm | Package::Cli => &[NODE, WASM],
         };
         C.iter().chain(own.iter().copied().flatten())
     }

@@ -28,6 +28,13 @@ pub fn write(root: &Path, crates: &[&str], triples: &[&str], package: &Path) -> 
     let name = archive::file_name(package)?;
     let mut direct: Vec<String> = crates.iter().map(|name| linked::key_of_own(name)).collect();
     direct.retain(|key| all.contains_key(key));
+    let mut components: Vec<Value> = all.iter().map(|(key, c)| describe(key, c)).collect();
+    if crates.contains(&"kimberlite-server") {
+        for (key, component) in console_packages(root)? {
+            direct.push(key);
+            components.push(component);
+        }
+    }
     let mut dependencies = vec![json!({ "ref": name, "dependsOn": direct })];
     dependencies
         .extend(all.iter().map(|(key, c)| json!({ "ref": key, "dependsOn": c.dependencies })));
@@ -50,10 +57,32 @@ pub fn write(root: &Path, crates: &[&str], triples: &[&str], package: &Path) -> 
             },
             "properties": targets.collect::<Vec<_>>(),
         },
-        "components": all.iter().map(|(key, c)| describe(key, c)).collect::<Vec<_>>(),
+        "components": components,
         "dependencies": dependencies,
     });
     files::write(&path(package), &format!("{bom:#}\n"))
+}
+
+/// The keys and descriptions of the npm packages that the web console depends on.
+fn console_packages(root: &Path) -> Result<Vec<(String, Value)>, String> {
+    let text = files::read(&root.join("console/package-lock.json"))?;
+    let lock: Value = serde_json::from_str(&text).map_err(|e| e.to_string())?;
+    let packages = lock["packages"].as_object().ok_or("the console's lock file has no packages")?;
+    let shipped = packages.iter().filter(|(_, package)| package.get("dev").is_none());
+    let described = shipped.filter_map(|(path, package)| {
+        let (name, version) = (path.rsplit_once("node_modules/")?.1, package["version"].as_str()?);
+        let purl = format!("pkg:npm/{}@{version}", name.replace('@', "%40"));
+        let component = json!({
+            "type": "library",
+            "bom-ref": purl,
+            "name": name,
+            "version": version,
+            "purl": purl,
+            "licenses": [{ "expression": package["license"] }],
+        });
+        Some((purl, component))
+    });
+    Ok(described.collect())
 }
 
 /// A UUID of version 8, made of the package's hash.
@@ -86,6 +115,14 @@ mod tests {
 
     use super::linked::tests::root;
     use super::*;
+
+    /// The console's libraries are listed, but not its test tools.
+    #[test]
+    fn it_lists_the_console_packages() {
+        let packages = console_packages(root()).unwrap();
+        let has = |part: &str| packages.iter().any(|(purl, _)| purl.contains(part));
+        assert!(has("pkg:npm/%40codemirror/view@6.") && !has("playwright"));
+    }
 
     /// The SBOM names the package by its hash and has the components of all its targets, each of
     /// which something depends on.

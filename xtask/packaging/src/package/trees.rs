@@ -8,11 +8,11 @@ use xtask::cross;
 use xtask::native::Artifact;
 use xtask::process::{cmd, quiet, run, words};
 use xtask::targets::Target;
-use xtask::{files, native};
+use xtask::{console, files, native, wasm};
 
 use super::builds::Builds;
-use super::contents::{licences, readme};
-use super::{VERSION, archive, cpp, static_library};
+use super::contents::{NOTICES, licences, readme};
+use super::{VERSION, archive, cpp, notices, npm, static_library};
 
 /// Where completions are looked for below a prefix such as /usr/local.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -106,6 +106,7 @@ pub fn programs(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<P
         builds.copy_stripped(target, &built.join(&name), &tree.join("bin").join(&name))?;
     }
     licences(root, Artifact::Programs, target, &tree)?;
+    add_console(builds, &tree)?;
     files::copy(&root.join("packaging/cli/README.md"), &tree.join("README.md"))?;
     if target.is_linux() {
         for name in ["account.sh", "kimberlite.service", "kimberlite.toml"] {
@@ -122,6 +123,18 @@ pub fn programs(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<P
         files::write(&tree.join(path), &text)?;
     }
     Ok(tree)
+}
+
+/// Adds the web console, and appends the notices of its JavaScript and its module.
+fn add_console(builds: &Builds<'_>, tree: &Path) -> Result<(), String> {
+    let directory = console::build(builds.root, builds.profile, tree)?;
+    let parts = [
+        files::read(&tree.join(NOTICES))?,
+        "The web console contains the following software.\n".into(),
+        files::read(&directory.join("licenses.txt"))?,
+        notices::text(builds.root, &[npm::WASM_CRATE], wasm::TARGET)?,
+    ];
+    files::write(&tree.join(NOTICES), &parts.join("\n"))
 }
 
 pub fn test_script(root: &Path, name: &str, unpacked: &Path) -> Result<(), String> {

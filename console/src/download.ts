@@ -1,0 +1,26 @@
+/** Files for the user. Their names never contain a subject, because browsers keep a history. */
+
+/** Some browsers read the URL only after the user has chosen where to save the file. */
+const URL_LIFETIME_MS = 60_000;
+
+export function download(name: string, parts: BlobPart[]): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(new Blob(parts, { type: 'application/octet-stream' }));
+  link.download = name;
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), URL_LIFETIME_MS);
+}
+
+export type CsvValue = string | number | bigint | boolean | null;
+
+function csvField(value: CsvValue): string {
+  if (typeof value !== 'string') return String(value ?? '');
+  // Spreadsheets evaluate these as formulas even inside quotes.
+  const isFormula = /^[\t\r\n]|^[\s\p{Cc}]*[=+\-@＝＋－＠]/u.test(value);
+  return `"${isFormula ? "'" : ''}${value.replaceAll('"', '""')}"`;
+}
+
+/** Formats RFC 4180 CSV, with the byte order mark that Excel needs to recognize UTF-8. */
+export function csv(rows: readonly (readonly CsvValue[])[]): string {
+  return `\ufeff${rows.map((row) => `${row.map(csvField).join(',')}\r\n`).join('')}`;
+}

@@ -1,0 +1,105 @@
+import type { ReaderInfo } from '@kimberlite/wasm';
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useSession } from '../auth/session.js';
+import { count, duration } from '../format.js';
+import { type Member, type ServerHealth, fetchHealth } from '../server.js';
+import { useLoad } from '../ui/hooks.js';
+import { Badge, Loaded } from '../ui/parts.js';
+import { type Column, ListTable, Table } from '../ui/table.js';
+import { RemovalProgress } from './removal.js';
+import { summarize } from './summary.js';
+import { Verification } from './verification.js';
+
+const MEMBERS: Column<Member>[] = [
+  ['Address', (member) => member.address],
+  ['Role', (member) => (member.isLeader ? 'Leader' : member.isVoter ? 'Voter' : 'Learner')],
+  [
+    'State',
+    ({ isReachable, problem }) =>
+      isReachable ? (
+        <Badge tone={problem ? 'warn' : 'good'}>{problem || 'Reachable'}</Badge>
+      ) : (
+        <Badge tone="bad">Unreachable</Badge>
+      ),
+  ],
+  ['Version', (member) => member.version],
+  ['Position', (member) => (member.position > 0 ? count(member.position) : 'Unknown'), 'number'],
+];
+
+const READERS: Column<ReaderInfo>[] = [
+  ['Name', (reader) => reader.name],
+  ['Principal', (reader) => reader.principal],
+  [
+    'State',
+    ({ isActive }) => (
+      <Badge tone={isActive ? 'good' : 'plain'}>{isActive ? 'Active' : 'Idle'}</Badge>
+    ),
+  ],
+  ['Events behind', (reader) => count(reader.lagEvents), 'number'],
+  ['Time behind', (reader) => duration(reader.lagMs), 'number'],
+];
+
+export function Health(): VNode {
+  const { client, tenant, token, role } = useSession();
+  const [round, setRound] = useState(0);
+  const status = useLoad(async () => fetchHealth(tenant, await token()), [round]);
+  const readers = useLoad(
+    async (signal) => (await client.readers({ signal })).sort((a, b) => b.lagMs - a.lagMs),
+    [round],
+  );
+  // Merely opening this screen should not put refusals into the audit trail.
+  const hasAudit = role === 'Admin' || role === 'Auditor';
+  return (
+    <>
+      <div class="heading">
+        <h1>Health</h1>
+        <button onClick={() => setRound(round + 1)}>Refresh</button>
+      </div>
+      <Loaded from={status}>
+        {(health) =>
+          health ? (
+            <Server health={health} />
+          ) : (
+            <p class="notice plain">Only admins of all tenants can see the server’s health.</p>
+          )
+        }
+      </Loaded>
+      <h2>Named readers</h2>
+      <Loaded from={readers}>
+        {(rows) => (
+          <ListTable
+            label="Named readers"
+            columns={READERS}
+            rows={rows}
+            empty="There are no named readers."
+          />
+        )}
+      </Loaded>
+      <Verification hasAudit={hasAudit} />
+      {hasAudit && <RemovalProgress key={round} />}
+    </>
+  );
+}
+
+function Server({ health }: { health: ServerHealth }): VNode {
+  return (
+    <>
+      <div class="tiles">
+        {Object.entries(summarize(health, Date.now())).map(([title, [tone, headline, detail]]) => (
+          <section class={`card ${tone}`} aria-label={title}>
+            <h2>{title}</h2>
+            <strong>{headline}</strong>
+            <small>{detail}</small>
+          </section>
+        ))}
+      </div>
+      {health.members.length > 0 && (
+        <>
+          <h2>Members</h2>
+          <Table label="Members" columns={MEMBERS} rows={health.members} empty="" />
+        </>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,113 @@
+/** One event: its table cells, its details and its proof. */
+
+import { PermissionDeniedError, type StreamEvent } from '@kimberlite/wasm';
+import type { VNode } from 'preact';
+import { useSession } from '../auth/session.js';
+import { download } from '../download.js';
+import { bytesText, exactTime, indented, size, visible } from '../format.js';
+import { useAction, useLoad } from '../ui/hooks.js';
+import { Dialog, Facts, Failure, Loaded } from '../ui/parts.js';
+
+export const ERASED_TYPE = 'kimberlite.erased';
+export const PREVIEW_BYTES = 200;
+const DETAIL_BYTES = 64_000;
+
+export interface EventAddress {
+  readonly stream: string;
+  readonly offset: number;
+}
+
+export function OpenEvent(props: EventAddress & { onOpen: (event: EventAddress) => void }): VNode {
+  const { stream, offset, onOpen } = props;
+  return (
+    <button
+      class="link"
+      aria-label={`View event ${offset} of ${stream}`}
+      onClick={() => onOpen({ stream, offset })}
+    >
+      View
+    </button>
+  );
+}
+
+export function EventDialog({
+  stream,
+  offset,
+  onClose,
+}: EventAddress & { onClose: () => void }): VNode {
+  const { client, role } = useSession();
+  const proof = useAction();
+  const found = useLoad(
+    async (signal) => {
+      const { streamId } = await client.streamInfo(stream, { signal });
+      // Unlike a plain read, a backwards read returns the writer.
+      const options = { backwards: true, beforeOffset: offset + 1, maxEvents: 1, signal };
+      const [event] = await client.read(streamId, options);
+      if (event === undefined) throw new Error('This event has expired.');
+      return { streamId, event };
+    },
+    [stream, offset],
+  );
+  return (
+    <Dialog title={`Event ${offset} of ${visible(stream)}`} onClose={onClose}>
+      <Loaded from={found}>
+        {({ streamId, event }) => {
+          if (event.type === ERASED_TYPE) return <p class="empty">This event was erased.</p>;
+          const file = `event-${streamId}-${offset}`;
+          const prove = async (signal: AbortSignal): Promise<void> => {
+            // Only signed events have proofs. Other roles depend on an earlier signature.
+            if (role === 'Admin') await client.signedCheckpoint({ signal }).catch(ignoreDenial);
+            download(`${file}.tlog-proof`, [await client.prove(streamId, offset, { signal })]);
+          };
+          return (
+            <>
+              <Details event={event} />
+              <div class="toolbar">
+                <button class="primary" aria-busy={proof.busy} onClick={() => proof.run(prove)}>
+                  Download proof
+                </button>
+                <button onClick={() => download(`${file}.bin`, [new Uint8Array(event.data)])}>
+                  Download data
+                </button>
+              </div>
+              <p class="muted">
+                A proof shows that this event is part of the signed history. It contains the event’s
+                whole block, which can include other people’s events.
+              </p>
+              <Failure error={proof.error} />
+            </>
+          );
+        }}
+      </Loaded>
+    </Dialog>
+  );
+}
+
+/** An admin whose rights are limited by grants cannot sign. */
+function ignoreDenial(error: unknown): void {
+  if (!(error instanceof PermissionDeniedError)) throw error;
+}
+
+function Details({ event }: { event: StreamEvent }): VNode {
+  const cut = event.data.length > DETAIL_BYTES ? ` (showing the first ${size(DETAIL_BYTES)})` : '';
+  return (
+    <>
+      <Facts
+        of={{
+          Type: event.type,
+          Subject: event.subject,
+          'Event ID': event.eventId,
+          Occurred: event.timeNs === undefined ? null : exactTime(event.timeNs),
+          Recorded: exactTime(event.timestampNs),
+          Position: event.position?.toString(),
+          'Written by': event.writtenBy,
+          'Acting for': event.actingFor,
+          Purpose: event.purpose,
+          Metadata: event.metadataJson,
+          Size: size(event.data.length) + cut,
+        }}
+      />
+      <pre tabIndex={0}>{visible(indented(bytesText(event.data, DETAIL_BYTES)))}</pre>
+    </>
+  );
+}

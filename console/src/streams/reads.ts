@@ -1,0 +1,48 @@
+/** Reads a stream from its end, in bounded steps. */
+
+import type { Client, ReadOptions, StateOptions, StreamEvent, StreamId } from '@kimberlite/wasm';
+import { PAGE_ROWS } from '../ui/table.js';
+
+export const NEWEST_FIRST = {
+  backwards: true,
+  skipExpired: true,
+  maxEvents: PAGE_ROWS,
+  maxBytes: 1 << 20,
+} satisfies ReadOptions;
+
+const UPDATE_INTERVAL_MS = 250;
+/** Every restart is audited, so a busy stream is sampled less often. */
+const RESTART_INTERVAL_MS = 1000;
+
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** Reports the newest events after every change, until the signal cancels it. */
+export async function tail(
+  client: Client,
+  stream: StreamId,
+  options: StateOptions,
+  report: (newestFirst: readonly StreamEvent[]) => void,
+): Promise<never> {
+  const { signal } = options;
+  for (;;) {
+    const page = await client.readPage(stream, { ...NEWEST_FIRST, signal });
+    let events = page.events;
+    report(events);
+    const fromOffset = page.streamEndOffset;
+    const subscription = await client.subscribe(stream, { ...options, fromOffset });
+    try {
+      // If the stream grows faster than anybody can read, skip to its end instead of lagging.
+      for (let isCurrent = true; isCurrent;) {
+        const batch = await subscription.nextEvents({ signal });
+        events = [...batch.slice(-PAGE_ROWS).reverse(), ...events].slice(0, PAGE_ROWS);
+        report(events);
+        await pause(UPDATE_INTERVAL_MS);
+        const { nextOffset } = await client.streamInfo(stream, { signal });
+        isCurrent = nextOffset - subscription.place.offset <= PAGE_ROWS;
+      }
+    } finally {
+      subscription.close();
+    }
+    await pause(RESTART_INTERVAL_MS);
+  }
+}

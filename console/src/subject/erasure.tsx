@@ -1,0 +1,182 @@
+/** Erasure in three steps: a dry run, a typed confirmation and the receipt. */
+
+import type { ErasureReceipt } from '@kimberlite/wasm';
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useSession } from '../auth/session.js';
+import { download } from '../download.js';
+import { count, plural, visible } from '../format.js';
+import { RemovalProgress } from '../health/removal.js';
+import { useAction, useLoad } from '../ui/hooks.js';
+import { Facts, Failure, Field, Form, Loaded } from '../ui/parts.js';
+import { type Column, ListTable } from '../ui/table.js';
+
+const TIMEOUT_MS = 600_000;
+
+export function Erasure({ subject }: { subject: string }): VNode {
+  const { client } = useSession();
+  const [reference, setReference] = useState('');
+  const [typed, setTyped] = useState('');
+  const preview = useAction<ErasureReceipt>();
+  const erasure = useAction<ErasureReceipt>();
+  const options = { subject, timeoutMs: TIMEOUT_MS };
+  const edit = (value: string): void => {
+    preview.reset();
+    setTyped('');
+    setReference(value);
+  };
+  if (erasure.value) return <Receipt reference={reference} receipt={erasure.value} />;
+  return (
+    <>
+      <Form
+        onSubmit={() =>
+          preview.run((signal) => client.erase(reference, { ...options, dryRun: true, signal }))
+        }
+      >
+        <Field
+          label="Reference"
+          value={reference}
+          onValue={edit}
+          placeholder="Ticket number"
+          required
+          disabled={erasure.busy}
+        />
+        <button class="primary" aria-busy={preview.busy}>
+          Preview erasure
+        </button>
+        <span class="muted hint">The reference is permanent, so it must not name a person.</span>
+      </Form>
+      <Loaded from={preview}>
+        {(receipt) => (
+          <section class="card stack" aria-label="Dry run">
+            <h2 aria-live="polite">
+              Dry run: {plural(receipt.erased - receipt.erasedEarlier, 'event')} would be erased
+            </h2>
+            <Outcome receipt={receipt} />
+            {receipt.erased > 0 && (
+              // No signal is passed, because leaving the screen must not interrupt an erasure.
+              <Form onSubmit={() => erasure.run(() => client.erase(reference, options))}>
+                <Field label="Type the subject to confirm" value={typed} onValue={setTyped} />
+                <button
+                  class="danger"
+                  disabled={typed !== visible(subject)}
+                  aria-busy={erasure.busy}
+                >
+                  Erase permanently
+                </button>
+                <span class="muted hint">
+                  This cannot be undone. It includes events added since the dry run.
+                </span>
+              </Form>
+            )}
+          </section>
+        )}
+      </Loaded>
+      <Failure error={erasure.error} />
+      {erasure.error && <p>The erasure may be incomplete. Repeat it with the same reference.</p>}
+    </>
+  );
+}
+
+function Receipt({ reference, receipt }: { reference: string; receipt: ErasureReceipt }): VNode {
+  const { proof, ...counts } = receipt;
+  const save = (): void =>
+    download('erasure-receipt.json', [JSON.stringify({ reference, ...counts }, null, 2)]);
+  return (
+    <>
+      <section class="card stack" aria-label="Receipt">
+        <h2 aria-live="polite">
+          Receipt for {visible(reference)}:{' '}
+          {plural(receipt.erased - receipt.erasedEarlier, 'event')} erased
+        </h2>
+        <Outcome receipt={receipt} />
+        <div class="toolbar">
+          <button class="primary" onClick={save}>
+            Download receipt
+          </button>
+          {proof ? (
+            <button onClick={() => download('erasure-receipt.tlog-proof', [proof])}>
+              Download signed proof
+            </button>
+          ) : (
+            <span class="muted hint">
+              The receipt is unsigned, because the server has no signing key.
+            </span>
+          )}
+        </div>
+      </section>
+      <RemovalProgress reference={reference} />
+    </>
+  );
+}
+
+interface StreamCount {
+  id: number;
+  erased: number;
+  kept: number;
+}
+
+const NAMES = 'SELECT id, name FROM _streams WHERE id IN (SELECT value FROM json_each(?))';
+
+function countByStream(receipt: ErasureReceipt): Map<number, StreamCount> {
+  const streams = new Map<number, StreamCount>();
+  for (const [kind, ranges] of [
+    ['erased', receipt.ranges],
+    ['kept', receipt.keptRanges],
+  ] as const) {
+    for (const { streamId: id, firstOffset, endOffset } of ranges) {
+      const stream = streams.get(id) ?? { id, erased: 0, kept: 0 };
+      stream[kind] += endOffset - firstOffset;
+      streams.set(id, stream);
+    }
+  }
+  return streams;
+}
+
+function Outcome({ receipt }: { receipt: ErasureReceipt }): VNode {
+  const { client } = useSession();
+  const streams = countByStream(receipt);
+  const names = useLoad(
+    async (signal) => {
+      const ids = JSON.stringify([...streams.keys()]);
+      const rows = await client.query<{ id: number; name: string }>(NAMES, [ids], { signal });
+      return new Map(rows.map(({ id, name }) => [id, name]));
+    },
+    [receipt],
+  );
+  const columns: Column<StreamCount>[] = [
+    ['Stream', ({ id }) => names.value?.get(id) ?? `#${id}`],
+    ['Erased', (row) => count(row.erased), 'number'],
+    ['Kept', (row) => count(row.kept), 'number'],
+  ];
+  const unlessZero = (value: number): string | null => (value > 0 ? count(value) : null);
+  return (
+    <>
+      {receipt.kept > 0 && (
+        <p class="notice warn">
+          A legal hold or retention period keeps {plural(receipt.kept, 'event')}. Repeat the erasure
+          after it ends.
+        </p>
+      )}
+      <ListTable
+        label="Affected streams"
+        columns={columns}
+        rows={[...streams.values()]}
+        empty="No events have exactly this subject."
+      />
+      {receipt.truncated && (
+        <p class="notice warn">This table is incomplete, but the totals are exact.</p>
+      )}
+      <Facts
+        of={{
+          'Events erased earlier under this reference, possibly of other subjects': unlessZero(
+            receipt.erasedEarlier,
+          ),
+          'Audit records that still name the subject': unlessZero(receipt.auditRecords),
+          'Other events that their original hashes no longer cover': unlessZero(receipt.shared),
+          'Unsalted events, whose hashes can confirm a guess': unlessZero(receipt.unsalted),
+        }}
+      />
+    </>
+  );
+}

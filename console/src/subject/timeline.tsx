@@ -1,0 +1,72 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useSession } from '../auth/session.js';
+import { bytesText, time, visible } from '../format.js';
+import { type EventAddress, EventDialog, OpenEvent, PREVIEW_BYTES } from '../streams/event.js';
+import { Link } from '../ui/parts.js';
+import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
+
+interface TimelineRow {
+  position: number;
+  stream: string;
+  id: number;
+  timestamp: number;
+  time: number | null;
+  type: string | null;
+  written_by: string | null;
+  acting_for: string | null;
+  preview: Uint8Array | null;
+}
+
+// With OR or a subquery, the audit trail would report this as an access to every subject.
+const TIMELINE = `SELECT position, stream, id, timestamp, time, type, written_by, acting_for,
+  substr(data, 1, ${PREVIEW_BYTES + 1}) AS preview
+  FROM _events WHERE subject = ?1 AND position <= ?2 AND (position, stream, id) < (?2, ?3, ?4)
+  ORDER BY position DESC, stream DESC, id DESC LIMIT ${PAGE_ROWS + 1}`;
+
+const START = [Number.MAX_SAFE_INTEGER, '', 0];
+
+export function Timeline({ subject }: { subject: string }): VNode {
+  const { client } = useSession();
+  const [opened, setOpened] = useState<EventAddress>();
+  const columns: Column<TimelineRow>[] = [
+    [
+      'Recorded (UTC)',
+      (row) => (
+        <>
+          {time(row.timestamp)}
+          {row.time !== null && <small>occurred {time(row.time)}</small>}
+        </>
+      ),
+    ],
+    ['Stream', (row) => <Link section="streams" name={row.stream} />],
+    ['Type', (row) => row.type],
+    [
+      'Written by',
+      (row) => (
+        <>
+          {visible(row.written_by ?? '')}
+          {row.acting_for && <small>for {visible(row.acting_for)}</small>}
+        </>
+      ),
+    ],
+    ['Data', (row) => row.preview && bytesText(row.preview, PREVIEW_BYTES), 'data'],
+    ['Details', (row) => <OpenEvent stream={row.stream} offset={row.id} onOpen={setOpened} />],
+  ];
+  return (
+    <>
+      <PagedTable
+        label="Timeline"
+        columns={columns}
+        empty="The streams that you can read have no events with exactly this subject."
+        keyOf={(row) => [row.position, row.stream, row.id]}
+        load={async (after, signal) =>
+          pageOf(
+            await client.query<TimelineRow>(TIMELINE, [subject, ...(after ?? START)], { signal }),
+          )
+        }
+      />
+      {opened && <EventDialog {...opened} onClose={() => setOpened(undefined)} />}
+    </>
+  );
+}

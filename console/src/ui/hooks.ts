@@ -1,0 +1,80 @@
+/** Asynchronous work as component state. Leaving a screen cancels its calls. */
+
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+
+export interface Progress<T> {
+  readonly busy: boolean;
+  readonly value?: T | undefined;
+  readonly error?: Error | undefined;
+}
+
+type Work<T> = (signal: AbortSignal) => Promise<T>;
+
+export interface Action<T> extends Progress<T> {
+  /** Does nothing while earlier work is running, so a double click has one effect. */
+  readonly run: (work: Work<T>) => void;
+  /** Cancels the work and discards its result. */
+  readonly reset: () => void;
+}
+
+function settle<T>(work: Work<T>, signal: AbortSignal, report: (end: Progress<T>) => void): void {
+  void new Promise<T>((resolve) => resolve(work(signal)))
+    .then(
+      (value) => ({ value }),
+      (error: unknown) => ({ error: error instanceof Error ? error : new Error(String(error)) }),
+    )
+    .then((outcome) => {
+      if (!signal.aborted) report({ busy: false, ...outcome });
+    });
+}
+
+/** Work that the user starts. */
+export function useAction<T = void>(): Action<T> {
+  const [progress, setProgress] = useState<Progress<T>>({ busy: false });
+  const running = useRef<AbortController | null>(null);
+  useEffect(() => () => running.current?.abort(), []);
+  const finish = (end: Progress<T>): void => {
+    running.current = null;
+    setProgress(end);
+  };
+  return {
+    ...progress,
+    run: (work) => {
+      if (running.current) return;
+      running.current = new AbortController();
+      setProgress({ busy: true });
+      settle(work, running.current.signal, finish);
+    },
+    reset: () => {
+      running.current?.abort();
+      finish({ busy: false });
+    },
+  };
+}
+
+export interface Load<T> extends Progress<T> {
+  readonly reload: () => void;
+}
+
+/** Work that runs whenever its inputs change. The previous value stays until it has finished. */
+export function useLoad<T>(work: Work<T>, inputs: readonly unknown[]): Load<T> {
+  const [progress, setProgress] = useState<Progress<T>>({ busy: true });
+  const [round, setRound] = useState(0);
+  useLayoutEffect(() => {
+    const controller = new AbortController();
+    setProgress(({ value }) => ({ busy: true, value }));
+    settle(work, controller.signal, setProgress);
+    return () => controller.abort();
+  }, [...inputs, round]);
+  return { ...progress, reload: () => setRound((last) => last + 1) };
+}
+
+/** Returns the value once it has stopped changing. */
+export function useDebounced<T>(value: T, delayMs: number): T {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), delayMs);
+    return () => clearTimeout(timer);
+  }, [value]);
+  return settled;
+}

@@ -1,0 +1,129 @@
+/** Tables that hold one page at a time. */
+
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { visible } from '../format.js';
+import { useLoad } from './hooks.js';
+import { Loaded } from './parts.js';
+
+export const PAGE_ROWS = 50;
+const CELL_CHARACTERS = 500;
+
+export type Column<R> = readonly [
+  title: string,
+  cell: (row: R) => ComponentChildren,
+  style?: 'number' | 'data' | 'wrap' | undefined,
+];
+
+interface Layout<R> {
+  label: string;
+  columns: readonly Column<R>[];
+  /** The message for a table without rows. */
+  empty: string;
+}
+
+function shown(cell: ComponentChildren): ComponentChildren {
+  if (typeof cell !== 'string') return cell;
+  return visible(cell.length > CELL_CHARACTERS ? `${cell.slice(0, CELL_CHARACTERS)}…` : cell);
+}
+
+export function Table<R>({
+  label,
+  columns,
+  empty,
+  rows,
+}: Layout<R> & { rows: readonly R[] }): VNode {
+  if (rows.length === 0) return <p class="empty">{empty}</p>;
+  return (
+    <div class="table">
+      <table aria-label={label}>
+        <thead>
+          <tr>
+            {columns.map(([title, , style]) => (
+              <th scope="col" class={style}>
+                {title}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr>
+              {columns.map(([, cell, style]) => (
+                <td class={style}>{shown(cell(row))}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+export interface Page<R> {
+  readonly rows: readonly R[];
+  readonly hasMore: boolean;
+}
+
+/** Creates a page from the result of a query with `LIMIT PAGE_ROWS + 1`. */
+export function pageOf<R>(rows: readonly R[]): Page<R> {
+  return { rows: rows.slice(0, PAGE_ROWS), hasMore: rows.length > PAGE_ROWS };
+}
+
+function Pager(props: {
+  index: number;
+  hasMore: boolean;
+  onStep: (step: number) => void;
+}): VNode | null {
+  const { index, hasMore, onStep } = props;
+  if (index === 0 && !hasMore) return null;
+  return (
+    <div class="pager">
+      <span class="muted" role="status">
+        Page {index + 1}
+      </span>
+      <button disabled={index === 0} onClick={() => onStep(-1)}>
+        Previous
+      </button>
+      <button disabled={!hasMore} onClick={() => onStep(1)}>
+        Next
+      </button>
+    </div>
+  );
+}
+
+interface Source<R, K> {
+  keyOf: (row: R) => K;
+  /** Loads the rows after a key, or the first rows. */
+  load: (after: K | undefined, signal: AbortSignal) => Promise<Page<R>>;
+}
+
+/** Loads each page by the key of the row before it. Change its `key` to start over. */
+export function PagedTable<R, K>({ load, keyOf, ...layout }: Layout<R> & Source<R, K>): VNode {
+  const [keys, setKeys] = useState<readonly K[]>([]);
+  const page = useLoad((signal) => load(keys.at(-1), signal), [keys]);
+  const last = page.value?.rows.at(-1);
+  const onStep = (step: number): void => {
+    if (step < 0) setKeys(keys.slice(0, -1));
+    else if (last !== undefined && !page.busy) setKeys([...keys, keyOf(last)]);
+  };
+  return (
+    <>
+      <Loaded from={page}>{({ rows }) => <Table {...layout} rows={rows} />}</Loaded>
+      <Pager index={keys.length} hasMore={page.value?.hasMore ?? false} onStep={onStep} />
+    </>
+  );
+}
+
+/** Pages through rows that are already in memory. */
+export function ListTable<R>({ rows, ...layout }: Layout<R> & { rows: readonly R[] }): VNode {
+  const [wanted, setIndex] = useState(0);
+  const index = wanted * PAGE_ROWS < rows.length ? wanted : 0;
+  const end = (index + 1) * PAGE_ROWS;
+  return (
+    <>
+      <Table {...layout} rows={rows.slice(end - PAGE_ROWS, end)} />
+      <Pager index={index} hasMore={end < rows.length} onStep={(step) => setIndex(index + step)} />
+    </>
+  );
+}

@@ -1,0 +1,5 @@
+/** The browser tests share one process, and therefore one Chromium. */
+
+import './browser/identity.js';
+import './browser/screens.js';
+import './browser/scale.js';
