@@ -1448,7 +1448,8 @@ scenarios:
       - set_policy: {stream: s, keep_for_ms: 1, locked: false, expected_streams: 1, expected_position_at_least: $p+1}
       - query: {sql: "SELECT stream, prefix, keep_for_ms, locked FROM _policies ORDER BY 3", expected_values: [[s, null, 1, 0], [null, trade-, 189388800000, 1]]}
       - set_policy: {prefix: trade-, keep_for_ms: 1000, locked: true, expected_error: RETAINED, expected_error_retryable: false}
-      - set_policy: {stream: s, keep_for_ms: 0}
+      - set_policy: {stream: s, expected_error: INVALID_ARGUMENT}
+      - set_policy: {stream: s, replace: true, expected_shortens_retention: true}
       - query: {sql: "SELECT prefix FROM _policies", expected_values: [[trade-]]}
 
   - name: empty_scopes

@@ -471,7 +471,7 @@ struct ArrowArrayStream {
 
 /**
  * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
- * Omitted settings stay unchanged; a call without any setting removes the policy.
+ * Settings that are omitted or false stay unchanged.
  */
 #define KMB_INVOKE_SET_POLICY 6
 

@@ -26,12 +26,12 @@ type SetPolicyOptions struct {
 	WholeStream bool
 	// Lets different subjects and appends share blocks although removal is enabled.
 	PackBlocks bool
-	// Clears the settings that this call omits.
+	// Clears the settings that this call omits. Without any setting, removes the policy.
 	Replace bool
 }
 
 // SetPolicy sets the retention policy of a stream, a name prefix or, if neither is given, the whole
-// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
+// tenant. Settings that are omitted or false stay unchanged.
 func (c *Client) SetPolicy(
 	ctx context.Context,
 	options SetPolicyOptions,
@@ -371,12 +371,15 @@ type SetPolicyResult struct {
 	Position Position
 	// In a dry run, the number of events in those streams that would already be due.
 	Expiring uint64
+	// Whether the change shortens or removes the policy's minimum period.
+	ShortensRetention bool
 }
 
 func readSetPolicyResult(r record) (result SetPolicyResult) {
 	result.Streams = r.number()
 	result.Position = Position(r.number())
 	result.Expiring = r.number()
+	result.ShortensRetention = r.number() != 0
 	return result
 }
 
@@ -664,7 +667,7 @@ func readMemberRemoval(r record) (result MemberRemoval) {
 // RemovalStatus is whether removed events have left the files of every member.
 type RemovalStatus struct {
 	_ keyed
-	// Whether no member's files contain the events.
+	// Whether no member's files contain the removed events. Kept events remain.
 	IsRemoved bool
 	// The state of each member.
 	Members []MemberRemoval
@@ -674,6 +677,11 @@ type RemovalStatus struct {
 	IsExpirySuspended bool
 	// The position of the newest removal concerned; 0 if there is none.
 	Position Position
+	// The number of events erased under the reference.
+	Erased uint64
+	// The number of matching events that a hold or retention period protected from the reference's
+	// latest call.
+	Kept uint64
 }
 
 func readRemovalStatus(r record) (result RemovalStatus) {
@@ -684,6 +692,8 @@ func readRemovalStatus(r record) (result RemovalStatus) {
 	result.IsBackedUp = r.number() != 0
 	result.IsExpirySuspended = r.number() != 0
 	result.Position = Position(r.number())
+	result.Erased = r.number()
+	result.Kept = r.number()
 	return result
 }
 

@@ -25,7 +25,7 @@ func TestPoliciesTakeDurationsAndContexts(t *testing.T) {
 		{background, kimberlite.SetPolicyOptions{KeepFor: -1}, kimberlite.ErrInvalidArgument},
 		{cancelled, kimberlite.SetPolicyOptions{KeepFor: time.Hour, Locked: true}, context.Canceled},
 		{background, kimberlite.SetPolicyOptions{KeepFor: 1, Locked: true}, nil},
-		{background, kimberlite.SetPolicyOptions{}, kimberlite.ErrRetained},
+		{background, kimberlite.SetPolicyOptions{Replace: true}, kimberlite.ErrRetained},
 	} {
 		if _, err := client.SetPolicy(step.ctx, step.options); !errors.Is(err, step.want) {
 			t.Errorf("%+v: got %v, want %v", step.options, err, step.want)

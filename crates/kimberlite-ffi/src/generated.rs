@@ -382,7 +382,7 @@ pub const KMB_FIELD_NUMBER: u8 = 0;
 pub const KMB_FIELD_BYTES: u8 = 1;
 
 /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
-/// Omitted settings stay unchanged; a call without any setting removes the policy.
+/// Settings that are omitted or false stay unchanged.
 pub const KMB_INVOKE_SET_POLICY: u32 = 6;
 
 /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held

@@ -75,7 +75,8 @@ pub struct Erase {
     pub ranges: Vec<ErasedRange>,
     /// The affected blocks that still contain other events, in ascending order.
     pub shared: Vec<SharedBlock>,
-    /// The number of events that remain in those blocks.
+    /// The number of events that remain in those blocks. In a closing record, the number of
+    /// matching events that a hold or retention period protected.
     pub survivors: u64,
     /// The number of erased events whose blocks had no salt.
     pub unsalted: u64,

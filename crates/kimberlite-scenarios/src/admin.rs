@@ -77,7 +77,7 @@ pub fn run(
                 options = options.replace(a.0["replace"] == true);
             }
             let result = client.set_policy(&options, &a.options()?)?;
-            Ok(named(&["streams", "position", "expiring"], &result.to_json()))
+            Ok(named(&["streams", "position", "expiring", "shortens_retention"], &result.to_json()))
         }
         "place_hold" => {
             let mut options = kimberlite_client::PlaceHoldOptions::default();
@@ -228,7 +228,15 @@ pub fn run(
             }
             let result = client.removal_status(&options, &a.options()?)?;
             Ok(named(
-                &["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"],
+                &[
+                    "is_removed",
+                    "members",
+                    "is_backed_up",
+                    "is_expiry_suspended",
+                    "position",
+                    "erased",
+                    "kept",
+                ],
                 &result.to_json(),
             ))
         }
@@ -286,7 +294,12 @@ impl ToJson for Vec<u8> {
 
 impl ToJson for kimberlite_client::SetPolicyResult {
     fn to_json(&self) -> Json {
-        Json::from([self.streams.to_json(), self.position.to_json(), self.expiring.to_json()])
+        Json::from([
+            self.streams.to_json(),
+            self.position.to_json(),
+            self.expiring.to_json(),
+            self.shortens_retention.to_json(),
+        ])
     }
 }
 
@@ -414,6 +427,8 @@ impl ToJson for kimberlite_client::RemovalStatus {
             self.is_backed_up.to_json(),
             self.is_expiry_suspended.to_json(),
             self.position.to_json(),
+            self.erased.to_json(),
+            self.kept.to_json(),
         ])
     }
 }

@@ -2499,7 +2499,7 @@ pub struct SetPolicyRequest {
     pub locked: bool,
     /// Validates the policy without changing anything.
     pub dry_run: bool,
-    /// How long after their commit events expire; 0 for never.
+    /// How long after their commit events expire; 0 to inherit the period of a broader policy.
     pub expire_after_ms: u64,
     /// Expires a stream's events only when all of them are due.
     pub whole_stream: bool,
@@ -2511,6 +2511,8 @@ pub struct SetPolicyRequest {
     pub preserve_expire_after: bool,
     /// Leaves the scope's pack_blocks unchanged.
     pub preserve_pack_blocks: bool,
+    /// A new expiry period keeps the scope's whole_stream, and clearing the period fails if a broader policy has one.
+    pub is_merge: bool,
 }
 
 impl SetPolicyRequest {
@@ -2527,6 +2529,7 @@ impl SetPolicyRequest {
         self.preserve_keep_for.put(out);
         self.preserve_expire_after.put(out);
         self.preserve_pack_blocks.put(out);
+        self.is_merge.put(out);
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
@@ -2545,6 +2548,7 @@ impl SetPolicyRequest {
             preserve_keep_for: reader.field("preserve_keep_for")?,
             preserve_expire_after: reader.field("preserve_expire_after")?,
             preserve_pack_blocks: reader.field("preserve_pack_blocks")?,
+            is_merge: reader.field("is_merge")?,
         })
     }
 }
@@ -2558,6 +2562,8 @@ pub struct SetPolicyResponse {
     pub position: u64,
     /// In a dry run, the number of events in those streams that would already be due.
     pub expiring: u64,
+    /// Whether the change shortens or removes the policy's minimum period.
+    pub shortens_retention: bool,
 }
 
 impl SetPolicyResponse {
@@ -2566,6 +2572,7 @@ impl SetPolicyResponse {
         self.streams.put(out);
         self.position.put(out);
         self.expiring.put(out);
+        self.shortens_retention.put(out);
     }
 
     /// Reads a body. Every field of the first version must be there; bytes
@@ -2576,6 +2583,7 @@ impl SetPolicyResponse {
             streams: reader.required("streams")?,
             position: reader.required("position")?,
             expiring: reader.required("expiring")?,
+            shortens_retention: reader.required("shortens_retention")?,
         })
     }
 }
@@ -2908,6 +2916,10 @@ pub struct RemovalStatusResponse {
     pub is_expiry_suspended: bool,
     /// The position of the newest removal concerned; 0 if there is none.
     pub position: u64,
+    /// The number of events erased under the reference.
+    pub erased: u64,
+    /// The number of matching events that a hold or retention period protected from the reference's latest call.
+    pub kept: u64,
 }
 
 impl RemovalStatusResponse {
@@ -2917,6 +2929,8 @@ impl RemovalStatusResponse {
         self.is_backed_up.put(out);
         self.is_expiry_suspended.put(out);
         self.position.put(out);
+        self.erased.put(out);
+        self.kept.put(out);
     }
 
     /// Reads a body. Every field of the first version must be there; bytes
@@ -2928,6 +2942,8 @@ impl RemovalStatusResponse {
             is_backed_up: reader.required("is_backed_up")?,
             is_expiry_suspended: reader.required("is_expiry_suspended")?,
             position: reader.required("position")?,
+            erased: reader.required("erased")?,
+            kept: reader.required("kept")?,
         })
     }
 }

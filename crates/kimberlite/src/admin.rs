@@ -14,7 +14,7 @@ use crate::client::Client;
 
 impl Client {
     /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
-    /// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
+    /// tenant. Settings that are omitted or false stay unchanged.
     pub async fn set_policy(&self, options: &SetPolicyOptions) -> Result<SetPolicyResult, Error> {
         self.as_core().set_policy(options, &self.options).await
     }

@@ -37,6 +37,7 @@ inline Json fields_of(const kimberlite::SetPolicyResult &r) {
   fields.push_back(integer(r.streams));
   fields.push_back(integer(r.position));
   fields.push_back(integer(r.expiring));
+  fields.push_back(r.shortens_retention);
   return fields;
 }
 
@@ -160,6 +161,8 @@ inline Json fields_of(const kimberlite::RemovalStatus &r) {
   fields.push_back(r.is_backed_up);
   fields.push_back(r.is_expiry_suspended);
   fields.push_back(integer(r.position));
+  fields.push_back(integer(r.erased));
+  fields.push_back(integer(r.kept));
   return fields;
 }
 
@@ -192,7 +195,7 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("pack_blocks")) options.pack_blocks = given.at("pack_blocks").get<bool>();
     if (given.contains("replace")) options.replace = given.at("replace").get<bool>();
     const auto result = client.set_policy(options);
-    return named(fields_of(result), { "streams", "position", "expiring" });
+    return named(fields_of(result), { "streams", "position", "expiring", "shortens_retention" });
   }
   if (call == "place_hold") {
     kimberlite::PlaceHoldOptions options;
@@ -260,7 +263,7 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("reference")) options.reference = given.at("reference").get<std::string>();
     if (given.contains("compact")) options.compact = given.at("compact").get<bool>();
     const auto result = client.removal_status(options);
-    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position" });
+    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" });
   }
   if (call == "set_token") {
     kimberlite::CallOptions options;

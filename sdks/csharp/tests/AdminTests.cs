@@ -32,7 +32,7 @@ namespace Kimberlite.Client.Tests
             locked.KeepFor = TimeSpan.FromTicks(1);
             await client.SetPolicyAsync(locked);
             await Check.ThrowsAsync<RetainedException>(
-                () => client.SetPolicyAsync(new SetPolicyOptions()));
+                () => client.SetPolicyAsync(new SetPolicyOptions { Replace = true }));
         }
     }
 }

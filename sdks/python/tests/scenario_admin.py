@@ -57,7 +57,7 @@ class AdminOperations(Operations):
         if replace is not None:
             given["replace"] = plain(replace)
         result = await self.of(self.clients[client].set_policy(**given))
-        return _named(result, "streams", "position", "expiring")
+        return _named(result, "streams", "position", "expiring", "shortens_retention")
 
     async def op_place_hold(
         self,
@@ -222,7 +222,7 @@ class AdminOperations(Operations):
         if compact is not None:
             given["compact"] = plain(compact)
         result = await self.of(self.clients[client].removal_status(**given))
-        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position")
+        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept")
 
     async def op_set_token(
         self,

@@ -45,7 +45,7 @@ export interface SetPolicyOptions extends CallOptions {
    */
   packBlocks?: boolean | undefined;
   /**
-   * Clears the settings that this call omits.
+   * Clears the settings that this call omits. Without any setting, removes the policy.
    */
   replace?: boolean | undefined;
 }
@@ -136,6 +136,10 @@ export interface SetPolicyResult {
    * In a dry run, the number of events in those streams that would already be due.
    */
   readonly expiring: number;
+  /**
+   * Whether the change shortens or removes the policy's minimum period.
+   */
+  readonly shortensRetention: boolean;
 }
 
 function readSetPolicyResult(r: RecordReader): SetPolicyResult {
@@ -143,6 +147,7 @@ function readSetPolicyResult(r: RecordReader): SetPolicyResult {
     streams: r.number(),
     position: r.number(),
     expiring: r.number(),
+    shortensRetention: r.number() === 1,
   });
 }
 
@@ -550,7 +555,7 @@ function readMemberRemoval(r: RecordReader): MemberRemoval {
  */
 export interface RemovalStatus {
   /**
-   * Whether no member's files contain the events.
+   * Whether no member's files contain the removed events. Kept events remain.
    */
   readonly isRemoved: boolean;
   /**
@@ -569,6 +574,15 @@ export interface RemovalStatus {
    * The position of the newest removal concerned; 0 if there is none.
    */
   readonly position: Position;
+  /**
+   * The number of events erased under the reference.
+   */
+  readonly erased: number;
+  /**
+   * The number of matching events that a hold or retention period protected from the reference's
+   * latest call.
+   */
+  readonly kept: number;
 }
 
 function readRemovalStatus(r: RecordReader): RemovalStatus {
@@ -578,6 +592,8 @@ function readRemovalStatus(r: RecordReader): RemovalStatus {
     isBackedUp: r.number() === 1,
     isExpirySuspended: r.number() === 1,
     position: r.number(),
+    erased: r.number(),
+    kept: r.number(),
   });
 }
 
@@ -651,7 +667,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
 
   /**
    * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
-   * Omitted settings stay unchanged; a call without any setting removes the policy.
+   * Settings that are omitted or false stay unchanged.
    */
   async setPolicy(
     options: SetPolicyOptions = {},

@@ -6,9 +6,9 @@ use clap::ArgGroup;
 use kimberlite::{Client, EraseOptions, ErasureReceipt};
 
 use super::ranges::print_first_ranges;
-use super::removals::{RemovalOptions, conclude, with_spinner};
+use super::removals::{RemovalOptions, check_kept, conclude, with_spinner};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
-use crate::failure::{CliResult, Failure, exit};
+use crate::failure::{CliResult, Failure};
 use crate::output::confirm::confirm;
 use crate::output::{Output, add_hint, note};
 use crate::signals::Signals;
@@ -70,6 +70,12 @@ async fn erase(args: &Args, client: &Client) -> CliResult<()> {
     options.dry_run = true;
     let preview = with_spinner("searching", client.erase(&args.reference, &options)).await?;
     print_preview(&mut out, client, &preview).await?;
+    if new(&preview) == 0 && preview.kept == 0 {
+        let hint = args.subject.as_ref().map_or("", |_| "; subjects are compared byte for byte");
+        note(&format!("warning: no remaining event matches{hint}"));
+    } else if preview.erased_earlier > 0 {
+        note("warning: this reference was used before; another request needs a new one");
+    }
     if args.removal.dry_run {
         return Ok(());
     }
@@ -96,11 +102,7 @@ async fn erase(args: &Args, client: &Client) -> CliResult<()> {
     out.line(&format!("erased: {erased}, kept: {kept}; searched up to position {position}"))?;
     out.flush()?;
     conclude(client, Some(&args.reference), args.removal.now).await?;
-    if kept == 0 {
-        return Ok(());
-    }
-    Err(Failure::new(exit::CONFLICT, format!("protected events were not erased: {kept}"))
-        .hint("see `kimberlite holds` and `kimberlite policies`; repeat this when they end"))
+    check_kept(kept)
 }
 
 async fn selection(args: &Args, client: &Client) -> CliResult<EraseOptions> {
@@ -137,8 +139,5 @@ async fn print_preview(
         out.line(&format!("  {label}: {count}"))?;
     }
     out.flush()?;
-    if new(preview) == 0 && preview.kept == 0 {
-        note("warning: no remaining event matches; subjects are compared byte for byte");
-    }
     Ok(())
 }

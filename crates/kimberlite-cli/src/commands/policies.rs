@@ -67,7 +67,7 @@ struct SetArgs {
     #[arg(long, requires = "keep_for")]
     locked: bool,
 
-    /// Permanently removes events at this age; 0 for never
+    /// Permanently removes events at this age; 0 clears the period
     #[arg(long, group = "settings", value_name = "PERIOD", value_parser = parse_period)]
     expire_after: Option<Duration>,
 
@@ -87,7 +87,7 @@ struct SetArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Locks the policy or enables expiry without asking
+    /// Locks the policy, enables expiry or shortens retention without asking
     #[arg(long)]
     yes: bool,
 
@@ -137,7 +137,7 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
             (true, true) => Some("Neither a lock nor expiry can be undone. Continue?"),
             (true, false) => Some("A lock cannot be undone. Lock?"),
             (false, true) => Some("Expired events are removed permanently. Continue?"),
-            (false, false) => None,
+            (false, false) => preview.shortens_retention.then_some("Continue?"),
         };
         if let Some(question) = question {
             confirm(&format!("{summary}. {question}"), args.yes).await?;
@@ -174,6 +174,9 @@ fn describe(args: &SetArgs, preview: &SetPolicyResult) -> String {
     let mut summary = format!("{settings}; matching streams: {}", preview.streams);
     if args.expires() || preview.expiring > 0 {
         summary += &format!("; events already due: {}", preview.expiring);
+    }
+    if preview.shortens_retention {
+        summary += "; this shortens the minimum period";
     }
     summary
 }

@@ -38,6 +38,8 @@ enum Action {
     /// Lists the tenant's erased and expired ranges; the default
     List(ListArgs),
     /// Shows which members have compacted their files; exits with code 5 until all have
+    ///
+    /// The exit code is 6 if a hold or retention period kept some of an erasure's events.
     Status(StatusArgs),
 }
 
@@ -98,6 +100,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     let status = status(client, args.reference.as_deref(), args.now).await?;
     let mut out = Output::stdout();
+    if args.reference.is_some() {
+        out.line(&format!("erased: {}, kept: {}", status.erased, status.kept))?;
+    }
     if status.position > 0 {
         status.members.iter().try_for_each(|member| out.line(&describe(member)))?;
         out.line(match status.is_backed_up {
@@ -112,9 +117,18 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     }
     out.flush()?;
     if status.is_removed || status.position == 0 {
-        return Ok(());
+        return check_kept(status.kept);
     }
     Err(Failure::new(exit::UNAVAILABLE, "compaction is pending").hint("--now starts it and waits"))
+}
+
+/// Fails if an erasure has left protected events.
+pub(super) fn check_kept(kept: u64) -> CliResult<()> {
+    if kept == 0 {
+        return Ok(());
+    }
+    Err(Failure::new(exit::CONFLICT, format!("protected events were not erased: {kept}"))
+        .hint("see `kimberlite holds` and `kimberlite policies`; repeat the erasure when they end"))
 }
 
 /// Reports whether the events of a committed removal have left the disks.

@@ -12,7 +12,7 @@ pub(crate) async fn confirm(question: &str, yes: bool) -> CliResult<()> {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        let message = "this cannot be undone and needs confirmation; nothing was changed";
+        let message = format!("nothing was changed, because this needs confirmation: {question}");
         return Err(Failure::new(exit::USAGE, message).hint("add --yes to confirm in a script"));
     }
     let _ = write!(io::stderr(), "{question} [y/N] ");

@@ -131,7 +131,10 @@ fn a_server_reports_pending_removals() {
     failed(&home.run(&words("removals status r1")), 5, &["--now"]);
     failed(&home.run(&words("backup copy --renew now")), 0, &["compaction is pending"]);
     let status = succeeds(&home, "removals status r1 --now");
-    assert_eq!(status, "the database: removed\nbackup: has the removal's records\n");
+    assert_eq!(
+        status,
+        "erased: 2, kept: 0\nthe database: removed\nbackup: has the removal's records\n"
+    );
     client(&server).delete_tenant(2).unwrap();
     succeeds(&home, "expire --deleted-tenant 2 --yes --now");
     assert!(!has_residue(&home.path("db"), "secret-"));

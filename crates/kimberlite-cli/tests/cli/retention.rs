@@ -32,7 +32,8 @@ fn a_lock_is_confirmed_and_permanent() {
     let dry = set("--prefix tr --keep-for 6y --dry-run").out;
     assert_eq!(dry, "dry run: keep for 2192d, locked; matching streams: 1\n");
     home.ok(&words("policies set --all --keep-for 1d"));
-    home.ok(&words("policies set --all --keep-for 0"));
+    failed(&home.run(&words("policies set --all --keep-for 1h")), 2, &["shortens", "--yes"]);
+    home.ok(&words("policies set --all --keep-for 0 --yes"));
     assert_eq!(home.ok(&words("policies -f ndjson")), "");
     assert_eq!(set("--stream trades --keep-for 6y --yes").code, 0);
     failed(&set("--stream trades --keep-for 2191d --yes"), 6, &["RETAINED", "2192"]);
@@ -49,6 +50,6 @@ fn settings_are_merged() {
     home.ok(&words("policies set --all --expire-after 2d --whole-stream --yes"));
     home.ok(&words("policies set --all --pack-blocks"));
     assert_eq!(home.ok(&words("policies -f csv")).lines().nth(1), Some(",,1.0,0,2.0,1,1"));
-    home.ok(&words("policies set --all --replace"));
+    home.ok(&words("policies set --all --replace --yes"));
     assert_eq!(home.ok(&words("policies -f ndjson")), "");
 }

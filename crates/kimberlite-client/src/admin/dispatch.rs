@@ -199,6 +199,7 @@ impl ToRecord for SetPolicyResult {
             ("streams", &self.streams),
             ("position", &self.position),
             ("expiring", &self.expiring),
+            ("shortens_retention", &self.shortens_retention),
         ])
     }
 }
@@ -327,6 +328,8 @@ impl ToRecord for RemovalStatus {
             ("is_backed_up", &self.is_backed_up),
             ("is_expiry_suspended", &self.is_expiry_suspended),
             ("position", &self.position),
+            ("erased", &self.erased),
+            ("kept", &self.kept),
         ])
     }
 }

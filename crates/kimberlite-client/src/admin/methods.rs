@@ -45,7 +45,7 @@ pub fn verify_checkpoint(
 
 impl Client {
     /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
-    /// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
+    /// tenant. Settings that are omitted or false stay unchanged.
     pub async fn set_policy(
         &self,
         options: &SetPolicyOptions,

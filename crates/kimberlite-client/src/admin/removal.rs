@@ -115,6 +115,8 @@ pub(super) async fn removal_status(
             members: body.members.into_iter().map(convert).collect(),
             is_backed_up: body.is_backed_up,
             is_expiry_suspended: body.is_expiry_suspended,
+            erased: body.erased,
+            kept: body.kept,
             position: body.position,
         }),
         other => Err(unexpected_response(&other)),

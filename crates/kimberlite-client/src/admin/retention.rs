@@ -18,7 +18,13 @@ pub(super) async fn set_policy(
     call: &CallOptions,
 ) -> Result<SetPolicyResult, Error> {
     let has_setting = options.keep_for.or(options.expire_after).is_some() || options.pack_blocks;
-    let merges = has_setting && !options.replace;
+    let merges = !options.replace;
+    if merges && !(has_setting || options.locked || options.whole_stream) {
+        return Err(Error::invalid(
+            "set_policy has no setting to change; to clear settings or remove the policy, set \
+             replace and give the settings that remain",
+        ));
+    }
     let request = SetPolicyRequest {
         stream_id: options.stream.map_or(0, u64::from),
         prefix: options.prefix.clone().unwrap_or_default(),
@@ -31,11 +37,13 @@ pub(super) async fn set_policy(
         preserve_keep_for: merges && options.keep_for.is_none(),
         preserve_expire_after: merges && options.expire_after.is_none(),
         preserve_pack_blocks: merges && !options.pack_blocks,
+        is_merge: merges,
     };
     match client.request(Request::SetPolicy(request), call).await? {
         Response::SetPolicy(body) => Ok(SetPolicyResult {
             streams: body.streams,
             expiring: body.expiring,
+            shortens_retention: body.shortens_retention,
             position: body.position,
         }),
         other => Err(unexpected_response(&other)),

@@ -22,7 +22,7 @@ pub struct SetPolicyOptions {
     pub whole_stream: bool,
     /// Lets different subjects and appends share blocks although removal is enabled.
     pub pack_blocks: bool,
-    /// Clears the settings that this call omits.
+    /// Clears the settings that this call omits. Without any setting, removes the policy.
     pub replace: bool,
 }
 
@@ -83,7 +83,7 @@ impl SetPolicyOptions {
         self
     }
 
-    /// Clears the settings that this call omits.
+    /// Clears the settings that this call omits. Without any setting, removes the policy.
     #[must_use]
     pub fn replace(mut self, replace: bool) -> Self {
         self.replace = replace;
@@ -249,6 +249,8 @@ pub struct SetPolicyResult {
     pub position: u64,
     /// In a dry run, the number of events in those streams that would already be due.
     pub expiring: u64,
+    /// Whether the change shortens or removes the policy's minimum period.
+    pub shortens_retention: bool,
 }
 
 /// The result of placing a legal hold.
@@ -469,7 +471,7 @@ pub struct MemberRemoval {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemovalStatus {
-    /// Whether no member's files contain the events.
+    /// Whether no member's files contain the removed events. Kept events remain.
     pub is_removed: bool,
     /// The state of each member.
     pub members: Vec<MemberRemoval>,
@@ -479,6 +481,11 @@ pub struct RemovalStatus {
     pub is_expiry_suspended: bool,
     /// The position of the newest removal concerned; 0 if there is none.
     pub position: u64,
+    /// The number of events erased under the reference.
+    pub erased: u64,
+    /// The number of matching events that a hold or retention period protected from the reference's
+    /// latest call.
+    pub kept: u64,
 }
 
 /// The holder of a token.

@@ -83,9 +83,18 @@ impl CommitGroup<'_> {
         self.check_tenant(caller.tenant_id())?;
         Ok(match change {
             RetentionChange::SetPolicy(request) => {
+                let scope = PolicyScope::new(request.stream_id, &request.prefix);
+                let old = self.staged_retention(caller.tenant_id()).policy(&scope);
+                let shortens_retention = old.changed_by(request).keep_for_ms < old.keep_for_ms;
+                self.check_exemption(caller.tenant_id(), request)?;
                 let streams = self.set_policy(caller, request)?;
                 let position = self.decided_position();
-                Response::SetPolicy(SetPolicyResponse { streams, position, expiring: 0 })
+                Response::SetPolicy(SetPolicyResponse {
+                    streams,
+                    position,
+                    expiring: 0,
+                    shortens_retention,
+                })
             }
             RetentionChange::PlaceHold(request) => {
                 let created = self.place_hold(caller, request)?;
@@ -118,6 +127,26 @@ impl CommitGroup<'_> {
             Arc::make_mut(&mut merged).set_policy(scope.clone(), *policy, position);
         }
         merged
+    }
+
+    /// An expiry period of 0 looks like an exemption, but lets a broader policy apply.
+    fn check_exemption(&mut self, tenant_id: u64, request: &SetPolicyRequest) -> Result<(), Error> {
+        if !request.is_merge || request.preserve_expire_after || request.expire_after_ms > 0 {
+            return Ok(());
+        }
+        let broader = match request.stream_id {
+            0 => request.prefix.strip_suffix(|_: char| true).map(str::to_string),
+            id => self.catalogue.client_stream(tenant_id, id).ok().map(|s| s.identity.name.clone()),
+        };
+        let inherited =
+            broader.and_then(|name| self.retention(tenant_id).expiry_of(u64::MAX, &name));
+        inherited.map_or(Ok(()), |policy| {
+            Err(Error::invalid(format!(
+                "expire_after is 0, but a broader policy would still expire these events after {}; \
+                 give a longer period to keep them, or set replace to inherit that one",
+                format_period(policy.expire_after_ms)
+            )))
+        })
     }
 
     /// Returns the number of existing streams in the policy's scope.

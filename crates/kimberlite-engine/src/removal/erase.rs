@@ -27,6 +27,8 @@ const AUDITED_RANGES: usize = 1_024;
 #[derive(Default)]
 pub(super) struct Receipt {
     pub(super) erased: Tally,
+    /// The protected events, according to the newest closing record.
+    pub(super) kept: u64,
     shared: u64,
     unsalted: u64,
     /// The position of its newest record in the ledger; 0 if there is none.
@@ -56,16 +58,20 @@ impl Receipt {
         for range in &record.ranges {
             self.erased.add(record.stream_id, range.first_offset, range.end_offset);
         }
-        self.shared += record.survivors;
+        match record.is_closing() {
+            true => self.kept = record.survivors,
+            false => self.shared += record.survivors,
+        }
         self.unsalted += record.unsalted;
         self.closed_stream = record.is_closing().then_some(record.stream_id);
     }
 
     /// Whether a call needs a closing record. That record makes compaction and restores cover
     /// earlier expiries, whose events the search could not see.
-    pub(super) fn needs_closing(&self, task: &Task, stream_id: u64) -> bool {
+    pub(super) fn needs_closing(&self, task: &Task, closing: &Erase) -> bool {
         let last = task.path.reads.applied.catalogue().removals.last_of(task.tenant_id);
-        self.closed_stream != Some(stream_id) || self.position < last.expiry
+        (self.closed_stream, self.kept) != (Some(closing.stream_id), closing.survivors)
+            || self.position < last.expiry
     }
 }
 
@@ -143,8 +149,9 @@ async fn attempt(
             return Ok(None);
         }
     }
-    let closing = Erase { reference, stream_id: request.stream_id, genesis, ..Erase::default() };
-    let closes = !request.dry_run && receipt.needs_closing(task, request.stream_id);
+    let (stream_id, survivors) = (request.stream_id, search.kept.events);
+    let closing = Erase { reference, stream_id, genesis, survivors, ..Erase::default() };
+    let closes = !request.dry_run && receipt.needs_closing(task, &closing);
     let response = EraseResponse {
         erased: receipt.erased.events,
         erased_earlier,

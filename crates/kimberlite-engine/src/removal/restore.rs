@@ -132,7 +132,7 @@ impl Reapplied {
             let is_live = reads.applied.catalogue().tenant(tenant_id).is_some();
             let receipt = Receipt::load(reads, tenant_id, erase.reference)?;
             if (stream.is_some() || (erase.stream_id == 0 && is_live))
-                && receipt.needs_closing(&self.task, erase.stream_id)
+                && receipt.needs_closing(&self.task, &erase)
             {
                 self.records.push(LedgerRecord::Erase(erase));
             }

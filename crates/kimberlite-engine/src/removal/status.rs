@@ -26,6 +26,7 @@ pub(crate) async fn removal_status(
         caller.check_removal(Operation::RemovalStatus)?;
     }
     let (tenant_id, mut position) = (caller.tenant_id(), path.last_removal());
+    let (mut erased, mut kept) = (0, 0);
     if !reference.is_empty() {
         check_name("reference", &reference)?;
         let (mut task, hash) =
@@ -39,7 +40,7 @@ pub(crate) async fn removal_status(
                 _ => format!("the erasure {reference:?} has not finished; repeat the erase call"),
             }));
         }
-        position = receipt.position;
+        (position, erased, kept) = (receipt.position, receipt.erased.events, receipt.kept);
     }
     let members = vec![path.compaction_status(position, compact)];
     let catalogue = path.reads.applied.catalogue();
@@ -48,5 +49,7 @@ pub(crate) async fn removal_status(
         is_backed_up: backup.is_some_and(|backup| backup.position >= position),
         is_expiry_suspended: catalogue.tenant(tenant_id).is_some_and(|t| t.retention.is_suspended),
         position,
+        erased,
+        kept,
     })))
 }

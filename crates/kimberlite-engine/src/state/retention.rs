@@ -53,7 +53,8 @@ impl Policy {
         }
         if !request.preserve_expire_after {
             self.expire_after_ms = request.expire_after_ms;
-            self.whole_stream = request.whole_stream;
+            self.whole_stream &= request.is_merge && request.expire_after_ms > 0;
+            self.whole_stream |= request.whole_stream;
         }
         if !request.preserve_pack_blocks {
             self.pack_blocks = request.pack_blocks;

@@ -11,6 +11,7 @@ static cJSON *json_of_SetPolicyResult(KmbField record) {
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "streams", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "expiring", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "shortens_retention", NULL)));
   return fields;
 }
 
@@ -125,6 +126,8 @@ static cJSON *json_of_RemovalStatus(KmbField record) {
   cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "is_backed_up", NULL)));
   cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "is_expiry_suspended", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "erased", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "kept", NULL)));
   return fields;
 }
 
@@ -147,7 +150,7 @@ static KmbError op_set_policy(const cJSON *a, cJSON *result) {
       {"pack_blocks", false},
       {"replace", false},
       {NULL, false}};
-  static const char *const names[] = { "streams", "position", "expiring" };
+  static const char *const names[] = { "streams", "position", "expiring", "shortens_retention" };
   const AdminCall call = {KMB_INVOKE_SET_POLICY, false, parameters, names,
                           json_of_SetPolicyResult};
   return run_admin(&call, a, result);
@@ -262,7 +265,7 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
       {"reference", false},
       {"compact", false},
       {NULL, false}};
-  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position" };
+  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" };
   const AdminCall call = {KMB_INVOKE_REMOVAL_STATUS, false, parameters, names,
                           json_of_RemovalStatus};
   return run_admin(&call, a, result);

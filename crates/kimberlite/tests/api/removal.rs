@@ -37,7 +37,7 @@ fn expire_all(client: &Client, stream: StreamId) {
     wait_until("the events are due", || {
         client.expire(&ExpireOptions::default()).unwrap().ranges.iter().any(|r| r.end_offset == end)
     });
-    client.set_policy(&policy).unwrap();
+    client.set_policy(&policy.replace(true)).unwrap();
 }
 
 fn offsets(ranges: &[EventRange]) -> Vec<(StreamId, u64, u64)> {
@@ -125,7 +125,7 @@ fn policies_keep_the_settings_that_a_call_omits() {
         (policy().expire_after(ms(2)), vec![(1, 2, 1)]),
         (policy().keep_for(ms(0)), vec![(0, 2, 1)]),
         (policy().keep_for(ms(3)).replace(true), vec![(3, 0, 0)]),
-        (policy(), vec![]),
+        (policy().replace(true), vec![]),
     ] {
         client.set_policy(&options).unwrap();
         let sql = "SELECT keep_for_ms, expire_after_ms, pack_blocks FROM _policies";
@@ -144,4 +144,45 @@ fn server_settings_are_checked_and_survive_a_reload() {
         let settings = ServerSettings::from_toml(&format!("[removal]\n{option} = 0")).unwrap();
         assert!(settings.check().unwrap_err().detail.contains(&format!("removal.{option} is 0")));
     }
+}
+
+/// Without `replace`, no call removes a policy, drops `whole_stream` or feigns an exemption.
+#[test]
+fn policy_changes_do_not_silently_expose_events() {
+    let client = Client::connect("memory:?allow_removal").unwrap();
+    let (policy, seconds) = (SetPolicyOptions::default, Duration::from_secs);
+    let stream = visit(&client, "cart-é", "a");
+    let carts = || policy().prefix("cart-");
+    client.set_policy(&carts().expire_after(seconds(8)).whole_stream(true)).unwrap();
+    client.set_policy(&carts().expire_after(seconds(9))).unwrap();
+    for (mistake, cause) in [
+        (carts().pack_blocks(false), "no setting"),
+        (policy().stream(stream).expire_after(seconds(0)), "broader policy"),
+        (policy().prefix("CART-é").expire_after(seconds(0)), "broader policy"),
+    ] {
+        assert!(client.set_policy(&mistake).unwrap_err().detail.contains(cause));
+    }
+    let sql = "SELECT expire_after_ms, whole_stream FROM _policies";
+    let rows = || -> Vec<(i64, i64)> { client.query_as(sql, ()).unwrap() };
+    assert_eq!(rows(), [(9_000, 1)]);
+    client.set_policy(&carts().expire_after(seconds(0))).unwrap();
+    assert_eq!(rows(), []);
+}
+
+/// An erasure's status counts the held events until a later call has erased them.
+#[test]
+fn the_status_reports_kept_events() {
+    let client = Client::connect("memory:?allow_removal").unwrap();
+    let erase = || {
+        assert_eq!(client.erase("r", &EraseOptions::default().subject("a")).unwrap().shared, 0);
+        let status = client.removal_status(&RemovalStatusOptions::default().reference("r"));
+        status.map(|status| (status.erased, status.kept)).unwrap()
+    };
+    client.place_hold("case", &PlaceHoldOptions::default()).unwrap();
+    for kept in [1, 2] {
+        visit(&client, "visits", "a b");
+        assert_eq!(erase(), (0, kept));
+    }
+    client.release_hold("case").unwrap();
+    assert_eq!(erase(), (2, 0));
 }

@@ -33,7 +33,7 @@ struct SetPolicyOptions {
   bool whole_stream = false;
   /// Lets different subjects and appends share blocks although removal is enabled.
   bool pack_blocks = false;
-  /// Clears the settings that this call omits.
+  /// Clears the settings that this call omits. Without any setting, removes the policy.
   bool replace = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
@@ -101,6 +101,8 @@ struct SetPolicyResult {
   Position position{};
   /// In a dry run, the number of events in those streams that would already be due.
   std::uint64_t expiring{};
+  /// Whether the change shortens or removes the policy's minimum period.
+  bool shortens_retention{};
 };
 
 /// The result of placing a legal hold.
@@ -264,7 +266,7 @@ struct MemberRemoval {
 
 /// Whether removed events have left the files of every member.
 struct RemovalStatus {
-  /// Whether no member's files contain the events.
+  /// Whether no member's files contain the removed events. Kept events remain.
   bool is_removed{};
   /// The state of each member.
   std::vector<MemberRemoval> members{};
@@ -274,6 +276,11 @@ struct RemovalStatus {
   bool is_expiry_suspended{};
   /// The position of the newest removal concerned; 0 if there is none.
   Position position{};
+  /// The number of events erased under the reference.
+  std::uint64_t erased{};
+  /// The number of matching events that a hold or retention period protected from the reference's
+  /// latest call.
+  std::uint64_t kept{};
 };
 
 /// The holder of a token.
@@ -291,6 +298,7 @@ inline SetPolicyResult read_set_policy_result(RecordReader r) {
   result.streams = r.number();
   result.position = r.number();
   result.expiring = r.number();
+  result.shortens_retention = r.number() != 0;
   return result;
 }
 
@@ -405,6 +413,8 @@ inline RemovalStatus read_removal_status(RecordReader r) {
   result.is_backed_up = r.number() != 0;
   result.is_expiry_suspended = r.number() != 0;
   result.position = r.number();
+  result.erased = r.number();
+  result.kept = r.number();
   return result;
 }
 
@@ -457,7 +467,7 @@ template <typename Derived>
 class AdminCalls {
  public:
   /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
-  /// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
+  /// tenant. Settings that are omitted or false stay unchanged.
   /// @param options The options.
   /// @return SetPolicyResult
   auto set_policy(const SetPolicyOptions &options) {

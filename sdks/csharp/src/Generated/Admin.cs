@@ -11,8 +11,7 @@ namespace Kimberlite.Client
     public sealed partial class KimberliteClient
     {
         /// <summary>Sets the retention policy of a stream, a name prefix or, if neither is given,
-        /// the whole tenant. Omitted settings stay unchanged; a call without any setting removes
-        /// the policy.</summary>
+        /// the whole tenant. Settings that are omitted or false stay unchanged.</summary>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -293,7 +292,8 @@ namespace Kimberlite.Client
         /// enabled.</summary>
         public bool PackBlocks { get; set; }
 
-        /// <summary>Clears the settings that this call omits.</summary>
+        /// <summary>Clears the settings that this call omits. Without any setting, removes the
+        /// policy.</summary>
         public bool Replace { get; set; }
 
         internal void AddTo(Invocation call)
@@ -530,11 +530,15 @@ namespace Kimberlite.Client
         /// due.</summary>
         public long Expiring { get; init; }
 
+        /// <summary>Whether the change shortens or removes the policy's minimum period.</summary>
+        public bool ShortensRetention { get; init; }
+
         internal static SetPolicyResult Read(RecordReader r) => new SetPolicyResult
         {
             Streams = r.Number(),
             Position = r.Number(),
             Expiring = r.Number(),
+            ShortensRetention = r.Number() != 0,
         };
     }
 
@@ -872,7 +876,8 @@ namespace Kimberlite.Client
     /// <summary>Whether removed events have left the files of every member.</summary>
     public sealed class RemovalStatus
     {
-        /// <summary>Whether no member's files contain the events.</summary>
+        /// <summary>Whether no member's files contain the removed events. Kept events
+        /// remain.</summary>
         public bool IsRemoved { get; init; }
 
         /// <summary>The state of each member.</summary>
@@ -889,6 +894,13 @@ namespace Kimberlite.Client
         /// <summary>The position of the newest removal concerned; 0 if there is none.</summary>
         public long Position { get; init; }
 
+        /// <summary>The number of events erased under the reference.</summary>
+        public long Erased { get; init; }
+
+        /// <summary>The number of matching events that a hold or retention period protected from
+        /// the reference's latest call.</summary>
+        public long Kept { get; init; }
+
         internal static RemovalStatus Read(RecordReader r) => new RemovalStatus
         {
             IsRemoved = r.Number() != 0,
@@ -896,6 +908,8 @@ namespace Kimberlite.Client
             IsBackedUp = r.Number() != 0,
             IsExpirySuspended = r.Number() != 0,
             Position = r.Number(),
+            Erased = r.Number(),
+            Kept = r.Number(),
         };
     }
 

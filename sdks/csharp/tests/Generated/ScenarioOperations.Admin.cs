@@ -44,7 +44,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (given.Has("replace")) options.Replace = given.Need("replace") is true;
                 given.Done();
                 var result = await client.SetPolicyAsync(options);
-                return NamedFields(result, "streams", "position", "expiring");
+                return NamedFields(result, "streams", "position", "expiring", "shortens_retention");
             }
             if (call == "place_hold")
             {
@@ -134,7 +134,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (given.Has("compact")) options.Compact = given.Need("compact") is true;
                 given.Done();
                 var result = await client.RemovalStatusAsync(options);
-                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position");
+                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
             }
             if (call == "set_token")
             {
@@ -156,7 +156,7 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             StreamId id => ScenarioValues.Cell(id.Value),
             IList list when !(value is byte[]) => list.Cast<object>().Select(FieldValue).ToList(),
-            SetPolicyResult r => FieldValue(new object[] { r.Streams, r.Position, r.Expiring }),
+            SetPolicyResult r => FieldValue(new object[] { r.Streams, r.Position, r.Expiring, r.ShortensRetention }),
             PlaceHoldResult r => FieldValue(new object[] { r.Created, r.Position }),
             ReleaseHoldResult r => FieldValue(new object[] { r.Released, r.Position }),
             EventRange r => FieldValue(new object[] { r.StreamId, r.FirstOffset, r.EndOffset }),
@@ -166,7 +166,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ErasureReceipt r => FieldValue(new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof }),
             ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
             MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),
-            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position }),
+            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept }),
             TokenIdentity r => FieldValue(new object[] { r.Principal, r.Role }),
             _ => ScenarioValues.Cell(value),
         };

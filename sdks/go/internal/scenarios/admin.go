@@ -64,7 +64,7 @@ func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args 
 	found, err := client.SetPolicy(ctx,
 		options,
 	)
-	return namedFields(found, "streams", "position", "expiring"), cmp.Or(mistake, err)
+	return namedFields(found, "streams", "position", "expiring", "shortens_retention"), cmp.Or(mistake, err)
 }
 
 func callPlaceHold(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -198,7 +198,7 @@ func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, a
 	found, err := client.RemovalStatus(ctx,
 		options,
 	)
-	return namedFields(found, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"), err
+	return namedFields(found, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
 }
 
 func callSetToken(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {

@@ -43,7 +43,7 @@ class AdminMethods:
         timeout_ms: int | None = None,
     ) -> SetPolicyResult:
         """Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
-        tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
+        tenant. Settings that are omitted or false stay unchanged.
 
         :param stream:
             Applies the policy to this stream.
@@ -62,7 +62,7 @@ class AdminMethods:
         :param pack_blocks:
             Lets different subjects and appends share blocks although removal is enabled.
         :param replace:
-            Clears the settings that this call omits.
+            Clears the settings that this call omits. Without any setting, removes the policy.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_set_policy_result

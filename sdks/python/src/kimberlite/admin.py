@@ -21,6 +21,8 @@ class SetPolicyResult:
     """The position that the result reflects."""
     expiring: int
     """In a dry run, the number of events in those streams that would already be due."""
+    shortens_retention: bool
+    """Whether the change shortens or removes the policy's minimum period."""
 
 
 def read_set_policy_result(r: Reader) -> SetPolicyResult:
@@ -28,6 +30,7 @@ def read_set_policy_result(r: Reader) -> SetPolicyResult:
         streams=r.number(),
         position=Position(r.number()),
         expiring=r.number(),
+        shortens_retention=bool(r.number()),
     )
 
 
@@ -325,7 +328,7 @@ class RemovalStatus:
     """Whether removed events have left the files of every member."""
 
     is_removed: bool
-    """Whether no member's files contain the events."""
+    """Whether no member's files contain the removed events. Kept events remain."""
     members: tuple[MemberRemoval, ...]
     """The state of each member."""
     is_backed_up: bool
@@ -334,6 +337,11 @@ class RemovalStatus:
     """Whether a restore or a jump in time has suspended the tenant's automatic expiry."""
     position: Position
     """The position of the newest removal concerned; 0 if there is none."""
+    erased: int
+    """The number of events erased under the reference."""
+    kept: int
+    """The number of matching events that a hold or retention period protected from the reference's
+    latest call."""
 
 
 def read_removal_status(r: Reader) -> RemovalStatus:
@@ -343,6 +351,8 @@ def read_removal_status(r: Reader) -> RemovalStatus:
         is_backed_up=bool(r.number()),
         is_expiry_suspended=bool(r.number()),
         position=Position(r.number()),
+        erased=r.number(),
+        kept=r.number(),
     )
 
 

@@ -37,7 +37,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('replace') && { replace: given.json("replace") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["streams", "position", "expiring"]);
+      return named(await Promise.resolve(result), ["streams", "position", "expiring", "shortens_retention"]);
     },
   },
   place_hold: {
@@ -176,7 +176,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('compact') && { compact: given.json("compact") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"]);
+      return named(await Promise.resolve(result), ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"]);
     },
   },
   set_token: {

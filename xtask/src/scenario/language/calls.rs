@@ -20,7 +20,12 @@ pub const CALLS: &[Shape] = &[
             ("pack_blocks", Bool),
             ("replace", Bool),
         ],
-        results: &[("streams", Number), ("position", Number), ("expiring", Number)],
+        results: &[
+            ("streams", Number),
+            ("position", Number),
+            ("expiring", Number),
+            ("shortens_retention", Bool),
+        ],
     },
     Shape {
         name: "place_hold",
@@ -140,6 +145,8 @@ pub const CALLS: &[Shape] = &[
             ("is_backed_up", Bool),
             ("is_expiry_suspended", Bool),
             ("position", Number),
+            ("erased", Number),
+            ("kept", Number),
         ],
     },
     Shape {

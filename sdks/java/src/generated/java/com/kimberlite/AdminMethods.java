@@ -8,7 +8,7 @@ abstract class AdminMethods extends LegacyClient {
 
     /**
      * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
-     * tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
+     * tenant. Settings that are omitted or false stay unchanged.
      *
      * @param options the options
      * @return the result

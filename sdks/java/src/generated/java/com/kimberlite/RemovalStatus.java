@@ -5,26 +5,33 @@ package com.kimberlite;
 /**
  * Whether removed events have left the files of every member. Later versions may add components.
  *
- * @param isRemoved Whether no member's files contain the events.
+ * @param isRemoved Whether no member's files contain the removed events. Kept events remain.
  * @param members The state of each member.
  * @param isBackedUp Whether a backup has reported to the responding server that it has the
  * removal's records.
  * @param isExpirySuspended Whether a restore or a jump in time has suspended the tenant's automatic
  * expiry.
  * @param position The position of the newest removal concerned; 0 if there is none.
+ * @param erased The number of events erased under the reference.
+ * @param kept The number of matching events that a hold or retention period protected from the
+ * reference's latest call.
  */
 public record RemovalStatus(
         boolean isRemoved,
         java.util.List<MemberRemoval> members,
         boolean isBackedUp,
         boolean isExpirySuspended,
-        long position) {
+        long position,
+        long erased,
+        long kept) {
     static RemovalStatus read(Invocation.Reader r) {
         return new RemovalStatus(
                 r.number() != 0,
                 r.nested().elements(e -> MemberRemoval.read(e.nested())),
                 r.number() != 0,
                 r.number() != 0,
+                r.number(),
+                r.number(),
                 r.number());
     }
 }

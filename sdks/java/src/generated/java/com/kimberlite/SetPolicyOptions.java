@@ -124,7 +124,7 @@ public final class SetPolicyOptions {
     }
 
     /**
-     * Clears the settings that this call omits.
+     * Clears the settings that this call omits. Without any setting, removes the policy.
      *
      * @param replace the option's value
      * @return a copy with this option

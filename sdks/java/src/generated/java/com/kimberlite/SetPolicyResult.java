@@ -8,15 +8,18 @@ package com.kimberlite;
  * @param streams The number of existing streams that the policy applies to.
  * @param position The position that the result reflects.
  * @param expiring In a dry run, the number of events in those streams that would already be due.
+ * @param shortensRetention Whether the change shortens or removes the policy's minimum period.
  */
 public record SetPolicyResult(
         long streams,
         long position,
-        long expiring) {
+        long expiring,
+        boolean shortensRetention) {
     static SetPolicyResult read(Invocation.Reader r) {
         return new SetPolicyResult(
                 r.number(),
                 r.number(),
-                r.number());
+                r.number(),
+                r.number() != 0);
     }
 }

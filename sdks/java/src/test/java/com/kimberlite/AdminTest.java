@@ -20,7 +20,7 @@ class AdminTest {
             assertThrows(InvalidArgumentException.class, () -> client.setPolicy(period));
             assertThrows(InvalidArgumentException.class, () -> client.setPolicy(stream));
             client.setPolicy(none.withKeepFor(Duration.ofNanos(1)).withLocked(true));
-            assertThrows(RetainedException.class, () -> client.setPolicy(none));
+            assertThrows(RetainedException.class, () -> client.setPolicy(none.withReplace(true)));
         }
     }
 }

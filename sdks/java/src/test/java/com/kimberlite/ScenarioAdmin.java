@@ -45,7 +45,7 @@ final class ScenarioAdmin {
                 var options = chosen;
                 given.done();
                 var result = scenario.of(client, c -> c.setPolicy(options), c -> c.setPolicy(options));
-                return named(result, "streams", "position", "expiring");
+                return named(result, "streams", "position", "expiring", "shortens_retention");
             }
             case "place_hold" -> {
                 var name = given.text("name");
@@ -154,7 +154,7 @@ final class ScenarioAdmin {
                 var options = chosen;
                 given.done();
                 var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
-                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position");
+                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
             }
             case "set_token" -> {
                 var token = given.text("token");
@@ -183,7 +183,7 @@ final class ScenarioAdmin {
             return list.stream().map(ScenarioAdmin::value).toList();
         }
         if (field instanceof SetPolicyResult r) {
-            return value(List.<Object>of(r.streams(), r.position(), r.expiring()));
+            return value(List.<Object>of(r.streams(), r.position(), r.expiring(), r.shortensRetention()));
         }
         if (field instanceof PlaceHoldResult r) {
             return value(List.<Object>of(r.created(), r.position()));
@@ -213,7 +213,7 @@ final class ScenarioAdmin {
             return value(List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes()));
         }
         if (field instanceof RemovalStatus r) {
-            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position()));
+            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept()));
         }
         if (field instanceof TokenIdentity r) {
             return value(List.<Object>of(r.principal(), r.role()));
