@@ -39,7 +39,7 @@ function explain(cause: unknown): never {
 }
 
 /** Leaves the page for the provider's. */
-export async function startSignIn(config: OidcConfig, tenant: string): Promise<void> {
+export async function startSignIn(config: OidcConfig, tenant: string, prompt = ''): Promise<void> {
   if (!isSecureContext) throw new Error('Single sign-on requires HTTPS.');
   const endpoint = (await discover(config).catch(explain)).authorization_endpoint;
   if (endpoint === undefined) throw new Error('The provider has no authorization endpoint.');
@@ -54,6 +54,7 @@ export async function startSignIn(config: OidcConfig, tenant: string): Promise<v
     client_id: config.clientId,
     redirect_uri: redirectUri(),
     scope: config.scope,
+    prompt,
     resource: config.resource,
     audience: config.audience,
     state: attempt.state,

@@ -45,6 +45,12 @@ export function SignIn({ onSignIn }: { onSignIn: (session: Session) => void }): 
               >
                 Continue with single sign-on
               </button>
+              <button
+                type="button"
+                onClick={() => action.run(() => startSignIn(oidc, tenant(), 'login'))}
+              >
+                Use another account
+              </button>
               <p class="divider">or</p>
             </>
           )}

@@ -145,6 +145,8 @@ test('a privacy officer signs in, sees who read a record, proves it and erases i
   assert.deepEqual(origins, new Set([new URL(server.url).origin, clinic.issuer]));
   await user.press('Sign out');
   await user.sees('Sign in with token');
+  await user.press('Use another account');
+  await user.page.locator('[name=login]').waitFor();
 });
 
 test('a user without rights can neither see, export, prove, hold nor erase a patient', async () => {

@@ -157,6 +157,9 @@ fn the_verified_person_is_recorded() {
     let claims = json!({ "sub": "hub", "scp": "ingest", "azp": "hub" });
     let service = login(&server, &provider.token(json!({ "claims": claims }))).unwrap();
     assert_eq!(append(&service.acting_for("bob", "").unwrap(), id, 1), Ok(1));
+    let claims = json!({ "sub": "hub", "scp": "ingest", "azp": "hub", "groups": "nurses" });
+    let both = login(&server, &provider.token(json!({ "claims": claims }))).unwrap();
+    assert_eq!(append(&both.acting_for("bob", "").unwrap(), id, 2), Err(PermissionDenied));
     let sql = "SELECT group_concat(written_by || ' ' || acting_for) FROM visits";
     assert_eq!(text(&ann.acting_for("ann", "care").unwrap(), sql), "oidc:ann ann,oidc:hub bob");
     let sql = "SELECT json_extract(data, '$.principal', '$.acting_for', '$.purpose') FROM _audit \
@@ -263,7 +266,7 @@ fn subscriptions_survive_only_with_renewal() {
     assert_eq!(wait_for("the expiry", || expiring.next(None).err()).code, AuthFailed);
     assert_eq!(append(&client, id, 1), Ok(1));
     assert_eq!(receive(&renewed, 2), expected(0..2));
-    server.reload_with(&provider.settings("leeway_ms = 0\nrevoked = ['ann']")).unwrap();
+    server.reload_with(&provider.settings("leeway_ms = 0\nrevoked = ['Ann']")).unwrap();
     assert!(renewed.next(None).unwrap_err().detail.contains("oidc.revoked"));
 }
 

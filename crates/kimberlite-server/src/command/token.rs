@@ -35,11 +35,7 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
     }
     match &args.config {
         Some(file) => {
-            let taken = |other: &TokenConfig| {
-                // One token in several entries is one holder with several roles.
-                !args.again && other.name == args.name && !other.hash.matches(&token)
-            };
-            append(file, &lines, taken)?;
+            append(file, &lines, |other| conflict(args, &token, other))?;
             let file = file.display();
             text +=
                 &format!("Added its hash to {file}. Send SIGHUP to a running server to load it.\n");
@@ -58,6 +54,25 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
         }
         _ => error,
     })
+}
+
+/// Why the token cannot be added to a file that has this entry.
+fn conflict(args: &TokenArgs, token: &str, other: &TokenConfig) -> Option<&'static str> {
+    if other.name != args.name {
+        None
+    } else if !args.again && !other.hash.matches(token) {
+        // One token in several entries is one holder with several roles.
+        Some(
+            "the log and _audit could not tell the holders apart; choose another name, or use \
+             --again to give the same holder another token",
+        )
+    } else if other.grants().is_some() && args.grant.is_empty() {
+        Some("the new one would lack its grants; repeat --grant, or remove that section first")
+    } else if other.expires().is_some() && args.expires.is_none() {
+        Some("only that one would expire; give --expires, or remove that section first")
+    } else {
+        None
+    }
 }
 
 /// Adds the grants and the expiry to an entry, and validates it as a server would.
@@ -100,8 +115,12 @@ fn to_toml(entry: &TokenConfig) -> Result<String, Error> {
 }
 
 /// Appends to a valid configuration, which must stay valid; creates the file readable only by its
-/// owner. INVALID_ARGUMENT if the name is taken.
-fn append(file: &Path, lines: &str, taken: impl Fn(&TokenConfig) -> bool) -> Result<(), Error> {
+/// owner. INVALID_ARGUMENT if an existing entry conflicts.
+fn append(
+    file: &Path,
+    lines: &str,
+    conflict: impl Fn(&TokenConfig) -> Option<&'static str>,
+) -> Result<(), Error> {
     let name = file.display();
     let failed = |e: std::io::Error| Error::invalid(format!("{name}: {e}"));
     let before = match file.try_exists() {
@@ -110,13 +129,9 @@ fn append(file: &Path, lines: &str, taken: impl Fn(&TokenConfig) -> bool) -> Res
     };
     let invalid = |e: Error| Error::invalid(format!("{name}: {}", e.detail));
     let config = ServerSettings::from_toml(&before.text).map_err(invalid)?;
-    if let Some(other) = config.tokens.iter().find(|other| taken(other)) {
-        return Err(Error::invalid(format!(
-            "{name} already has a token named {:?}, and the log and _audit could not tell \
-             the holders apart; choose another name, or use --again to give the same holder \
-             another token",
-            other.name
-        )));
+    if let Some((holder, why)) = config.tokens.iter().find_map(|t| Some((&t.name, conflict(t)?))) {
+        let detail = format!("{name} already has a token named {holder:?}, and {why}");
+        return Err(Error::invalid(detail));
     }
     let separator = match before.text.as_str() {
         "" => "# Options without a section, such as listen, must come before the first token.\n\n",

@@ -13,6 +13,7 @@ use super::paths;
 use super::preflight::{self, Purpose};
 use super::problems::Problems;
 use super::text::ConfigText;
+use super::token_options::TokenOptions;
 use super::{ServerConfig, ServerSettings};
 
 /// The configuration file with every option, its meaning and its default, all commented out.
@@ -172,6 +173,10 @@ fn describe(text: &str, error: &toml::de::Error, entry: Option<&InvalidEntry>) -
         }
         None if error.message().starts_with("invalid type: map, expected a sequence") => {
             "a section that can be repeated needs double brackets, as in [[token]]".to_string()
+        }
+        // This list lacks the keys that are deserialized separately.
+        None if error.message().ends_with("`require_actor`, `hash`") => {
+            format!("{}, `{}`", without_strings(error.message()), TokenOptions::KEYS.join("`, `"))
         }
         None => without_strings(error.message()),
     };

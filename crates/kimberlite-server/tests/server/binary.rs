@@ -664,6 +664,11 @@ fn token_names_are_unique() {
     assert_eq!(add(&["--token-stdin"]), "");
     assert_eq!(add(&["--again"]), "");
     assert_eq!(std::fs::read_to_string(&file).unwrap().matches("[[token]]").count(), 3);
+    // A replacement must not lose restrictions by omission.
+    let restricted = ["--again", "--grant", "read:a", "--expires", "2200-01-01"];
+    assert_eq!([add(&restricted), add(&restricted)], ["", ""]);
+    assert!(add(&restricted[..1]).contains("--grant"));
+    assert!(add(&restricted[..3]).contains("--expires"));
     let process = ServerProcess::start(folder.path(), &["--config", "kimberlite.toml", "--memory"]);
     assert!(process.output().contains("tenants   1, 7\n"), "{}", process.output());
 }

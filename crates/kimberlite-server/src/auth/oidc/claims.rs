@@ -27,7 +27,7 @@ pub(super) fn rights(
     }
     let entries = rules.iter().map(|rule| entry(rule, claims)).collect::<Result<Vec<_>, _>>()?;
     let mut rights = Rights::combine(format!("{PRINCIPAL_PREFIX}{name}"), &entries, Some(expires));
-    rights.person = (!rules.iter().any(|rule| rule.service)).then_some(name);
+    rights.person = (rules.is_empty() || rules.iter().any(|rule| !rule.service)).then_some(name);
     Ok(rights)
 }
 
@@ -43,8 +43,11 @@ fn holder(config: &OidcConfig, claims: &Value) -> Result<String, Rejection> {
     if config.name_claim == "email" && (verified == false || verified == "false") {
         return Err(Unusable("the provider has not verified the token's email address"));
     }
-    let is_holder =
-        |listed: &String| listed == name || listed.strip_prefix(PRINCIPAL_PREFIX) == Some(name);
+    // Providers vary the case of email addresses, and revoking too much is the safer error.
+    let is_holder = |listed: &String| {
+        let bare = listed.strip_prefix(PRINCIPAL_PREFIX).unwrap_or(listed);
+        listed.eq_ignore_ascii_case(name) || bare.eq_ignore_ascii_case(name)
+    };
     if config.revoked.iter().any(is_holder) {
         return Err(Unusable("the token's holder is listed in oidc.revoked"));
     }

@@ -13,7 +13,7 @@ use crate::auth::rights::{EXPIRED, Rights};
 use crate::config::OidcConfig;
 
 const NOT_A_JWT: &str = "the token is neither in this server's configuration nor a signed JWT; \
-                         request an access token for the server's audience";
+                         if it was not revoked, request an access token for the server's audience";
 
 pub(crate) fn verify(
     config: &OidcConfig,
