@@ -154,10 +154,11 @@ fn the_verified_person_is_recorded() {
     let id = ann.create_stream("visits", DataClass::Phi, &NONE).unwrap();
     assert_eq!(append(&ann, id, 0), Ok(0));
     assert_eq!(append(&ann.acting_for("bob", "").unwrap(), id, 1), Err(PermissionDenied));
-    let claims = json!({ "sub": "hub", "scp": "ingest", "azp": "hub" });
+    let mut claims =
+        json!({ "sub": "hub", "scp": "ingest", "azp": "hub", "may": "append:*", "groups": [] });
     let service = login(&server, &provider.token(json!({ "claims": claims }))).unwrap();
     assert_eq!(append(&service.acting_for("bob", "").unwrap(), id, 1), Ok(1));
-    let claims = json!({ "sub": "hub", "scp": "ingest", "azp": "hub", "groups": "nurses" });
+    claims["groups"] = "nurses".into();
     let both = login(&server, &provider.token(json!({ "claims": claims }))).unwrap();
     assert_eq!(append(&both.acting_for("bob", "").unwrap(), id, 2), Err(PermissionDenied));
     let sql = "SELECT group_concat(written_by || ' ' || acting_for) FROM visits";

@@ -218,7 +218,7 @@ mod tests {
             let name = operation.name();
             let starts = [
                 "append", "transact", "open_", "create_", "delete_", "change_", "claim_",
-                "commit_", "set_", "place_", "release_", "sign_",
+                "commit_", "set_", "place_", "release_", "sign_", "erase", "expire",
             ];
             let changes = starts.iter().any(|start| name.starts_with(start));
             let detail = timeout_detail(operation);
