@@ -76,6 +76,11 @@ impl StagedStream {
     /// Writes a block whose body was hashed before.
     pub(super) fn push_body(&mut self, body: &BlockBody, sink: &mut BlockSink) {
         let BlockBody { events, digests, writer } = body;
+        let writer = match self.writer {
+            // The number was not known yet when the body was hashed.
+            BlockWriter::Number(number) => &BlockWriter::Number(number),
+            BlockWriter::Field(_) => writer,
+        };
         self.flush(sink);
         let first_offset = self.next_offset;
         self.advance(events);
