@@ -186,3 +186,16 @@ fn the_status_reports_kept_events() {
     client.release_hold("case").unwrap();
     assert_eq!(erase(), (2, 0));
 }
+
+/// A backup gets each removal record once.
+#[test]
+fn removal_records_are_copied_by_position() {
+    let server = server();
+    for client in clients(&server) {
+        expire_all(&client, visit(&client, "visits", "a"));
+        let position = client.removal_status(&RemovalStatusOptions::default()).unwrap().position;
+        let copied = client.copy_removals(0).unwrap();
+        assert_eq!(Vec::from_iter(copied.iter().map(|record| record.position)), [position]);
+        assert!(client.copy_removals(position).unwrap().is_empty());
+    }
+}
