@@ -190,12 +190,13 @@ fn the_status_reports_kept_events() {
 /// A backup gets each removal record once.
 #[test]
 fn removal_records_are_copied_by_position() {
-    let server = server();
-    for client in clients(&server) {
-        expire_all(&client, visit(&client, "visits", "a"));
-        let position = client.removal_status(&RemovalStatusOptions::default()).unwrap().position;
-        let copied = client.copy_removals(0).unwrap();
-        assert_eq!(Vec::from_iter(copied.iter().map(|record| record.position)), [position]);
-        assert!(client.copy_removals(position).unwrap().is_empty());
-    }
+    let (server, call) = (server(), &kimberlite_client::CallOptions::default());
+    let config = Config::new([server.local_addr().to_string()]).token("admin");
+    let client = Client::connect(config.clone()).unwrap();
+    expire_all(&client, visit(&client, "visits", "a"));
+    let position = client.removal_status(&RemovalStatusOptions::default()).unwrap().position;
+    let backup = kimberlite_client::blocking::Client::connect(config).unwrap();
+    let copied = backup.copy_removals(0, call).unwrap();
+    assert_eq!(Vec::from_iter(copied.iter().map(|record| record.position)), [position]);
+    assert!(backup.copy_removals(position, call).unwrap().is_empty());
 }
