@@ -1,5 +1,9 @@
 """Builds the reference with Sphinx: `python -m sphinx -W docs OUT`, with the package importable."""
 
+from docutils import nodes
+from sphinx import addnodes
+from sphinx.application import Sphinx
+
 import kimberlite
 
 project = "kimberlite"
@@ -16,3 +20,15 @@ autodoc_type_aliases = {
     "Data": "bytes | bytearray | memoryview",
 }
 suppress_warnings = ["autodoc.mocked_object"]
+
+
+def resolve_builtins_exactly(_app: Sphinx, doctree: nodes.document) -> None:
+    """Keeps the type ``bytes`` from linking to attributes of that name."""
+    for node in doctree.findall(addnodes.pending_xref):
+        if node["reftarget"] == "bytes":
+            node.attributes.pop("refspecific", None)
+
+
+def setup(app: Sphinx) -> None:
+    """Registers the hooks."""
+    app.connect("doctree-read", resolve_builtins_exactly)
