@@ -16,6 +16,9 @@ use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, wo
 /// Longer than the tests' own waits, whose errors say what they were waiting for.
 const TEST_LIMIT: Duration = Duration::from_secs(600);
 
+/// With KIMBERLITE_LONG, a test runs up to 100 times as many cases.
+const LONG_TEST_LIMIT: Duration = Duration::from_secs(3_600);
+
 /// Tests that take longer are reported, and still pass.
 const SLOW: Duration = Duration::from_secs(10);
 
@@ -29,6 +32,8 @@ const C_TESTS: &str = "c_tests_pass";
 pub struct Suite {
     name: String,
     command: Command,
+    /// The time limit of each test.
+    limit: Duration,
 }
 
 /// The workspace's tests and doctests.
@@ -49,6 +54,7 @@ pub fn test_long(root: &Path) -> Result<(), String> {
     let mut suites = build(root, &["--tests"])?;
     for suite in &mut suites {
         suite.command.env("KIMBERLITE_LONG", "1");
+        suite.limit = LONG_TEST_LIMIT;
     }
     run(&suites, &["--skip", C_TESTS])
 }
@@ -85,7 +91,8 @@ pub fn compile(
             let target = &message["target"];
             let kind = if target["kind"][0] == "test" { target["name"].as_str() } else { None };
             let package = package.file_name().unwrap_or_default().display();
-            suites.push(Suite { name: format!("{package}/{}", kind.unwrap_or("src")), command });
+            let name = format!("{package}/{}", kind.unwrap_or("src"));
+            suites.push(Suite { name, command, limit: TEST_LIMIT });
         }
     }
     suites.sort_by(|a, b| a.name.cmp(&b.name));
@@ -110,9 +117,9 @@ pub fn run(suites: &[Suite], filter: &[&str]) -> Result<(), String> {
     let ignored = filter.iter().find(|word| **word == "--include-ignored");
     // Many tests wait for the disk or a timer.
     let failures = in_parallel(2 * process::cores(), tests.iter(), |(_, index, test)| {
-        let Suite { name, command } = &suites[*index];
+        let Suite { name, command, limit } = &suites[*index];
         let label = format!("{name} {test}");
-        let counts = run_one(&label, again(command).args(["--exact", test]).args(ignored));
+        let counts = run_one(&label, again(command).args(["--exact", test]).args(ignored), *limit);
         let (left, sum) = &mut *process::lock(&progress[*index]);
         *sum += counts;
         *left -= 1;
@@ -125,9 +132,9 @@ pub fn run(suites: &[Suite], filter: &[&str]) -> Result<(), String> {
     if failures.is_empty() { Ok(()) } else { Err(format!("failed: {}", failures.join(", "))) }
 }
 
-fn run_one(label: &str, test: &mut Command) -> Counts {
+fn run_one(label: &str, test: &mut Command, limit: Duration) -> Counts {
     let start = Instant::now();
-    let result = captured(test.args(["--nocapture", "--color=never"]), b"", TEST_LIMIT);
+    let result = captured(test.args(["--nocapture", "--color=never"]), b"", limit);
     if start.elapsed() > SLOW {
         println!("slow: {label} took {} s", start.elapsed().as_secs());
     }
@@ -156,8 +163,8 @@ mod tests {
             *fails) exit 101 ;;
             *crashes) kill -KILL $$ ;;
         esac"#;
-        let suite =
-            Suite { name: "a".into(), command: process::command("sh", ["-c", script, "sh"]) };
+        let command = process::command("sh", ["-c", script, "sh"]);
+        let suite = Suite { name: "a".into(), command, limit: TEST_LIMIT };
         assert_eq!(run(&[suite], &[]).unwrap_err(), "failed: a fails, a crashes, a exits");
         assert!(run(&[], &[]).is_err());
     }
