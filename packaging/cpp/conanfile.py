@@ -11,7 +11,7 @@ CONAN_NAMES = {"aarch64": "armv8", "linux": "Linux", "macos": "Macos", "windows"
 class KimberliteCpp(ConanFile):
     name = "kimberlite-cpp"
     version = "@VERSION@"
-    description = "An event database for records that must hold up later: client and embedded"
+    description = "A compliance-first event database: client and embedded"
     license = "Apache-2.0"
     url = homepage = "https://github.com/kimberlitedb/kimberlite"
     topics = ("database", "event-store", "audit", "compliance")
