@@ -1,6 +1,7 @@
 //! Runs tests a second time on an encrypted disk.
 
 use std::cell::Cell;
+use std::io;
 use std::sync::Arc;
 
 use kimberlite_log::{Disk, EncryptedDisk, KeyRing};
@@ -45,8 +46,24 @@ pub fn stored_at(position: usize) -> usize {
 }
 
 pub fn content(disk: &dyn Disk, name: &str) -> Vec<u8> {
-    let file = disk.open_for_reading(name).unwrap();
-    let mut bytes = vec![0; file.len().unwrap() as usize];
-    assert_eq!(file.read_at(0, &mut bytes).unwrap(), bytes.len());
-    bytes
+    try_content(disk, name).unwrap()
+}
+
+/// The content of every file. The log's background thread renames each footer that it writes, so
+/// the directory is listed again if a name disappears.
+pub fn all_contents(disk: &dyn Disk) -> Vec<Vec<u8>> {
+    loop {
+        let names = disk.list().unwrap();
+        match names.iter().map(|name| try_content(disk, name)).collect::<io::Result<_>>() {
+            Err(e) if e.kind() == io::ErrorKind::NotFound && disk.list().unwrap() != names => {}
+            contents => return contents.unwrap(),
+        }
+    }
+}
+
+fn try_content(disk: &dyn Disk, name: &str) -> io::Result<Vec<u8>> {
+    let file = disk.open_for_reading(name)?;
+    let mut bytes = vec![0; file.len()? as usize];
+    assert_eq!(file.read_at(0, &mut bytes)?, bytes.len());
+    Ok(bytes)
 }

@@ -13,7 +13,7 @@ use kimberlite_wire::{Error, EventBatch, NewEvent};
 
 use super::bare;
 use super::counting::Counting;
-use super::encrypted::{as_configured, content};
+use super::encrypted::{all_contents, as_configured};
 
 pub const SMALL: LogOptions =
     LogOptions { segment_bytes: 4096, reserve_bytes: 0, ..LogOptions::DEFAULT };
@@ -135,8 +135,8 @@ impl RemovingLog {
     /// The offsets whose markers are in any file, after decryption.
     pub fn markers(&self) -> Vec<u64> {
         let mut found = Vec::new();
-        for name in self.disk.list().unwrap() {
-            let text = String::from_utf8_lossy(&content(&*self.disk, &name)).into_owned();
+        for content in all_contents(&*self.disk) {
+            let text = String::from_utf8_lossy(&content);
             let rests = text.split("<marker ").skip(1);
             found.extend(rests.filter_map(|rest| rest.split_once('>')?.0.parse::<u64>().ok()));
         }
