@@ -34,6 +34,7 @@ fn types_follow_expressions() {
         ("CAST(time AS REAL)", Some("number")),
         ("time - 1700000000", Some("number")),
         ("time_ns - 1700000000 * 1000000000", Some("number")),
+        ("time - unixepoch('2024-10-04')", Some("number")),
         ("86400 - time", Some("number")),
         ("CAST(time AS INTEGER)", Some("integer")),
         ("CAST(time / 60 * 60 AS INTEGER)", Some("integer")),
