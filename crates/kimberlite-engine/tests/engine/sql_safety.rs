@@ -222,12 +222,17 @@ fn compiling_is_bounded_in_time() {
     let wanted: Vec<String> = (0..100).map(wanted).collect();
     let join = format!("(SELECT 1 FROM {} WHERE {})", tables.join(","), wanted.join(" AND "));
     let sql = format!("SELECT {}", vec![join; 300].join(","));
+    let time_to_fail = |sql: &str, limits: QueryLimits, code: ErrorCode| {
+        let start = work_time();
+        let error = query_within(&snapshot(), sql, &[], &limits).unwrap_err();
+        assert_eq!(error.code, code, "{error}");
+        work_time() - start
+    };
+    // Parsing is linear and cannot be interrupted, so its time on this machine is the baseline.
+    let parsing = time_to_fail(&format!("{sql},"), QueryLimits::default(), ErrorCode::QuerySyntax);
     let limits = QueryLimits { timeout_ms: 50, ..QueryLimits::default() };
-    let start = work_time();
-    let error = query_within(&snapshot(), &sql, &[], &limits).expect_err("it takes longer");
-    assert_eq!(error.code, ErrorCode::Timeout, "{error}");
-    let worked = work_time() - start;
-    assert!(worked < Duration::from_secs(2), "{worked:?}");
+    let worked = time_to_fail(&sql, limits, ErrorCode::Timeout);
+    assert!(worked < 2 * parsing + Duration::from_secs(1), "{worked:?} versus {parsing:?}");
 }
 
 /// Another thread can cancel a running query.
