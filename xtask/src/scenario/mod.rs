@@ -69,14 +69,14 @@ impl Plan {
         entries.flat_map(|entry| render::tenants_of(entry.index)).collect()
     }
 
-    /// The JSON that runners read; without a server only those for embedded databases.
-    pub fn json(&self, server: Option<&ServerPlace>) -> Result<Json, String> {
-        Ok(Json::from_iter([("scenarios", self.rendered(server)?)]))
-    }
-
+    /// The scenarios of one pass of a runner: with a cluster only its own, with a server all
+    /// others, and otherwise those for embedded databases.
     fn rendered(&self, server: Option<&ServerPlace>) -> Result<Vec<Json>, String> {
         let entries = self.entries();
-        let entries = entries.iter().filter(|e| e.backend == Backend::Embedded || server.is_some());
+        let entries = entries.iter().filter(|entry| match server {
+            Some(place) => (entry.backend == Backend::Cluster) == place.cluster.is_some(),
+            None => entry.backend == Backend::Embedded,
+        });
         if !self.mutants {
             return entries.map(|entry| entry.render(server)).collect();
         }
@@ -111,7 +111,7 @@ pub fn render_to(
     mutants: bool,
 ) -> Result<(), String> {
     let plan = Plan::load(root, file, mutants)?;
-    let text = plan.json(None)?.to_string();
+    let text = Json::from_iter([("scenarios", plan.rendered(None)?)]).to_string();
     std::fs::write(out, text).map_err(|e| format!("{}: {e}", out.display()))?;
     println!("wrote {} (embedded databases only: no server was started)", out.display());
     Ok(())

@@ -64,19 +64,35 @@ fn run_sdk(
     runner: &mut Command,
 ) -> Result<(Report, Vec<String>), String> {
     println!("--- {}", sdk.name());
-    let (place, _server) = prepare(plan, &native::build_server(root)?, &folder(root, sdk))?;
-    let mut json = plan.json(Some(&place))?;
-    let backends = backends(&mut json, sdk);
-    files::write(&rendered(root, sdk), &json.to_string())?;
-    let mut text = String::new();
-    let succeeded = process::lines(runner, RUNNER_TIMEOUT, |line| {
-        // Mutants are meant to fail.
-        let is_expected = plan.mutants && line.starts_with("FAIL ");
-        if !is_expected && !line.starts_with("scenarios ") {
-            println!("{line} ({})", sdk.name());
+    let (program, folder) = (native::build_server(root)?, folder(root, sdk));
+    let (mut place, _server) = start_server(plan, &program, &folder)?;
+    let (mut text, mut succeeded, mut scenarios) = (String::new(), true, Vec::new());
+    let mut run_pass = |place: &ServerPlace| -> Result<(), String> {
+        let mut selected = plan.rendered(Some(place))?;
+        selected.retain(|scenario| sdk.embeds() || scenario["backend"] != "embedded");
+        if selected.is_empty() {
+            return Ok(());
         }
-        text.extend([line, "\n"]);
-    })?;
+        scenarios.extend(selected.iter().filter_map(backend_and_name));
+        let json = Json::from_iter([("scenarios", selected)]);
+        files::write(&rendered(root, sdk), &json.to_string())?;
+        succeeded &= process::lines(&mut *runner, RUNNER_TIMEOUT, |line| {
+            // Mutants are meant to fail.
+            let is_expected = plan.mutants && line.starts_with("FAIL ");
+            if !is_expected && !line.starts_with("scenarios ") {
+                println!("{line} ({})", sdk.name());
+            }
+            text.extend([line, "\n"]);
+        })?;
+        Ok(())
+    };
+    run_pass(&place)?;
+    // Unoptimized members use much CPU time even when idle, so they start only when needed.
+    let members = setup(plan.cluster_tenants(), Some(folder.clone()));
+    if !members.tenants.is_empty() {
+        place.cluster = Some(TestCluster::start(&program, &folder, &members)?);
+        run_pass(&place)?;
+    }
     let report = Report::parse(&text);
     let executed: u64 = report.backends.values().map(|counts| counts.executed).sum();
     let failed: u64 = report.backends.values().map(|counts| counts.failed).sum();
@@ -84,12 +100,14 @@ fn run_sdk(
     let mut wrong = Vec::new();
     if plan.mutants {
         println!("mutants/{}: {failed} passed, {passed} failed", sdk.name());
-        wrong.extend(survivors(&json, &report));
+        wrong.extend(survivors(&scenarios, &report));
     } else {
         println!("scenarios/{}: {passed} passed, {failed} failed", sdk.name());
         wrong.extend((!succeeded || failed > 0).then(|| "see its FAIL lines above".into()));
     }
     wrong.extend(place.cluster.as_ref().and_then(|cluster| cluster.check().err()));
+    let backends: BTreeSet<String> = scenarios.into_iter().map(|(backend, _)| backend).collect();
+    let backends = Vec::from_iter(backends);
     let missing = report.missing(&backends).into_iter();
     wrong.extend(missing.map(|backend| format!("it printed no line `scenarios {backend}: …`")));
     Ok((report, wrong))
@@ -105,23 +123,20 @@ fn folder(root: &Path, sdk: Sdk) -> PathBuf {
     process::target(root).join("scenarios").join(sdk.name())
 }
 
-/// Leaves out what an SDK cannot have, and returns the backends of what remains.
-fn backends(json: &mut Json, sdk: Sdk) -> Vec<String> {
-    let Some(scenarios) = json["scenarios"].as_array_mut() else { return Vec::new() };
-    scenarios.retain(|scenario| sdk.embeds() || scenario["backend"] != "embedded");
-    let backends = scenarios.iter().filter_map(|scenario| scenario["backend"].as_str());
-    backends.map(String::from).collect::<BTreeSet<String>>().into_iter().collect()
+fn backend_and_name(scenario: &Json) -> Option<(String, String)> {
+    Some((scenario["backend"].as_str()?.into(), scenario["name"].as_str()?.into()))
 }
 
-/// A server and a cluster for this runner alone.
-fn prepare(plan: &Plan, program: &Path, folder: &Path) -> Result<(ServerPlace, Server), String> {
+/// A server for this runner alone.
+fn start_server(
+    plan: &Plan,
+    program: &Path,
+    folder: &Path,
+) -> Result<(ServerPlace, Server), String> {
     let single = setup(plan.tenants()?, None);
     let server = Server::start(program, folder, &single)?;
-    let members = setup(plan.cluster_tenants(), Some(folder.into()));
-    let is_needed = !members.tenants.is_empty();
-    let cluster = is_needed.then(|| TestCluster::start(program, folder, &members)).transpose()?;
     let tokens = single.tokens.into_iter().map(|t| (t.name.to_string(), t.text)).collect();
-    Ok((ServerPlace { address: server.address.clone(), tokens, cluster }, server))
+    Ok((ServerPlace { address: server.address.clone(), tokens, cluster: None }, server))
 }
 
 fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
@@ -150,13 +165,8 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
 }
 
 /// The mutants that a runner did not fail.
-fn survivors(json: &Json, report: &Report) -> Vec<String> {
-    let mutants: HashSet<(String, String)> = json["scenarios"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|e| Some((e["backend"].as_str()?.to_string(), e["name"].as_str()?.to_string())))
-        .collect();
+fn survivors(mutants: &[(String, String)], report: &Report) -> Vec<String> {
+    let mutants: HashSet<(String, String)> = mutants.iter().cloned().collect();
     let mut alive: Vec<String> = mutants
         .difference(&report.failures)
         .map(|(backend, name)| format!("the mutant {name} ({backend}) passes"))
