@@ -6,7 +6,8 @@ use std::process::Command;
 use kimberlite_client::blocking::Client;
 
 use crate::context::{self, BenchContext, config};
-use crate::server::Server;
+use crate::figures::median;
+use crate::server::{Server, TOKEN};
 use crate::table::Table;
 use crate::{Failure, work};
 
@@ -15,16 +16,24 @@ pub fn measure(context: &BenchContext, table: &mut Table) -> Result<(), Failure>
     context::remove(&folder)?;
     std::fs::create_dir_all(&folder)?;
     let file = folder.join("server.toml");
+    // With more threads, the two clients get different ones, which matters more than their tokens.
+    std::fs::write(&file, "io_threads = 1\n")?;
     let token = add_token(built, &file)?;
     let server = Server::start(built, &folder, &["--config", &file.to_string_lossy()])?;
-    let clients = [context.client(&server)?, Client::connect(config(&server).token(token))?];
+    let comparisons = [
+        ("with versus without grants", token.as_str(), "≥ 0.97"),
+        ("control without grants", TOKEN, ""),
+    ];
     for round in context.rounds() {
-        let stream = work::stream(&clients[0], &format!("ward/9/{round}"))?;
-        let appends = |client: &Client| work::append_rate(client, stream, 64, 1, 64 * 50);
-        let ratio = compare(context, &clients, appends)?;
-        table.add("server: 64 appends in flight, with versus without grants", ratio, "×", "≥ 0.97");
-        let ratio = compare(context, &clients, |client| work::read_rate(client, stream))?;
-        table.add("server: sequential read, with versus without grants", ratio, "×", "≥ 0.97");
+        for (index, (label, token, budget)) in comparisons.into_iter().enumerate() {
+            let stream =
+                work::stream(&context.client(&server)?, &format!("ward/9/{round}/{index}"))?;
+            let appends = |client: &Client| work::append_rate(client, stream, 64, 1, 64 * 50);
+            let ratio = compare(context, &server, token, appends)?;
+            table.add(format!("server: 64 appends in flight, {label}"), ratio, "×", budget);
+            let ratio = compare(context, &server, token, |client| work::read_rate(client, stream))?;
+            table.add(format!("server: sequential read, {label}"), ratio, "×", budget);
+        }
     }
     server.stop()
 }
@@ -42,21 +51,28 @@ fn add_token(built: &Path, file: &Path) -> Result<String, Failure> {
     Ok(token.ok_or_else(|| String::from_utf8_lossy(&output.stderr).into_owned())?.to_string())
 }
 
-/// The median ratio of the second client's rate to the first's. Short, alternating turns cancel the
-/// disk's drift, which exceeds the difference.
+/// The median ratio of the rate with `token` to the rate with the unrestricted one. Short,
+/// alternating turns cancel the disk's drift, which exceeds the difference. The clients connect in
+/// both orders, because that order also decides which of the library's threads serves them.
 fn compare(
     context: &BenchContext,
-    clients: &[Client; 2],
+    server: &Server,
+    token: &str,
     rate: impl Fn(&Client) -> Result<f64, kimberlite_client::Error>,
 ) -> Result<f64, Failure> {
-    let mut ratios = Vec::new();
-    for turn in 0..context.amount(41, 5) {
-        let mut rates = [0.0; 2];
-        for index in [turn % 2, 1 - turn % 2] {
-            rates[index] = rate(&clients[index])?;
+    let mut product: f64 = 1.0;
+    for measured in [0, 1] {
+        let token_of = |index| if index == measured { token } else { TOKEN };
+        let connect = |index| Client::connect(config(server).token(token_of(index)));
+        let (clients, mut ratios) = ([connect(0)?, connect(1)?], Vec::new());
+        for turn in 0..context.amount(31, 3) {
+            let mut rates = [0.0; 2];
+            for index in [turn % 2, 1 - turn % 2] {
+                rates[index] = rate(&clients[index])?;
+            }
+            ratios.push(rates[measured] / rates[1 - measured]);
         }
-        ratios.push(rates[1] / rates[0]);
+        product *= median(ratios);
     }
-    ratios.sort_by(f64::total_cmp);
-    Ok(ratios[ratios.len() / 2])
+    Ok(product.sqrt())
 }
