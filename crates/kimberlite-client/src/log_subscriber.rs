@@ -66,6 +66,14 @@ struct LogMessage {
 }
 
 impl Visit for LogMessage {
+    /// The default links the standard library's float formatting, which adds 8 KB to a page's
+    /// download. The module already contains serde_json's.
+    #[cfg(target_family = "wasm")]
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        let text = serde_json::to_string(&value).unwrap_or_default();
+        self.record_debug(field, &format_args!("{text}"));
+    }
+
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
         // Writing to a string does not fail.
         let _ = match field.name() {
