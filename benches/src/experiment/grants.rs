@@ -51,9 +51,10 @@ fn add_token(built: &Path, file: &Path) -> Result<String, Failure> {
     Ok(token.ok_or_else(|| String::from_utf8_lossy(&output.stderr).into_owned())?.to_string())
 }
 
-/// The median ratio of the rate with `token` to the rate with the unrestricted one. Short,
-/// alternating turns cancel the disk's drift, which exceeds the difference. The clients connect in
-/// both orders, because that order also decides which of the library's threads serves them.
+/// The ratio of the rate with `token` to the rate with the unrestricted one. Short, alternating
+/// turns cancel the disk's drift, which exceeds the difference. The order of connecting decides
+/// which of the library's threads serves a client, so the result is the geometric mean of the
+/// medians for both orders.
 fn compare(
     context: &BenchContext,
     server: &Server,
