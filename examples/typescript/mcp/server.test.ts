@@ -136,6 +136,8 @@ await test('the program serves stdio, exits with its input, and checks its setti
   for (const [change, status, message] of [
     [{}, 0, /^$/],
     [{ KIMBERLITE_ACTING_FOR: ' ' }, 1, /KIMBERLITE_ACTING_FOR/],
+    [{ KIMBERLITE_ADDRESS: `embedded:${join(directory, 'typo')}` }, 1, /there is no database/],
+    [{ KIMBERLITE_TENANT: '3' }, 1, /no tenant 3/],
     [{ KIMBERLITE_LOG_TENANT: '1' }, 1, /its own tenant/],
     [{ KIMBERLITE_LOG_TOKEN: 'x'.repeat(100_000) }, 1, /KIMBERLITE_LOG_TOKEN/],
   ] as const) {

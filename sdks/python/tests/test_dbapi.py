@@ -5,6 +5,7 @@ from __future__ import annotations
 import pickle
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 from typing import Any, NamedTuple
 from xml.etree import ElementTree
 
@@ -43,6 +44,19 @@ def cursor(client: Client, request: pytest.FixtureRequest) -> dbapi.Cursor:
 )
 def test_times_are_found_by_meaning(cursor: dbapi.Cursor, column: str, value: object) -> None:
     assert cursor.execute(f"-- a comment\nSELECT {column} FROM visits;").fetchall() == [(value,)]
+
+
+def test_a_mistyped_path_or_tenant_is_not_created(tmp_path: Path) -> None:
+    address = f"embedded:{tmp_path / 'clinic'}"
+    for parameters in "", "?read_only=false":
+        with pytest.raises(dbapi.OperationalError, match="there is no database"):
+            dbapi.connect([address + parameters])
+    assert not list(tmp_path.iterdir())
+    dbapi.connect([f"{address}?create=true"]).close()
+    with dbapi.connect([address]) as connection:
+        assert connection.cursor().execute("SELECT count(*) FROM _events").fetchall() == [(0,)]
+    with pytest.raises(dbapi.DatabaseError, match="no tenant 2"):
+        dbapi.connect([address], tenant_id=2)
 
 
 def test_a_fetched_time_equals_its_column(cursor: dbapi.Cursor) -> None:

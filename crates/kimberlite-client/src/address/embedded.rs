@@ -106,6 +106,7 @@ fn combine(
         }
         EmbeddedAddress::Folder(_) => Ok((database, parameters)),
         _ if parameters.read_only => Err(invalid(address, "is read-only, but names no folder")),
+        _ if parameters.must_exist => Err(invalid(address, "has create=false, but no directory")),
         _ if parameters.key_file.is_some() => {
             Err(invalid(address, "has key_file, but a database in memory has no files to encrypt"))
         }

@@ -37,6 +37,30 @@ fn a_folder_keeps_its_events() {
     assert_eq!(texts(&page), expected(0..40));
 }
 
+/// With `create=false`, a wrong path or tenant is an error instead of an empty database.
+#[test]
+fn create_false_opens_only_what_exists() {
+    let top = tempfile::tempdir().expect("a directory");
+    let connect = |path: &std::path::Path, tenant| {
+        let address = format!("embedded:{}?create=false", path.display());
+        Client::connect(Config::new([address]).tenant(tenant))
+    };
+    let path = top.path().join("clinic");
+    for missing in [&path, top.path()] {
+        let error = connect(missing, 1).expect_err("there is no database");
+        assert_eq!(error.code, ErrorCode::Storage);
+        assert!(error.detail.contains("there is no database"), "{error}");
+    }
+    assert_eq!(std::fs::read_dir(top.path()).expect("a listing").count(), 0);
+
+    let writer = folder_client(&path);
+    writer.create_stream("s", DataClass::NonPhi, &NONE).expect("a stream");
+    writer.close(60_000).expect("it closes");
+    let reader = connect(&path, 1).expect("it opens");
+    assert_eq!(reader.list_streams(&NONE).expect("a list").len(), 1);
+    assert_eq!(connect(&path, 2).expect_err("no tenant").code, ErrorCode::TenantNotFound);
+}
+
 /// Two clients of a folder, written in two ways, share one engine, which lives until both are gone;
 /// so do clients of a named memory, while those of a private one see nothing of each other.
 #[test]

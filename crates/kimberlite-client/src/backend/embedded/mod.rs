@@ -14,7 +14,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings};
+use kimberlite_engine::{
+    Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings, check_folder,
+};
 use kimberlite_wire::session::{Answer, CollectedPayload};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
@@ -63,9 +65,12 @@ impl EmbeddedBackend {
         let open_until = deadline.at;
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
             let signing_keys = signing::load_keys(&address, parameters.signing_key_file)?;
+            if let (EmbeddedAddress::Folder(directory), true) = (&address, parameters.must_exist) {
+                check_folder(directory, false)?;
+            }
             let lease = Lease::acquire(address, parameters.key_file.as_deref(), open_until)?;
             let engine = lease.engine();
-            engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
+            select_tenant(engine, tenant_id, parameters.must_exist)?;
             if let Some(keys) = signing_keys {
                 engine.set_signing_keys(keys);
             }
@@ -255,6 +260,18 @@ fn configure_removal(engine: &Engine, allow_removal: bool) -> Result<(), Error> 
 /// short one must not end the whole query, but an abandoned cursor must still release its thread.
 fn stream_timeout(request: &Request, left: Duration) -> Duration {
     if matches!(request, Request::Query(_)) { left.max(MIN_CURSOR_TIME) } else { left }
+}
+
+/// Creates the client's tenant if it is missing, unless the address forbids that.
+fn select_tenant(engine: &Engine, tenant_id: u64, must_exist: bool) -> Result<(), Error> {
+    if must_exist && !engine.tenant_exists(tenant_id) {
+        let detail = format!(
+            "the database has no tenant {tenant_id}, and create=false forbids creating one; check \
+             the tenant id"
+        );
+        return Err(Error::new(ErrorCode::TenantNotFound, detail));
+    }
+    engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))
 }
 
 /// To create a tenant with the id of a deleted one is an invalid argument. To a client that
