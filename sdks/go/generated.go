@@ -360,6 +360,9 @@ type Config struct {
 	ClientName string
 	// A file that contains the token. The client switches to a new token when the file changes.
 	TokenFile string
+	// What to do if an embedded directory lacks the database or tenant: `create` (the default) or
+	// `fail`.
+	IfMissing string
 }
 
 // apply hands on what was chosen.
@@ -377,6 +380,7 @@ func (c *Config) apply(to *options) {
 	to.text("tls_server_name", c.TLSServerName)
 	to.text("client_name", c.ClientName)
 	to.text("token_file", c.TokenFile)
+	to.text("if_missing", c.IfMissing)
 }
 
 // errorPages is the site's folder with a page for each error.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{Client, Config, StreamInfo};
+use kimberlite::{Client, Config, ConnectOptions, StreamInfo};
 use kimberlite_crypto::{KeyRing, KeySource};
 use kimberlite_log::{ReadOnlyLog, open_directory};
 
@@ -91,6 +91,8 @@ pub(crate) enum DatabaseMode {
     CreateIfMissing,
     /// For commands that only read: a missing folder is most likely a typing error.
     MustExist,
+    /// Also requires the tenant, for commands whose result on a new one would look valid but empty.
+    TenantMustExist,
 }
 
 impl ConnectionOptions {
@@ -208,24 +210,25 @@ impl ConnectionOptions {
 }
 
 async fn connect(
-    config: Config,
+    mut config: Config,
     token_file: Option<&Path>,
     mode: DatabaseMode,
 ) -> CliResult<Client> {
     if config.is_read_only() {
         show_warnings();
     }
-    if mode == DatabaseMode::MustExist {
+    if mode != DatabaseMode::CreateIfMissing {
         check_exists(&config)?;
     }
     let with_token = config.auth_token.is_some();
-    let connected = match token_file {
-        Some(file) => {
-            Client::connect_with_token_file(Config { auth_token: None, ..config }, file).await
-        }
-        None => Client::connect(config).await,
-    };
-    connected.map_err(|e| {
+    let mut options = ConnectOptions::default();
+    if mode == DatabaseMode::TenantMustExist {
+        options = options.fail_if_missing();
+    }
+    if let Some(file) = token_file {
+        (config.auth_token, options) = (None, options.token_file(file));
+    }
+    Client::connect_with(config, options).await.map_err(|e| {
         let refused = e.code == kimberlite::ErrorCode::AuthFailed;
         let failure = Failure::from(e).during("connecting");
         if refused && with_token {

@@ -1,7 +1,6 @@
 //! The same client for synchronous callers. It parks the calling thread itself, so it also works on
 //! a thread of another runtime, which it then blocks like any blocking call.
 
-use std::path::Path;
 use std::time::Duration;
 
 use kimberlite_wire::block::Hash;
@@ -13,6 +12,7 @@ use kimberlite_wire::{
 use crate::append_options::AppendOptions;
 use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
+use crate::connect_options::ConnectOptions;
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
 use crate::read::options::ReadOptions;
@@ -40,9 +40,9 @@ impl Client {
         Ok(Client { inner: block_on(crate::Client::connect(config))? })
     }
 
-    /// See [`crate::Client::connect_with_token_file`].
-    pub fn connect_with_token_file(config: Config, path: &Path) -> Result<Client, Error> {
-        Ok(Client { inner: block_on(crate::Client::connect_with_token_file(config, path))? })
+    /// See [`crate::Client::connect_with`].
+    pub fn connect_with(config: Config, options: ConnectOptions) -> Result<Client, Error> {
+        Ok(Client { inner: block_on(crate::Client::connect_with(config, options))? })
     }
 
     /// The same client, asynchronous.

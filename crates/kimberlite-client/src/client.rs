@@ -1,7 +1,6 @@
 //! The asynchronous client.
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -20,6 +19,7 @@ use crate::append_options::AppendOptions;
 use crate::backend::Backend;
 use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
+use crate::connect_options::ConnectOptions;
 use crate::query::cursor::RowCursor;
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
@@ -55,17 +55,12 @@ impl Client {
     /// or option; CONNECTION_FAILED names the cause for each address; AUTH_FAILED, TENANT_NOT_FOUND
     /// and PERMISSION_DENIED come from the server, STORAGE and CORRUPTION from an embedded one.
     pub async fn connect(config: Config) -> Result<Client, Error> {
-        Client::open(config, None).await
+        Client::connect_with(config, ConnectOptions::default()).await
     }
 
-    /// Connects with the token in a file, and switches to a new one when the file changes. Embedded
-    /// databases ignore the file.
-    pub async fn connect_with_token_file(config: Config, path: &Path) -> Result<Client, Error> {
-        Client::open(config, Some(path)).await
-    }
-
-    async fn open(config: Config, token_file: Option<&Path>) -> Result<Client, Error> {
-        let backend = Arc::new(Backend::open(config, token_file).await?);
+    /// Like [`Client::connect`], with additional options such as a token file.
+    pub async fn connect_with(config: Config, options: ConnectOptions) -> Result<Client, Error> {
+        let backend = Arc::new(Backend::open(config, options).await?);
         Ok(Client { backend, leases: Arc::default() })
     }
 

@@ -18,6 +18,7 @@ mod chunks;
 mod client;
 mod cloud_events;
 mod config;
+mod connect_options;
 mod flow_control;
 #[cfg(target_family = "wasm")]
 pub mod host;
@@ -47,6 +48,7 @@ pub use client::Client;
 pub use cloud_events::format::to_cloud_event;
 pub use cloud_events::parse::from_cloud_events;
 pub use config::{At, CallOptions, Config, ExpectedOffset};
+pub use connect_options::ConnectOptions;
 pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{

@@ -1,13 +1,11 @@
 //! The same client for synchronous programs. Its calls park the calling thread without any runtime,
 //! so that they also work on a runtime's thread.
 
-use std::path::Path;
-
 use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
-    Config, DataClass, Error, EventFilter, FromRow, LogEntries, Page, Place, QueryResult,
-    ReadOptions, ReaderInfo, StreamId, StreamInfo, SubscribeOptions, Transacted, Transaction,
-    VerifyResponse, block_on,
+    Config, ConnectOptions, DataClass, Error, EventFilter, FromRow, LogEntries, Page, Place,
+    QueryResult, ReadOptions, ReaderInfo, StreamId, StreamInfo, SubscribeOptions, Transacted,
+    Transaction, VerifyResponse, block_on,
 };
 
 use crate::params::{Params, bound};
@@ -34,12 +32,12 @@ impl Client {
         Ok(block_on(crate::Client::connect(config))?.into())
     }
 
-    /// See [`crate::Client::connect_with_token_file`].
-    pub fn connect_with_token_file(
+    /// See [`crate::Client::connect_with`].
+    pub fn connect_with(
         config: impl Into<Config>,
-        path: impl AsRef<Path>,
+        options: ConnectOptions,
     ) -> Result<Client, Error> {
-        Ok(block_on(crate::Client::connect_with_token_file(config, path))?.into())
+        Ok(block_on(crate::Client::connect_with(config, options))?.into())
     }
 
     /// See [`crate::Client::with_options`].

@@ -1,13 +1,11 @@
 //! The client without per-call options.
 
-use std::path::Path;
-
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
-    Config, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow, LogEntries, Page,
-    Pages, Place, QueryResult, ReadOptions, ReaderInfo, RowCursor, Stop, StreamId, StreamInfo,
-    SubscribeOptions, Subscription, Transacted, Transaction, VerifyResponse,
+    Config, ConnectOptions, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow,
+    LogEntries, Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, RowCursor, Stop,
+    StreamId, StreamInfo, SubscribeOptions, Subscription, Transacted, Transaction, VerifyResponse,
 };
 
 use crate::params::{Params, bound};
@@ -39,14 +37,12 @@ impl Client {
         Ok(kimberlite_client::Client::connect(config.into()).await?.into())
     }
 
-    /// Connects with the token in a file, and switches to a new one when the file changes. Embedded
-    /// databases ignore the file.
-    pub async fn connect_with_token_file(
+    /// Like [`Client::connect`], with additional options such as a token file.
+    pub async fn connect_with(
         config: impl Into<Config>,
-        path: impl AsRef<Path>,
+        options: ConnectOptions,
     ) -> Result<Client, Error> {
-        let (config, path) = (config.into(), path.as_ref());
-        Ok(kimberlite_client::Client::connect_with_token_file(config, path).await?.into())
+        Ok(kimberlite_client::Client::connect_with(config.into(), options).await?.into())
     }
 
     /// The same client with other options for its calls: a deadline, a minimum position, stale

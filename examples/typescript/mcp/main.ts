@@ -18,17 +18,14 @@ const Settings = z.object({
   KIMBERLITE_PURPOSE: required.default('AI assistant'),
 });
 
-/** A mistyped embedded path or tenant must not be created: the assistant would find no data. */
-const existing = (address: string): string =>
-  /^\s*embedded:(?!.*[?&]create=)/i.test(address) ? `${address.trim()}?create=false` : address;
-
 try {
   const settings = Settings.parse(process.env);
-  const addresses = settings.KIMBERLITE_ADDRESS.split(',');
   const connect = (prefix: 'KIMBERLITE' | 'KIMBERLITE_LOG'): Promise<Client> =>
     Client.connect({
-      addresses: prefix === 'KIMBERLITE' ? addresses.map(existing) : addresses,
+      addresses: settings.KIMBERLITE_ADDRESS.split(','),
       tlsCaFile: settings.KIMBERLITE_CA_FILE,
+      // On a mistyped embedded path or tenant, the assistant would report that there is no data.
+      ifMissing: prefix === 'KIMBERLITE' ? 'fail' : 'create',
       tenantId: settings[`${prefix}_TENANT`],
       authToken: settings[`${prefix}_TOKEN`],
     }).catch((cause: unknown) => {

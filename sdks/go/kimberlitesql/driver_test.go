@@ -206,24 +206,24 @@ func TestErrors(t *testing.T) {
 // A mistyped path or tenant is an error instead of a new, empty database.
 func TestCreatesNothing(t *testing.T) {
 	top := t.TempDir()
-	ping := func(tenant, parameters string) error {
-		address := url.QueryEscape("embedded:" + top + "/clinic" + parameters)
-		db := must(sql.Open("kimberlite", "kimberlite:///"+tenant+"?address="+address))
+	ping := func(tenant, options string) error {
+		address := url.QueryEscape("embedded:" + top + "/clinic")
+		db := must(sql.Open("kimberlite", "kimberlite:///"+tenant+"?address="+address+options))
 		return errors.Join(db.Ping(), db.Close())
 	}
 	expectError(t, ping("1", ""), kimberlite.ErrStorage)
-	expectError(t, ping("1", "?read_only=false"), kimberlite.ErrStorage)
+	expectError(t, ping("1", "&if_missing=yes"), kimberlite.ErrInvalidArgument)
 	if created := must(os.ReadDir(top)); len(created) != 0 {
 		t.Fatalf("created %v", created)
 	}
-	expectError(t, ping("1", "?create=true"), nil)
+	expectError(t, ping("1", "&if_missing=create"), nil)
 	expectError(t, ping("1", ""), nil)
 	expectError(t, ping("2", ""), kimberlite.ErrTenantNotFound)
 }
 
 // Concurrent connections share an embedded directory, and a borrowed client outlives its pool.
 func TestPool(t *testing.T) {
-	dsn := "kimberlite://?address=embedded:" + url.QueryEscape(t.TempDir()+"?create=true")
+	dsn := "kimberlite://?if_missing=create&address=embedded:" + url.QueryEscape(t.TempDir())
 	db := must(sql.Open("kimberlite", dsn))
 	db.SetMaxIdleConns(0)
 	var group sync.WaitGroup

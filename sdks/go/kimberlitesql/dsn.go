@@ -3,7 +3,6 @@ package kimberlitesql
 import (
 	"net/url"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -12,11 +11,6 @@ import (
 )
 
 const dsnForm = "kimberlite://:TOKEN@HOST:PORT/TENANT?OPTION=VALUE"
-
-var (
-	embedded        = regexp.MustCompile(`(?i)^\s*embedded:`)
-	createParameter = regexp.MustCompile(`[?&]create=`)
-)
 
 // dataSource is a parsed data source name.
 type dataSource struct {
@@ -37,6 +31,8 @@ func parseDSN(dsn string) (source dataSource, err error) {
 		return source, malformed
 	}
 	config := &source.config
+	// Queries on a mistyped embedded path or tenant would otherwise return no rows.
+	config.IfMissing = "fail"
 	config.AuthToken, _ = parsed.User.Password()
 	if tenant := strings.TrimPrefix(parsed.Path, "/"); tenant != "" {
 		config.TenantID, err = strconv.ParseUint(tenant, 10, 64)
@@ -79,9 +75,6 @@ func addresses(host string, options url.Values) ([]string, error) {
 	if len(all) == 0 {
 		return nil, invalid("the URL needs a host, or an option such as address=embedded:./data")
 	}
-	for i, address := range all {
-		all[i] = existing(address)
-	}
 	if options.Get("tls") == "true" {
 		for i, address := range all {
 			all[i] = "tls://" + strings.TrimPrefix(address, "tls://")
@@ -97,15 +90,6 @@ func addresses(host string, options url.Values) ([]string, error) {
 		}
 	}
 	return all, nil
-}
-
-// existing makes create=false the default for an embedded address. Otherwise a mistyped path or
-// tenant would be created, and queries would return no rows.
-func existing(address string) string {
-	if embedded.MatchString(address) && !createParameter.MatchString(address) {
-		return strings.TrimSpace(address) + "?create=false"
-	}
-	return address
 }
 
 func parseMoment(text string) (kimberlite.Moment, error) {

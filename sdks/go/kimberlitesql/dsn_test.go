@@ -17,6 +17,7 @@ func TestURL(t *testing.T) {
 	want := dataSource{kimberlite.Config{
 		Addresses: []string{"tls://[::1]:7", "tls://b:8"}, TenantID: 42, AuthToken: "a/b@+",
 		Timeout: 1500 * time.Millisecond, TLSCAFile: "ca.pem", PoolConnections: 3,
+		IfMissing: "fail",
 	}, scope{&actor{"lee", "care"}, kimberlite.AtPosition(9)}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v, %v", got, err)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import secrets
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -46,16 +47,19 @@ def test_times_are_found_by_meaning(cursor: dbapi.Cursor, column: str, value: ob
     assert cursor.execute(f"-- a comment\nSELECT {column} FROM visits;").fetchall() == [(value,)]
 
 
-def test_a_mistyped_path_or_tenant_is_not_created(tmp_path: Path) -> None:
-    address = f"embedded:{tmp_path / 'clinic'}"
-    for parameters in "", "?read_only=false":
-        with pytest.raises(dbapi.OperationalError, match="there is no database"):
-            dbapi.connect([address + parameters])
-    assert not list(tmp_path.iterdir())
-    dbapi.connect([f"{address}?create=true"]).close()
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_a_mistyped_path_or_tenant_is_not_created(tmp_path: Path, encrypted: bool) -> None:
+    keys = tmp_path / "data.keys"
+    keys.write_text(secrets.token_hex(32))
+    keys.chmod(0o600)
+    address = f"embedded:{tmp_path / 'clinic'}" + (f"?key_file={keys}" if encrypted else "")
+    with pytest.raises(dbapi.OperationalError, match="there is no database"):
+        dbapi.connect([address])
+    assert not (tmp_path / "clinic").exists()
+    dbapi.connect([address], if_missing="create").close()
     with dbapi.connect([address]) as connection:
         assert connection.cursor().execute("SELECT count(*) FROM _events").fetchall() == [(0,)]
-    with pytest.raises(dbapi.DatabaseError, match="no tenant 2"):
+    with pytest.raises(dbapi.OperationalError, match="no tenant 2"):
         dbapi.connect([address], tenant_id=2)
 
 

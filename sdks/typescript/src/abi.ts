@@ -294,4 +294,5 @@ export const OPTION_NAMES: Readonly<Record<keyof ClientOptions, string>> = {
   tlsServerName: 'tls_server_name',
   clientName: 'client_name',
   tokenFile: 'token_file',
+  ifMissing: 'if_missing',
 };

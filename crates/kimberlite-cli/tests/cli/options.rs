@@ -172,3 +172,19 @@ fn what_new_users_try() {
     let none = Home::of(&server).run(&["verify"]);
     assert_eq!((none.code, none.err.as_str()), (0, "there are no streams\n"));
 }
+
+/// A mistyped tenant gives an error instead of an empty result, and is not created.
+#[test]
+fn reports_need_an_existing_embedded_tenant() {
+    let home = Home::new();
+    home.ok(&["append", "s", "--create", "non-phi", "x"]);
+    for args in [
+        &["query", "SELECT count(*) FROM _events"][..],
+        &["audit", "--subject", "p/1"],
+        &["export", "s"],
+        &["erase", "--subject", "p/1", "--reference", "r", "--dry-run"],
+    ] {
+        let ran = home.run(&[args, &["--tenant", "2"]].concat());
+        assert!(ran.code == 3 && ran.err.contains("no tenant 2"), "{args:?}: {ran:?}");
+    }
+}

@@ -106,7 +106,6 @@ fn combine(
         }
         EmbeddedAddress::Folder(_) => Ok((database, parameters)),
         _ if parameters.read_only => Err(invalid(address, "is read-only, but names no folder")),
-        _ if parameters.must_exist => Err(invalid(address, "has create=false, but no directory")),
         _ if parameters.key_file.is_some() => {
             Err(invalid(address, "has key_file, but a database in memory has no files to encrypt"))
         }
@@ -198,7 +197,7 @@ fn needs_a_shell(first: &str) -> bool {
 }
 
 /// Whether a folder exists and holds the log of a database.
-fn holds_database(folder: &Path) -> bool {
+pub(crate) fn holds_database(folder: &Path) -> bool {
     let Ok(entries) = std::fs::read_dir(folder) else { return false };
     let mut names = entries.flatten().map(|entry| entry.file_name());
     names.any(|name| name.to_string_lossy().starts_with("segment-"))

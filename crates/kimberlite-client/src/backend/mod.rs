@@ -9,7 +9,6 @@ mod response_stream;
 pub(crate) mod server;
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +24,7 @@ use self::server::ServerBackend;
 use crate::address::{self, Target};
 use crate::cancellation::{ClosedFlag, Stop};
 use crate::config::{CallOptions, Config};
+use crate::connect_options::ConnectOptions;
 use crate::process;
 
 /// One client's database, and the person for whom its calls are made.
@@ -56,10 +56,11 @@ enum BackendKind {
 }
 
 impl Backend {
-    pub(crate) async fn open(config: Config, token_file: Option<&Path>) -> Result<Backend, Error> {
+    pub(crate) async fn open(config: Config, extra: ConnectOptions) -> Result<Backend, Error> {
         process::check()?;
         process::mark_used();
         config.check()?;
+        let token_file = extra.token_file.as_deref();
         if token_file.is_some() && config.auth_token.is_some() {
             return Err(Error::invalid("auth_token and token_file are both set; use one of them"));
         }
@@ -74,7 +75,8 @@ impl Backend {
             }
             #[cfg(feature = "embedded")]
             Target::Embedded(address, parameters) => {
-                let opened = EmbeddedBackend::open(&config, address, parameters, closed.clone());
+                let opened =
+                    EmbeddedBackend::open(&config, &extra, address, parameters, closed.clone());
                 BackendKind::Embedded(opened.await?)
             }
             #[cfg(not(feature = "embedded"))]

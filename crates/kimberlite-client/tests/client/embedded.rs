@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use kimberlite_client::{
-    CallOptions, Config, DataClass, ErrorCode, EventBatch, ExpectedOffset, block_on,
-    blocking::Client,
+    CallOptions, Config, ConnectOptions, DataClass, ErrorCode, EventBatch, ExpectedOffset,
+    block_on, blocking::Client,
 };
 
 use crate::common::{LONG_MS, NONE, events, expected, memory, stream, texts, while_pending};
@@ -37,28 +37,29 @@ fn a_folder_keeps_its_events() {
     assert_eq!(texts(&page), expected(0..40));
 }
 
-/// With `create=false`, a wrong path or tenant is an error instead of an empty database.
+/// With `fail_if_missing`, a wrong path or tenant is an error, however the address is written.
 #[test]
-fn create_false_opens_only_what_exists() {
+fn only_an_existing_database_and_tenant_open() {
     let top = tempfile::tempdir().expect("a directory");
-    let connect = |path: &std::path::Path, tenant| {
-        let address = format!("embedded:{}?create=false", path.display());
-        Client::connect(Config::new([address]).tenant(tenant))
+    let connect = |address: &str, tenant| {
+        let options = ConnectOptions::default().fail_if_missing();
+        Client::connect_with(Config::new([address]).tenant(tenant), options)
     };
-    let path = top.path().join("clinic");
-    for missing in [&path, top.path()] {
+    let empty = format!("embedded:{}", top.path().display());
+    let address = format!("{empty}/clinic");
+    for missing in [&empty, &address, &format!(" '{address}' "), &format!("{address}&a=b")] {
         let error = connect(missing, 1).expect_err("there is no database");
         assert_eq!(error.code, ErrorCode::Storage);
         assert!(error.detail.contains("there is no database"), "{error}");
     }
     assert_eq!(std::fs::read_dir(top.path()).expect("a listing").count(), 0);
 
-    let writer = folder_client(&path);
+    let writer = folder_client(&top.path().join("clinic"));
     writer.create_stream("s", DataClass::NonPhi, &NONE).expect("a stream");
     writer.close(60_000).expect("it closes");
-    let reader = connect(&path, 1).expect("it opens");
+    let reader = connect(&address, 1).expect("it opens");
     assert_eq!(reader.list_streams(&NONE).expect("a list").len(), 1);
-    assert_eq!(connect(&path, 2).expect_err("no tenant").code, ErrorCode::TenantNotFound);
+    assert_eq!(connect(&address, 2).expect_err("no tenant").code, ErrorCode::TenantNotFound);
 }
 
 /// Two clients of a folder, written in two ways, share one engine, which lives until both are gone;

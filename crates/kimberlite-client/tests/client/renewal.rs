@@ -3,7 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use kimberlite_client::blocking::{Client, Subscription};
-use kimberlite_client::{At, Config, ErrorCode, EventFilter, ExpectedOffset, StreamId};
+use kimberlite_client::{
+    At, Config, ConnectOptions, ErrorCode, EventFilter, ExpectedOffset, StreamId,
+};
 use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenConfig, TokenHash};
 
 use crate::common::cluster::Cluster;
@@ -72,7 +74,8 @@ fn renewal_loses_and_repeats_nothing() {
     let file = folder.path().join("token");
     std::fs::write(&file, "\u{feff}0\r\n").unwrap();
     let address = Config::new([server.local_addr().to_string()]);
-    let client = Client::connect_with_token_file(address, &file).unwrap();
+    let client =
+        Client::connect_with(address, ConnectOptions::default().token_file(&file)).unwrap();
     let (id, mut count) = (stream(&client, "vitals"), 0);
     let subscriptions = [
         client.subscribe(id, 0, &NONE).unwrap(),
@@ -109,7 +112,8 @@ fn unusable_token_files() {
     let file = folder.path().join("token");
     let open = |content: &[u8]| {
         std::fs::write(&file, content).unwrap();
-        Client::connect_with_token_file(Config::new([server.local_addr().to_string()]), &file)
+        let config = Config::new([server.local_addr().to_string()]);
+        Client::connect_with(config, ConnectOptions::default().token_file(&file))
     };
     for content in [&b" \n"[..], b"\xff\xfea\0", &[b'a'; 32_769]] {
         assert_eq!(open(content).unwrap_err().code, ErrorCode::InvalidArgument);

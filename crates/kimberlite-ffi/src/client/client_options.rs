@@ -1,10 +1,9 @@
 //! The builder of a client's options.
 
 use std::ffi::c_char;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kimberlite_client::Config;
+use kimberlite_client::{Config, ConnectOptions};
 use kimberlite_wire::Error;
 
 use crate::boundary::arguments::{OutParam, text};
@@ -21,13 +20,13 @@ pub struct KmbOptions {
     _private: [u8; 0],
 }
 
-/// A configuration and the option `token_file`.
-pub(crate) type ConnectOptions = (Config, Option<PathBuf>);
+/// Everything that a builder holds.
+pub(crate) type Settings = (Config, ConnectOptions);
 
-static OPTIONS: HandleTable<Mutex<ConnectOptions>> = HandleTable::new(2, "KmbOptions");
+static OPTIONS: HandleTable<Mutex<Settings>> = HandleTable::new(2, "KmbOptions");
 
 /// The configuration that a builder holds.
-pub(crate) fn config_of(options: *const KmbOptions) -> Result<ConnectOptions, Error> {
+pub(crate) fn config_of(options: *const KmbOptions) -> Result<Settings, Error> {
     let config = OPTIONS.get("options", options)?;
     let config = config.lock().unwrap_or_else(PoisonError::into_inner);
     Ok(config.clone())
@@ -35,7 +34,7 @@ pub(crate) fn config_of(options: *const KmbOptions) -> Result<ConnectOptions, Er
 
 fn change<R>(
     options: *mut KmbOptions,
-    change: impl FnOnce(&mut ConnectOptions) -> Result<R, Error>,
+    change: impl FnOnce(&mut Settings) -> Result<R, Error>,
 ) -> Result<R, Error> {
     let config = OPTIONS.get("options", options)?;
     let mut config = config.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,7 +56,8 @@ pub unsafe extern "C" fn kmb_options_new(
 ) -> KmbError {
     boundary!(detail_out, {
         let out = OutParam::new("options_out", options_out)?;
-        out.write(OPTIONS.insert(Arc::new(Mutex::new((Config::new(None::<String>), None))))?);
+        let settings = (Config::new(None::<String>), ConnectOptions::default());
+        out.write(OPTIONS.insert(Arc::new(Mutex::new(settings)))?);
         Ok(())
     })
 }
@@ -150,13 +150,7 @@ pub unsafe extern "C" fn kmb_options_set_string(
     boundary!(detail_out, {
         let name = text("name", name, name_len)?;
         let value = text("value", value, value_len)?;
-        change(options, |(config, token_file)| {
-            if name != "token_file" {
-                return config.options.set_string(name, value);
-            }
-            *token_file = (!value.is_empty()).then(|| value.into());
-            Ok(())
-        })
+        change(options, |(config, extra)| extra.set_string(&mut config.options, name, value))
     })
 }
 

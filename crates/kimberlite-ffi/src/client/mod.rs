@@ -9,7 +9,7 @@ use std::ffi::c_char;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_client::{Client, Config};
+use kimberlite_client::{Client, Config, ConnectOptions};
 use kimberlite_wire::{CompletionKind, Error, limit};
 
 pub use client_options::*;
@@ -28,14 +28,11 @@ use crate::queue::{KmbQueue, in_callback};
 
 fn connect(
     call: impl Call<ResultPointer<KmbClient>>,
-    (config, token_file): ConnectOptions,
+    (config, options): Settings,
 ) -> Result<(), Error> {
     library::start();
     call.run(config, async move |config, _| {
-        let state = ClientState::new(match token_file {
-            Some(path) => Client::connect_with_token_file(config, &path).await?,
-            None => Client::connect(config).await?,
-        });
+        let state = ClientState::new(Client::connect_with(config, options).await?);
         Ok(ResultPointer(CLIENTS.insert(Arc::new(state))?))
     })
 }
@@ -93,7 +90,8 @@ pub unsafe extern "C" fn kmb_client_connect(
     let client_out = &raw mut client;
     let error = boundary!({
         let config = config(addresses, address_count, tenant_id, auth_token)?;
-        connect(BlockingCall::new(OutParam::optional(client_out)), (config, None))
+        let settings = (config, ConnectOptions::default());
+        connect(BlockingCall::new(OutParam::optional(client_out)), settings)
     });
     // SAFETY: the caller passes NULL or a pointer to a number.
     unsafe { OutParam::optional(error_out) }.write(error);

@@ -48,9 +48,9 @@ pub(crate) fn check(
     }
     if !options.create {
         let detail = format!(
-            "there is no database in {folder}, and create = false forbids creating one; the path \
-             may be wrong, or its disk not mounted. To begin with an empty database, set create = \
-             true"
+            "there is no database in {folder}, and create = false forbids creating one; if its \
+             disk is not mounted, mount it and start again, or set create = true to begin with an \
+             empty database"
         );
         return Err(Error::new(ErrorCode::Storage, detail));
     }

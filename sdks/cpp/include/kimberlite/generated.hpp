@@ -339,6 +339,9 @@ struct Options {
   std::string client_name{};
   /// A file that contains the token. The client switches to a new token when the file changes.
   std::string token_file{};
+  /// What to do if an embedded directory lacks the database or tenant: `create` (the default) or
+  /// `fail`.
+  std::string if_missing{};
 
   /// Hands each option to `visit`, with its name in the contract.
   template <typename Self, typename Visit>
@@ -356,6 +359,7 @@ struct Options {
     visit("tls_server_name", options.tls_server_name);
     visit("client_name", options.client_name);
     visit("token_file", options.token_file);
+    visit("if_missing", options.if_missing);
   }
 };
 

@@ -106,5 +106,13 @@ namespace Kimberlite.Client
             get => Text("token_file", "");
             set => Set("token_file", value);
         }
+
+        /// <summary>What to do if an embedded directory lacks the database or tenant: <c>create</c>
+        /// (the default) or <c>fail</c>.</summary>
+        public string IfMissing
+        {
+            get => Text("if_missing", "");
+            set => Set("if_missing", value);
+        }
     }
 }

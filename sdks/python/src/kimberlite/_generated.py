@@ -856,6 +856,9 @@ class ClientOptions(TypedDict, total=False):
     token_file: str
     """A file that contains the token. The client switches to a new token when the file changes. Default: ""."""
 
+    if_missing: str
+    """What to do if an embedded directory lacks the database or tenant: `create` (the default) or `fail`. Default: ""."""
+
 
 # Every option's default; a text's default is a text.
 OPTION_DEFAULTS: Final[dict[str, Union[int, str]]] = {
@@ -872,6 +875,7 @@ OPTION_DEFAULTS: Final[dict[str, Union[int, str]]] = {
     "tls_server_name": "",
     "client_name": "",
     "token_file": "",
+    "if_missing": "",
 }
 
 __all__ = [

@@ -7,7 +7,6 @@ mapping for ``:name``. There are no transactions: each statement sees the newest
 
 from __future__ import annotations
 
-import re
 import threading
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
@@ -90,20 +89,12 @@ def connect(
 ) -> Connection:
     """Connects like ``Client.connect``; the additional arguments are the defaults for cursors.
 
-    An embedded database and its tenant must exist, unless the address has ``create=true``.
+    ``if_missing`` defaults to ``"fail"``, so a mistyped embedded path or tenant is an error.
     """
-    if isinstance(addresses, Sequence) and not isinstance(addresses, str):
-        addresses = [_existing(address) for address in addresses]
+    options["if_missing"] = options.get("if_missing") or "fail"
     with translated():
         client = Client.connect(addresses, tenant_id, auth_token, **options)
     return Connection(client, acting_for=acting_for, purpose=purpose, as_of=as_of, owns_client=True)
-
-
-def _existing(address: str) -> str:
-    """Prevents a mistyped path or tenant from being created, where queries would return no rows."""
-    if isinstance(address, str) and re.match(r"(?i)\s*embedded:(?!.*[?&]create=)", address):
-        return f"{address.strip()}?create=false"
-    return address
 
 
 class Connection:

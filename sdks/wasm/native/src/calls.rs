@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kimberlite_client::{
-    Client, Config, Error, ErrorCode, Place, Stop, StreamId, SubscribeOptions,
+    Client, Config, ConnectOptions, Error, ErrorCode, Place, Stop, StreamId, SubscribeOptions,
 };
 use kimberlite_wire::CompletionKind;
 use kimberlite_wire::constant::{ANY_OFFSET, FOREVER};
@@ -145,21 +145,16 @@ async fn connect(a: &mut Arguments) -> CallResult {
     let mut config = Config::new(a.texts()?).tenant(tenant_id);
     let token = a.text()?;
     config.auth_token = (!token.is_empty()).then_some(token);
-    let mut token_file = String::new();
+    let mut extra = ConnectOptions::default();
     for _ in 0..a.number() {
         let (is_text, name) = (a.flag(), a.text()?);
-        if is_text && name == "token_file" {
-            token_file = a.text()?;
-        } else if is_text {
-            config.options.set_string(&name, &a.text()?)?;
+        if is_text {
+            extra.set_string(&mut config.options, &name, &a.text()?)?;
         } else {
             config.options.set_u64(&name, a.number())?;
         }
     }
-    let client = match token_file.as_str() {
-        "" => Client::connect(config).await?,
-        path => Client::connect_with_token_file(config, path.as_ref()).await?,
-    };
+    let client = Client::connect_with(config, extra).await?;
     Ok(CallResponse::of(&[handles::add(Handle::Client(client))], Vec::new()))
 }
 

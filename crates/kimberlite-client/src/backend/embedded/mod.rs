@@ -9,23 +9,23 @@ mod pending_calls;
 mod registry;
 mod signing;
 
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{
-    Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings, check_folder,
-};
+use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings};
 use kimberlite_wire::session::{Answer, CollectedPayload};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
 use self::appends::AppendNumbers;
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
 use self::registry::Lease;
-use crate::address::{EmbeddedAddress, EmbeddedParameters};
+use crate::address::{EmbeddedAddress, EmbeddedParameters, holds_database};
 use crate::cancellation::{ClosedFlag, Stop, client_closed};
 use crate::config::Config;
+use crate::connect_options::ConnectOptions;
 use crate::process;
 use crate::sync::lock;
 use crate::wait::block_on::in_blocking_wait;
@@ -55,6 +55,7 @@ impl EmbeddedBackend {
     /// Opens the database on a thread of its own. `closed` is set when the client is closed.
     pub(crate) async fn open(
         config: &Config,
+        options: &ConnectOptions,
         address: EmbeddedAddress,
         parameters: EmbeddedParameters,
         closed: ClosedFlag,
@@ -63,14 +64,20 @@ impl EmbeddedBackend {
         let deadline = CallDeadline::new("opening the database", timeout, None);
         let (tenant_id, max_response_bytes) = (config.tenant_id, config.options.max_response_bytes);
         let open_until = deadline.at;
+        let existing = match &address {
+            EmbeddedAddress::Folder(directory) if options.must_exist => Some(directory.clone()),
+            _ => None,
+        };
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
+            existing.as_deref().map(check_database_exists).transpose()?;
             let signing_keys = signing::load_keys(&address, parameters.signing_key_file)?;
-            if let (EmbeddedAddress::Folder(directory), true) = (&address, parameters.must_exist) {
-                check_folder(directory, false)?;
-            }
             let lease = Lease::acquire(address, parameters.key_file.as_deref(), open_until)?;
             let engine = lease.engine();
-            select_tenant(engine, tenant_id, parameters.must_exist)?;
+            if existing.is_some() && !engine.tenant_exists(tenant_id) {
+                let detail = format!("the database has no tenant {tenant_id}; check the tenant id");
+                return Err(Error::new(ErrorCode::TenantNotFound, detail));
+            }
+            engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
             if let Some(keys) = signing_keys {
                 engine.set_signing_keys(keys);
             }
@@ -262,16 +269,17 @@ fn stream_timeout(request: &Request, left: Duration) -> Duration {
     if matches!(request, Request::Query(_)) { left.max(MIN_CURSOR_TIME) } else { left }
 }
 
-/// Creates the client's tenant if it is missing, unless the address forbids that.
-fn select_tenant(engine: &Engine, tenant_id: u64, must_exist: bool) -> Result<(), Error> {
-    if must_exist && !engine.tenant_exists(tenant_id) {
-        let detail = format!(
-            "the database has no tenant {tenant_id}, and create=false forbids creating one; check \
-             the tenant id"
-        );
-        return Err(Error::new(ErrorCode::TenantNotFound, detail));
+fn check_database_exists(directory: &Path) -> Result<(), Error> {
+    if holds_database(directory) {
+        return Ok(());
     }
-    engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))
+    let cause = std::fs::read_dir(directory).err().map(|e| format!(" ({e})")).unwrap_or_default();
+    let absolute = std::path::absolute(directory).unwrap_or_else(|_| directory.into());
+    let detail = format!(
+        "there is no database in {}{cause}; check the path, or set the option if_missing to create",
+        absolute.display()
+    );
+    Err(Error::new(ErrorCode::Storage, detail))
 }
 
 /// To create a tenant with the id of a deleted one is an invalid argument. To a client that

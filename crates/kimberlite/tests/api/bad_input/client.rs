@@ -4,8 +4,8 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use kimberlite::core::{
-    At, CallOptions, Client, Config, ExpectedOffset, StreamId, VerifiedHead, block_on, blocking,
-    genesis_of, verify_blocks,
+    At, CallOptions, Client, Config, ConnectOptions, ExpectedOffset, StreamId, VerifiedHead,
+    block_on, blocking, genesis_of, verify_blocks,
 };
 use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 use kimberlite_wire::constant::ANY_OFFSET;
@@ -56,13 +56,17 @@ fn client() {
     super::following::of_client(&mut table);
     let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));
     let (code, both) = (ErrorCode::InvalidArgument, ["auth_token", "token_file"]);
-    table.refused("Client::connect_with_token_file", "two tokens", code, &both, || {
-        block_on(Client::connect_with_token_file(config(), path))
+    table.refused("Client::connect_with", "two tokens", code, &both, || {
+        block_on(Client::connect_with(config(), ConnectOptions::default().token_file(path)))
     });
-    table.refused("blocking::Client::connect_with_token_file", "two tokens", code, &both, || {
-        blocking::Client::connect_with_token_file(config(), path)
+    table.refused("blocking::Client::connect_with", "two tokens", code, &both, || {
+        blocking::Client::connect_with(config(), ConnectOptions::default().token_file(path))
+    });
+    table.refused("ConnectOptions::set_string", "an unknown value", code, &["if_missing"], || {
+        ConnectOptions::default().set_string(&mut config().options, "if_missing", "no")
     });
     table.finish(&[
+        ("ConnectOptions::token_file", "accepts every path; connect_with validates it"),
         ("host::install_clock", HOST),
         ("host::install_spawner", HOST),
         ("Page::of_batch", "takes a batch, which was checked"),

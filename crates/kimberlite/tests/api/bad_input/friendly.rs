@@ -2,7 +2,8 @@
 
 use kimberlite::core::block_on;
 use kimberlite::{
-    AppendKey, At, CallOptions, Client, Config, DataClass, ErrorCode, Offset, StreamId, blocking,
+    AppendKey, At, CallOptions, Client, Config, ConnectOptions, DataClass, ErrorCode, Offset,
+    StreamId, blocking,
 };
 
 use super::table::Table;
@@ -38,11 +39,11 @@ fn friendly() {
     super::following::of_friendly(&mut table, (&client, &blocking), stream);
     let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));
     let (code, both) = (ErrorCode::InvalidArgument, ["auth_token", "token_file"]);
-    table.refused("Client::connect_with_token_file", "two tokens", code, &both, || {
-        block_on(Client::connect_with_token_file(config(), path))
+    table.refused("Client::connect_with", "two tokens", code, &both, || {
+        block_on(Client::connect_with(config(), ConnectOptions::default().token_file(path)))
     });
-    table.refused("blocking::Client::connect_with_token_file", "two tokens", code, &both, || {
-        blocking::Client::connect_with_token_file(config(), path)
+    table.refused("blocking::Client::connect_with", "two tokens", code, &both, || {
+        blocking::Client::connect_with(config(), ConnectOptions::default().token_file(path))
     });
     table.finish(&[("Offset", "takes every number; the call checks it")]);
 }

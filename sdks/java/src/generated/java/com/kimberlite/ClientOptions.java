@@ -161,4 +161,15 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     public final B tokenFile(Path value) {
         return option("token_file", value.toString());
     }
+
+    /**
+     * What to do if an embedded directory lacks the database or tenant: {@code create} (the
+     * default) or {@code fail}.
+     *
+     * @param value the text
+     * @return this builder
+     */
+    public final B ifMissing(String value) {
+        return option("if_missing", value);
+    }
 }

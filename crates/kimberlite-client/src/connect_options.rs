@@ -1,0 +1,45 @@
+//! The client options that the released [`ClientOptions`] has no fields for.
+
+use std::path::PathBuf;
+
+use kimberlite_wire::{ClientOptions, Error};
+
+/// Additional options for [`Client::connect_with`](crate::Client::connect_with).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConnectOptions {
+    pub(crate) token_file: Option<PathBuf>,
+    pub(crate) must_exist: bool,
+}
+
+impl ConnectOptions {
+    /// Reads the token from a file, and switches to a new one when the file changes. Embedded
+    /// databases ignore the file.
+    pub fn token_file(mut self, path: impl Into<PathBuf>) -> ConnectOptions {
+        self.token_file = Some(path.into());
+        self
+    }
+
+    /// Fails with STORAGE if an embedded directory has no database, and with TENANT_NOT_FOUND if
+    /// it lacks the tenant, instead of creating them.
+    pub fn fail_if_missing(mut self) -> ConnectOptions {
+        self.must_exist = true;
+        self
+    }
+
+    /// Sets any string option by name, here or in `base`. INVALID_ARGUMENT names an unknown option
+    /// or the valid values.
+    pub fn set_string(
+        &mut self,
+        base: &mut ClientOptions,
+        name: &str,
+        value: &str,
+    ) -> Result<(), Error> {
+        match (name, value) {
+            ("token_file", _) => self.token_file = (!value.is_empty()).then(|| value.into()),
+            ("if_missing", "" | "create" | "fail") => self.must_exist = value == "fail",
+            ("if_missing", _) => return Err(Error::invalid("if_missing must be create or fail")),
+            _ => return base.set_string(name, value),
+        }
+        Ok(())
+    }
+}
