@@ -374,8 +374,8 @@ impl LogWriter {
             }
         };
         let detail = format!(
-            "{name} is no longer in its folder: the file or the folder was removed, moved or \
-             covered by a mount; {advice}"
+            "{name} is no longer in its folder: the file or the folder was removed, moved, \
+             replaced or covered by a mount; {advice}"
         );
         Err(self.fail(Error::new(ErrorCode::Storage, detail).without_effect()))
     }

@@ -7,10 +7,11 @@ use std::num::NonZeroU64;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 #[cfg(unix)]
 use super::lock_registry::RegisteredLock;
+use super::locked_directory::LockedDirectory;
 use super::{Disk, DiskFile, DiskLock, Preallocation, lock_owner};
 use crate::format::file_names;
 use crate::os::{self, allocate, create_private_folder, sync_folder};
@@ -20,6 +21,8 @@ use crate::os::{self, allocate, create_private_folder, sync_folder};
 #[derive(Clone, Debug)]
 pub struct FsDisk {
     folder: PathBuf,
+    /// Valid while this disk's lock is held.
+    locked: Arc<Mutex<Weak<LockedDirectory>>>,
 }
 
 /// Windows has no fork, so its locks need no registry.
@@ -59,15 +62,14 @@ impl FsFile {
 #[derive(Debug)]
 struct FsLock {
     file: File,
-    /// Its absolute path, because the process may change its working directory.
-    folder: PathBuf,
+    directory: Arc<LockedDirectory>,
     registered: Option<RegisteredLock>,
 }
 
 impl FsDisk {
     /// The disk for a folder. Opening a log creates the folder and its parents if necessary.
     pub fn new(folder: impl Into<PathBuf>) -> FsDisk {
-        FsDisk { folder: folder.into() }
+        FsDisk { folder: folder.into(), locked: Arc::default() }
     }
 
     /// The folder.
@@ -75,8 +77,14 @@ impl FsDisk {
         &self.folder
     }
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+    /// Fails if the locked directory was replaced, because the path is another database's then.
+    fn path(&self, name: &str) -> io::Result<PathBuf> {
+        let locked = self.locked.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
+        if locked.is_some_and(|directory| directory.is_replaced()) {
+            let why = "the directory was replaced while the database was open";
+            return Err(io::Error::new(io::ErrorKind::NotFound, why));
+        }
+        Ok(self.folder.join(name))
     }
 
     /// Creates the folder and its parents if they are missing, accessible to their owner only, and
@@ -118,15 +126,14 @@ impl Disk for FsDisk {
         }
         let mut options = private_options();
         let options = options.create(true).truncate(false);
-        let file = options.open(self.path(file_names::LOCK)).map_err(with_folder)?;
+        let file = options.open(self.path(file_names::LOCK)?).map_err(with_folder)?;
         match os::try_lock(&file) {
             Ok(()) => {
                 lock_owner::write(&file);
-                Ok(Box::new(FsLock {
-                    folder: fs::canonicalize(&self.folder).map_err(with_folder)?,
-                    registered: Some(register(&file)),
-                    file,
-                }))
+                let directory = Arc::new(LockedDirectory::open(&self.folder).map_err(with_folder)?);
+                *self.locked.lock().unwrap_or_else(PoisonError::into_inner) =
+                    Arc::downgrade(&directory);
+                Ok(Box::new(FsLock { directory, registered: Some(register(&file)), file }))
             }
             Err(TryLockError::WouldBlock) => {
                 Err(io::Error::new(io::ErrorKind::WouldBlock, lock_owner::describe(&file)))
@@ -145,24 +152,24 @@ impl Disk for FsDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(FsFile::shared(private_options().open(self.path(name))?))
+        Ok(FsFile::shared(private_options().open(self.path(name)?)?))
     }
 
     fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(FsFile::shared(File::open(self.path(name))?))
+        Ok(FsFile::shared(File::open(self.path(name)?)?))
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = private_options().create(true).truncate(true).open(self.path(name))?;
+        let file = private_options().create(true).truncate(true).open(self.path(name)?)?;
         Ok(FsFile::shared(file))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        os::rename(&self.path(from), &self.path(to))
+        os::rename(&self.path(from)?, &self.path(to)?)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        os::remove_file(&self.path(name))
+        os::remove_file(&self.path(name)?)
     }
 
     fn sync_names(&self) -> io::Result<()> {
@@ -191,8 +198,9 @@ impl Disk for FsDisk {
 impl DiskLock for FsLock {
     fn has_file(&self, name: &str) -> bool {
         // Any other error says nothing about the file.
-        let found = fs::symlink_metadata(self.folder.join(name));
+        let found = fs::symlink_metadata(self.directory.path().join(name));
         !found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+            && !self.directory.is_replaced()
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod file_system;
 mod lock_owner;
 #[cfg(unix)]
 pub(crate) mod lock_registry;
+mod locked_directory;
 pub(crate) mod memory;
 pub(crate) mod open_files;
 mod packed_reader;

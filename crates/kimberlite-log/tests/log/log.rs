@@ -182,7 +182,7 @@ fn files_are_private() -> Result<(), Error> {
         assert_ne!(flags & 0o2_000_000, 0, "{target:?} stays open in child programs");
         descriptors += 1;
     }
-    assert_eq!(descriptors, 3);
+    assert_eq!(descriptors, 4, "the three files and their directory");
     Ok(())
 }
 
