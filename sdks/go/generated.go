@@ -360,7 +360,7 @@ type Config struct {
 	ClientName string
 	// A file that contains the token. The client switches to a new token when the file changes.
 	TokenFile string
-	// What to do if an embedded directory lacks the database or tenant: `create` (the default) or
+	// What to do if an embedded database or its tenant does not exist: `create` (the default) or
 	// `fail`.
 	IfMissing string
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Config, ConnectOptions, StreamInfo};
 use kimberlite_crypto::{KeyRing, KeySource};
-use kimberlite_log::{ReadOnlyLog, open_directory};
+use kimberlite_log::{ReadOnlyLog, has_database_files, open_directory};
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::signals::Signals;
@@ -84,15 +84,13 @@ pub(crate) struct ConnectionOptions {
     pub(crate) timeout_ms: u64,
 }
 
-/// Whether a command may create an embedded database.
+/// Whether a command may create an embedded database and its tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DatabaseMode {
-    /// For commands that write.
+    /// For commands that can create a stream.
     CreateIfMissing,
-    /// For commands that only read: a missing folder is most likely a typing error.
+    /// For the others, whose result on a mistyped path or tenant would look valid but empty.
     MustExist,
-    /// Also requires the tenant, for commands whose result on a new one would look valid but empty.
-    TenantMustExist,
 }
 
 impl ConnectionOptions {
@@ -217,12 +215,10 @@ async fn connect(
     if config.is_read_only() {
         show_warnings();
     }
-    if mode != DatabaseMode::CreateIfMissing {
-        check_exists(&config)?;
-    }
     let with_token = config.auth_token.is_some();
     let mut options = ConnectOptions::default();
-    if mode == DatabaseMode::TenantMustExist {
+    if mode == DatabaseMode::MustExist {
+        check_exists(&config)?;
         options = options.fail_if_missing();
     }
     if let Some(file) = token_file {
@@ -302,7 +298,7 @@ fn path_text(option: &str, path: &Path) -> CliResult<String> {
 /// Refuses an embedded database that does not exist: opening it would create an empty one.
 pub(crate) fn check_exists(config: &Config) -> CliResult<()> {
     let folder = config.folder().map_err(|e| Failure::from(e).during("connecting"))?;
-    match folder.filter(|folder| !holds_database(folder)) {
+    match folder.filter(|folder| !has_database_files(folder)) {
         None => Ok(()),
         Some(folder) => {
             let message = format!("there is no database in {folder:?}");
@@ -310,17 +306,6 @@ pub(crate) fn check_exists(config: &Config) -> CliResult<()> {
                 .hint("check --address; `kimberlite streams create` creates a new database"))
         }
     }
-}
-
-/// Whether a folder contains database files. An empty one may be a mount point without its disk.
-/// Errors while listing are left to the code that opens it.
-fn holds_database(folder: &Path) -> bool {
-    let Ok(entries) = std::fs::read_dir(folder) else { return folder.is_dir() };
-    let mut names = entries.flatten().map(|entry| entry.file_name());
-    names.any(|name| {
-        let name = name.to_string_lossy();
-        ["segment-", "state-", "footer-"].iter().any(|kind| name.starts_with(kind))
-    })
 }
 
 /// Refuses an empty name, for example from an unset shell variable.

@@ -19,8 +19,8 @@ impl ConnectOptions {
         self
     }
 
-    /// Fails with STORAGE if an embedded directory has no database, and with TENANT_NOT_FOUND if
-    /// it lacks the tenant, instead of creating them.
+    /// Fails with STORAGE if an embedded database does not exist, and with TENANT_NOT_FOUND if it
+    /// lacks the tenant, instead of creating them.
     pub fn fail_if_missing(mut self) -> ConnectOptions {
         self.must_exist = true;
         self

@@ -53,6 +53,7 @@ pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use grants::Grants;
 pub use heap::release_free_memory;
 pub use kimberlite_crypto::{KeyRing, KeySource};
+pub use kimberlite_log::has_database_files;
 #[cfg(unix)]
 pub use kimberlite_log::held_locks;
 pub use options::{EngineOptions, Storage};

@@ -174,6 +174,15 @@ pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> 
     Ok(())
 }
 
+/// Whether a directory has files of a database, even a damaged or encrypted one. It is also true
+/// for a directory that cannot be listed, so that opening it reports the cause.
+pub fn has_database_files(directory: &std::path::Path) -> bool {
+    match FsDisk::new(directory).list() {
+        Ok(names) => names.iter().any(|name| format::file_names::is_data(name)),
+        Err(_) => directory.is_dir(),
+    }
+}
+
 /// Reads all segments and, if damage keeps the log from opening, ends the log before it. This is
 /// what a copy of a running database needs. Whatever the folder has after that end is kept in it
 /// under other names, and reported.

@@ -48,6 +48,9 @@ func parseDSN(dsn string) (source dataSource, err error) {
 		if len(values) > 1 {
 			return source, invalid("the URL repeats the option %s", name)
 		}
+		if values[0] == "" {
+			return source, invalid("the URL's option %s has no value", name)
+		}
 		switch name {
 		case "tls":
 		case "acting_for", "purpose":

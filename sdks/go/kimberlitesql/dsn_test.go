@@ -30,7 +30,7 @@ func TestBadURLs(t *testing.T) {
 		"", "secret@h", ":secret%@h", ":secret/x@h", ":1?secret@h", "h/0", "h/x", "h#x",
 		"h?tls=yes", "h?tls=true&tls=false", "h?tls_ca_file=x", "h?timeout=5", "h?timeout_ms=0",
 		"h?timeout_ms=5s", "h?auth_token=secret", "h?tenant_id=2", "h?as_of=2026-01-01", "h?a;b",
-		"h?purpose=secret", "h?acting_for=",
+		"h?purpose=secret", "h?acting_for=", "h?if_missing=",
 	} {
 		_, err := parseDSN("kimberlite://" + rest)
 		if !errors.Is(err, kimberlite.ErrInvalidArgument) ||

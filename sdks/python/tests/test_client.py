@@ -627,6 +627,7 @@ def test_wrong_types_are_named(client: Client, stream: StreamId) -> None:
         ("tenant_id", lambda: client.create_tenant(True)),
         ("tenant_id", lambda: Client.connect(["memory:"], True)),
         ("timeout_ms", lambda: client.streams(timeout_ms="5")),  # type: ignore[arg-type]
+        ("if_missing must be a str", lambda: Client.connect(["memory:"], 1, if_missing=True)),  # type: ignore[arg-type]
         ("timeout_ms must be an int", lambda: Client.connect(["memory:"], 1, timeout_ms="5")),  # type: ignore[arg-type]
     ]
     for named, call in wrong:

@@ -862,6 +862,6 @@ export interface ClientOptions {
   clientName?: string | undefined;
   /** A file that contains the token. The client switches to a new token when the file changes. Default: "". */
   tokenFile?: string | undefined;
-  /** What to do if an embedded directory lacks the database or tenant: `create` (the default) or `fail`. Default: "". */
+  /** What to do if an embedded database or its tenant does not exist: `create` (the default) or `fail`. Default: "". */
   ifMissing?: string | undefined;
 }

@@ -66,5 +66,5 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         signals.interruptible(statement_rows(&client, &sql, &style, &mut out)).await?;
         out.finish()
     };
-    args.connection.with_client(DatabaseMode::TenantMustExist, signals, work).await
+    args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }

@@ -60,7 +60,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let work = async |client: Client| signals.interruptible(erase(args, &client)).await;
-    let result = args.connection.with_client(DatabaseMode::TenantMustExist, signals, work).await;
+    let result = args.connection.with_client(DatabaseMode::MustExist, signals, work).await;
     result.map_err(|failure| args.removal.unfinished(failure))
 }
 

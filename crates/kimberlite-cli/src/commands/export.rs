@@ -110,7 +110,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         }
     }
     let work = async |client: Client| export(args, &client, signals).await;
-    args.connection.with_client(DatabaseMode::TenantMustExist, signals, work).await
+    args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
 async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()> {

@@ -128,7 +128,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         }
         out.finish()
     };
-    args.connection.with_client(DatabaseMode::TenantMustExist, signals, work).await
+    args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
 /// The output format, by option or by the extension of the output file before any `.gz`.

@@ -175,13 +175,17 @@ fn what_new_users_try() {
 
 /// A mistyped tenant gives an error instead of an empty result, and is not created.
 #[test]
-fn reports_need_an_existing_embedded_tenant() {
+fn commands_need_an_existing_embedded_tenant() {
     let home = Home::new();
     home.ok(&["append", "s", "--create", "non-phi", "x"]);
     for args in [
         &["query", "SELECT count(*) FROM _events"][..],
         &["audit", "--subject", "p/1"],
         &["export", "s"],
+        &["read", "s"],
+        &["append", "s", "y"],
+        &["verify"],
+        &["streams", "list"],
         &["erase", "--subject", "p/1", "--reference", "r", "--dry-run"],
     ] {
         let ran = home.run(&[args, &["--tenant", "2"]].concat());

@@ -197,7 +197,7 @@ fn needs_a_shell(first: &str) -> bool {
 }
 
 /// Whether a folder exists and holds the log of a database.
-pub(crate) fn holds_database(folder: &Path) -> bool {
+fn holds_database(folder: &Path) -> bool {
     let Ok(entries) = std::fs::read_dir(folder) else { return false };
     let mut names = entries.flatten().map(|entry| entry.file_name());
     names.any(|name| name.to_string_lossy().starts_with("segment-"))

@@ -11,8 +11,6 @@ use std::net::Ipv6Addr;
 use kimberlite_wire::{DEFAULT_PORT, Error, limit};
 
 pub(crate) use self::embedded::EmbeddedAddress;
-#[cfg(feature = "embedded")]
-pub(crate) use self::embedded::holds_database;
 use self::embedded::parse_embedded;
 pub(crate) use self::parameters::EmbeddedParameters;
 pub(crate) use self::text::redacted;

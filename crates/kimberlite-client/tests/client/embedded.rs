@@ -47,19 +47,50 @@ fn only_an_existing_database_and_tenant_open() {
     };
     let empty = format!("embedded:{}", top.path().display());
     let address = format!("{empty}/clinic");
-    for missing in [&empty, &address, &format!(" '{address}' "), &format!("{address}&a=b")] {
+    let (quoted, odd) = (format!(" '{address}' "), format!("{address}&a=b"));
+    for missing in [&empty, &address, &quoted, &odd, "memory:must-exist"] {
         let error = connect(missing, 1).expect_err("there is no database");
         assert_eq!(error.code, ErrorCode::Storage);
         assert!(error.detail.contains("there is no database"), "{error}");
     }
     assert_eq!(std::fs::read_dir(top.path()).expect("a listing").count(), 0);
 
-    let writer = folder_client(&top.path().join("clinic"));
-    writer.create_stream("s", DataClass::NonPhi, &NONE).expect("a stream");
-    writer.close(60_000).expect("it closes");
-    let reader = connect(&address, 1).expect("it opens");
-    assert_eq!(reader.list_streams(&NONE).expect("a list").len(), 1);
-    assert_eq!(connect(&address, 2).expect_err("no tenant").code, ErrorCode::TenantNotFound);
+    for address in [&address, "memory:must-exist"] {
+        let writer = Client::connect(Config::new([address])).expect("it opens");
+        writer.create_stream("s", DataClass::NonPhi, &NONE).expect("a stream");
+        let reader = connect(address, 1).expect("it opens");
+        assert_eq!(reader.list_streams(&NONE).expect("a list").len(), 1);
+        assert_eq!(connect(address, 2).expect_err("no tenant").code, ErrorCode::TenantNotFound);
+    }
+}
+
+/// A database whose directory was replaced, as by a restore, is not shared with new clients, stops
+/// accepting appends, and leaves the new directory untouched.
+#[cfg(unix)]
+#[test]
+fn a_replaced_directory_is_detected() {
+    let top = tempfile::tempdir().expect("a directory");
+    let [live, old, restored] = ["live", "old", "restored"].map(|name| top.path().join(name));
+    folder_client(&restored).close(60_000).expect("it closes");
+    let client = folder_client(&live);
+    let stream = client.create_stream("s", DataClass::NonPhi, &NONE).expect("a stream");
+    let files = |directory: &std::path::Path| -> std::collections::BTreeMap<_, _> {
+        let entries = std::fs::read_dir(directory).expect("a listing").flatten();
+        entries.map(|file| (file.file_name(), std::fs::read(file.path()).ok())).collect()
+    };
+    let before = files(&restored);
+    std::fs::rename(&live, &old).expect("a rename");
+    std::fs::rename(&restored, &live).expect("a rename");
+
+    let second = Client::connect(Config::new([format!("embedded:{}", live.display())]));
+    assert!(second.expect_err("not shared").detail.contains("was replaced"));
+    kimberlite_testbed::wait_until("appends are rejected", || {
+        let appended = client.append(stream, ExpectedOffset::Any, events(0..1), &NONE);
+        appended.is_err_and(|error| error.code == ErrorCode::Storage)
+    });
+    drop(client.close(60_000));
+    assert!(files(&live) == before, "the new directory was modified");
+    assert_eq!(folder_client(&live).list_streams(&NONE).expect("a list").len(), 0);
 }
 
 /// Two clients of a folder, written in two ways, share one engine, which lives until both are gone;

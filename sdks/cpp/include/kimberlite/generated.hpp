@@ -339,7 +339,7 @@ struct Options {
   std::string client_name{};
   /// A file that contains the token. The client switches to a new token when the file changes.
   std::string token_file{};
-  /// What to do if an embedded directory lacks the database or tenant: `create` (the default) or
+  /// What to do if an embedded database or its tenant does not exist: `create` (the default) or
   /// `fail`.
   std::string if_missing{};
 

@@ -107,7 +107,7 @@ namespace Kimberlite.Client
             set => Set("token_file", value);
         }
 
-        /// <summary>What to do if an embedded directory lacks the database or tenant: <c>create</c>
+        /// <summary>What to do if an embedded database or its tenant does not exist: <c>create</c>
         /// (the default) or <c>fail</c>.</summary>
         public string IfMissing
         {

@@ -857,7 +857,7 @@ class ClientOptions(TypedDict, total=False):
     """A file that contains the token. The client switches to a new token when the file changes. Default: ""."""
 
     if_missing: str
-    """What to do if an embedded directory lacks the database or tenant: `create` (the default) or `fail`. Default: ""."""
+    """What to do if an embedded database or its tenant does not exist: `create` (the default) or `fail`. Default: ""."""
 
 
 # Every option's default; a text's default is a text.

@@ -231,7 +231,10 @@ class Options:
         key = name.encode()
         if isinstance(value, str) and isinstance(OPTION_DEFAULTS.get(name), int):
             raise TypeError(f"{name} must be an int, not str")
-        if isinstance(value, (str, os.PathLike)):
+        is_text = isinstance(value, (str, os.PathLike))
+        if not is_text and isinstance(OPTION_DEFAULTS.get(name), str):
+            raise TypeError(f"{name} must be a str, not {type(value).__name__}")
+        if is_text:
             text = utf8(os.fspath(cast("str | os.PathLike[str]", value)), name)
             code = quick.kmb_options_set_string(
                 self.handle, key, len(key), text, len(text), self._out

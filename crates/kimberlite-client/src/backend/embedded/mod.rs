@@ -9,7 +9,6 @@ mod pending_calls;
 mod registry;
 mod signing;
 
-use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -22,7 +21,7 @@ use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 use self::appends::AppendNumbers;
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
 use self::registry::Lease;
-use crate::address::{EmbeddedAddress, EmbeddedParameters, holds_database};
+use crate::address::{EmbeddedAddress, EmbeddedParameters};
 use crate::cancellation::{ClosedFlag, Stop, client_closed};
 use crate::config::Config;
 use crate::connect_options::ConnectOptions;
@@ -64,16 +63,14 @@ impl EmbeddedBackend {
         let deadline = CallDeadline::new("opening the database", timeout, None);
         let (tenant_id, max_response_bytes) = (config.tenant_id, config.options.max_response_bytes);
         let open_until = deadline.at;
-        let existing = match &address {
-            EmbeddedAddress::Folder(directory) if options.must_exist => Some(directory.clone()),
-            _ => None,
-        };
+        // A private database is always new, and has no name that could be mistyped.
+        let must_exist = options.must_exist && address != EmbeddedAddress::PrivateMemory;
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
-            existing.as_deref().map(check_database_exists).transpose()?;
             let signing_keys = signing::load_keys(&address, parameters.signing_key_file)?;
-            let lease = Lease::acquire(address, parameters.key_file.as_deref(), open_until)?;
+            let lease =
+                Lease::acquire(address, parameters.key_file.as_deref(), must_exist, open_until)?;
             let engine = lease.engine();
-            if existing.is_some() && !engine.tenant_exists(tenant_id) {
+            if must_exist && !engine.tenant_exists(tenant_id) {
                 let detail = format!("the database has no tenant {tenant_id}; check the tenant id");
                 return Err(Error::new(ErrorCode::TenantNotFound, detail));
             }
@@ -269,19 +266,6 @@ fn stream_timeout(request: &Request, left: Duration) -> Duration {
     if matches!(request, Request::Query(_)) { left.max(MIN_CURSOR_TIME) } else { left }
 }
 
-fn check_database_exists(directory: &Path) -> Result<(), Error> {
-    if holds_database(directory) {
-        return Ok(());
-    }
-    let cause = std::fs::read_dir(directory).err().map(|e| format!(" ({e})")).unwrap_or_default();
-    let absolute = std::path::absolute(directory).unwrap_or_else(|_| directory.into());
-    let detail = format!(
-        "there is no database in {}{cause}; check the path, or set the option if_missing to create",
-        absolute.display()
-    );
-    Err(Error::new(ErrorCode::Storage, detail))
-}
-
 /// To create a tenant with the id of a deleted one is an invalid argument. To a client that
 /// connects, that tenant does not exist, as a server says too. (Id 0 was refused before.)
 fn as_missing_tenant(tenant_id: u64, error: Error) -> Error {
@@ -339,7 +323,7 @@ mod tests {
             EmbeddedAddress::Folder(directory.path().join("db")),
             EmbeddedAddress::ReadOnlyFolder(directory.path().join("db")),
         ] {
-            let lease = Lease::acquire(address, None, Instant::now()).unwrap();
+            let lease = Lease::acquire(address, None, false, Instant::now()).unwrap();
             // Only the debug output shows the limit without waiting for it.
             let engine = format!("{:?}", lease.engine());
             assert!(engine.contains("QueryLimits { timeout_ms: 86400000,"), "{engine}");

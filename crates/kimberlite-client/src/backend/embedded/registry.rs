@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 use std::time::Instant;
 
-use kimberlite_engine::{Engine, EngineOptions, make_folder};
+use kimberlite_engine::{Engine, EngineOptions, has_database_files, make_folder};
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -21,10 +21,28 @@ enum DatabaseKey {
     Memory(String),
 }
 
+/// A directory's device and inode.
+type DirectoryId = (u64, u64);
+
+impl DatabaseKey {
+    /// The directory that the path leads to now. Windows cannot replace one that has open files.
+    fn directory(&self) -> Option<DirectoryId> {
+        match self {
+            #[cfg(unix)]
+            DatabaseKey::Folder(path) => {
+                use std::os::unix::fs::MetadataExt;
+                path.metadata().ok().map(|found| (found.dev(), found.ino()))
+            }
+            _ => None,
+        }
+    }
+}
+
 enum DatabaseStatus {
     Open {
         engine: Engine,
         key_file: Option<PathBuf>,
+        directory: Option<DirectoryId>,
         clients: usize,
     },
     /// A thread is opening or closing it.
@@ -53,6 +71,7 @@ impl Lease {
     pub(super) fn acquire(
         address: EmbeddedAddress,
         key_file: Option<&Path>,
+        must_exist: bool,
         deadline: Instant,
     ) -> Result<Lease, Error> {
         let key_file = match &address {
@@ -76,6 +95,10 @@ impl Lease {
                 (DatabaseKey::Memory(name), EngineOptions::default())
             }
             EmbeddedAddress::Folder(folder) => {
+                if must_exist && !has_database_files(&folder) {
+                    let absolute = std::path::absolute(&folder).unwrap_or(folder);
+                    return Err(missing(&format!("in {absolute:?}")));
+                }
                 let folder = canonical(&folder)?;
                 (DatabaseKey::Folder(folder.clone()), EngineOptions::folder(folder))
             }
@@ -85,6 +108,9 @@ impl Lease {
             return Ok(lease);
         }
         let mut busy = BusyDatabase { key: &key, opened: None };
+        if let (DatabaseKey::Memory(name), true) = (&key, must_exist) {
+            return Err(missing(&format!("named {name:?} in this process's memory")));
+        }
         let engine = open_engine(options.with_keys(keys)?)?;
         busy.opened = Some((engine.clone(), key_file.map(|file| file.path)));
         drop(busy);
@@ -114,6 +140,13 @@ impl Drop for Lease {
     }
 }
 
+fn missing(place: &str) -> Error {
+    let detail = format!(
+        "there is no database {place}; check the address, or set the option if_missing to create"
+    );
+    Error::new(ErrorCode::Storage, detail)
+}
+
 /// An embedded database has no operator to cap queries, so each call's own timeout applies.
 fn open_engine(options: EngineOptions) -> Result<Engine, Error> {
     Engine::open(EngineOptions { query_timeout_ms: MAX_TIMEOUT_MS, ..options })
@@ -122,6 +155,7 @@ fn open_engine(options: EngineOptions) -> Result<Engine, Error> {
 /// Shares an open database, and returns its key file. `None` if it is not open: it is marked as
 /// busy then, and the caller must open it.
 fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<(Lease, Option<PathBuf>)>, Error> {
+    let found = key.directory();
     let mut databases = lock(&DATABASES);
     loop {
         match databases.get_mut(key) {
@@ -129,7 +163,12 @@ fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<(Lease, Option<P
                 databases.insert(key.clone(), DatabaseStatus::Busy);
                 return Ok(None);
             }
-            Some(DatabaseStatus::Open { engine, key_file, clients }) => {
+            Some(DatabaseStatus::Open { directory, .. }) if *directory != found => {
+                let detail = "the directory was replaced, but other clients in this process still \
+                              have the previous database open; close them first";
+                return Err(Error::new(ErrorCode::Storage, detail));
+            }
+            Some(DatabaseStatus::Open { engine, key_file, clients, .. }) => {
                 *clients += 1;
                 let lease = Lease { engine: engine.clone(), key: Some(key.clone()) };
                 return Ok(Some((lease, key_file.clone())));
@@ -156,10 +195,11 @@ struct BusyDatabase<'a> {
 
 impl Drop for BusyDatabase<'_> {
     fn drop(&mut self) {
+        let directory = self.key.directory();
         let mut databases = lock(&DATABASES);
         let before = match self.opened.take() {
             Some((engine, key_file)) => {
-                let open = DatabaseStatus::Open { engine, key_file, clients: 1 };
+                let open = DatabaseStatus::Open { engine, key_file, directory, clients: 1 };
                 databases.insert(self.key.clone(), open)
             }
             None => databases.remove(self.key),

@@ -113,6 +113,7 @@ fn log() {
         ("LogReader::note_damage", "records every block"),
         ("ScrubStep::pause", "takes every duration"),
         ("Scrubber::set_rate", "takes every number"),
+        ("has_database_files", "accepts every path"),
         ("segment_file", "takes every number"),
         ("SegmentDamage::as_early_end", "takes every number"),
         ("open_database", "refuses what open does; Engine::open, its caller, has rows too"),

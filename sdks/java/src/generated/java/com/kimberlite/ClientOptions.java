@@ -163,8 +163,8 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * What to do if an embedded directory lacks the database or tenant: {@code create} (the
-     * default) or {@code fail}.
+     * What to do if an embedded database or its tenant does not exist: {@code create} (the default)
+     * or {@code fail}.
      *
      * @param value the text
      * @return this builder
