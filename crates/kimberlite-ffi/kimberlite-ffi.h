@@ -1571,6 +1571,14 @@ typedef struct {
    * The types and subjects to match, or NULL. Filtered and backward pages have origins.
    */
   const KmbFilter *filter;
+  /**
+   * The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0.
+   */
+  const char *stream_name;
+  /**
+   * The length of stream_name in bytes.
+   */
+  size_t stream_name_len;
 } KmbReadOptions;
 
 /**
@@ -1659,6 +1667,15 @@ typedef struct {
    * 0.
    */
   uint32_t reserved;
+  /**
+   * The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0. Not
+   * for transactions.
+   */
+  const char *stream_name;
+  /**
+   * The length of stream_name in bytes.
+   */
+  size_t stream_name_len;
 } KmbAppendOptions;
 
 /**

@@ -87,6 +87,17 @@ impl Client {
         block_on(self.inner.append_with(&Stop::default(), stream, events, append, options))
     }
 
+    /// See [`crate::Client::append_named`].
+    pub fn append_named(
+        &self,
+        name: &str,
+        events: EventBatch,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<Appended, Error> {
+        block_on(self.inner.append_named(&Stop::default(), name, events, append, options))
+    }
+
     /// See [`crate::Client::transact_with`].
     pub fn transact_with(
         &self,
@@ -198,9 +209,24 @@ impl Client {
         block_on(self.inner.read_with(stream, read, options))
     }
 
+    /// See [`crate::Client::read_named`].
+    pub fn read_named(
+        &self,
+        name: &str,
+        read: &ReadOptions,
+        options: &CallOptions,
+    ) -> Result<Page, Error> {
+        block_on(self.inner.read_named(name, read, options))
+    }
+
     /// See [`crate::Client::pages_with`].
     pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
         Pages { inner: self.inner.pages_with(stream, read) }
+    }
+
+    /// See [`crate::Client::pages_named`].
+    pub fn pages_named(&self, name: &str, read: ReadOptions) -> Pages {
+        Pages { inner: self.inner.pages_named(name, read) }
     }
 
     /// See [`crate::Client::subscribe_with`].

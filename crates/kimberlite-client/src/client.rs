@@ -35,6 +35,9 @@ use crate::transaction::{Transacted, Transaction};
 use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
 use crate::wait::background::now_ms;
 
+/// The stream of a request whose backend resolves a name.
+const UNRESOLVED: StreamId = StreamId(0);
+
 /// A client of one database and tenant. Clones share everything; it is safe from every thread and
 /// works under any executor. Dropping a call's future cancels the call. Dropping the last clone
 /// closes the client in the background; [`Client::close`] waits for that and returns its error.
@@ -188,20 +191,20 @@ impl Client {
         append: &AppendOptions,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        let request = append.append_request(stream.0, &events)?;
-        match self.backend.call(request, events.payload().clone(), options, Some(stop)).await?.body
-        {
-            Response::AppendIf(body) if body.first_offsets.len() == 1 => Ok(Appended {
-                first_offset: body.first_offsets[0],
-                count: events.count(),
-                timestamp_ns: body.timestamp_ns,
-                position: body.position,
-            }),
-            Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
-                Ok(Appended { first_offset, count, timestamp_ns, position })
-            }
-            other => Err(unexpected_response(&other)),
-        }
+        append_to(&self.backend, stop, stream, events, append, options).await
+    }
+
+    /// [`Client::append_with`] by stream name; see [`Client::read_named`]. Appends to a stream
+    /// commit in call order, whether they use its name or its id.
+    pub async fn append_named(
+        &self,
+        stop: &Stop,
+        name: &str,
+        events: EventBatch,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<Appended, Error> {
+        append_to(&self.backend.for_stream(name), stop, UNRESOLVED, events, append, options).await
     }
 
     /// Appends to several streams if all conditions hold, all or nothing, exactly once. Otherwise
@@ -302,6 +305,17 @@ impl Client {
         fetch_page(&self.backend, stream, read, options).await
     }
 
+    /// [`Client::read_with`] by stream name, compared without ASCII case. A name that is not cached
+    /// takes an additional round trip, within the same deadline.
+    pub async fn read_named(
+        &self,
+        name: &str,
+        read: &ReadOptions,
+        options: &CallOptions,
+    ) -> Result<Page, Error> {
+        fetch_page(&self.backend.for_stream(name), UNRESOLVED, read, options).await
+    }
+
     /// Reads like [`Client::read`], but returns the stored blocks that contain the events, with
     /// checked checksums: the first may begin before `from_offset`, and the last may end beyond the
     /// bounds. [`crate::verify_blocks`] proves them.
@@ -325,6 +339,12 @@ impl Client {
     /// Reads page by page until no matching event remains. The size limits apply to each page.
     pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
         Pages::new(Arc::clone(&self.backend), stream, read)
+    }
+
+    /// [`Client::pages_with`] by stream name. If the name gets another id between two pages, the
+    /// error is STREAM_NOT_FOUND.
+    pub fn pages_named(&self, name: &str, read: ReadOptions) -> Pages {
+        Pages::new(Arc::new(self.backend.for_stream(name)), UNRESOLVED, read)
     }
 
     /// Opens any kind of subscription. The deadline bounds this call, not the subscription.
@@ -676,6 +696,29 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Response, Error> {
         Ok(self.backend.call(request, Bytes::new(), options, None).await?.body)
+    }
+}
+
+async fn append_to(
+    backend: &Backend,
+    stop: &Stop,
+    stream: StreamId,
+    events: EventBatch,
+    append: &AppendOptions,
+    options: &CallOptions,
+) -> Result<Appended, Error> {
+    let request = append.append_request(stream.0, &events)?;
+    match backend.call(request, events.payload().clone(), options, Some(stop)).await?.body {
+        Response::AppendIf(body) if body.first_offsets.len() == 1 => Ok(Appended {
+            first_offset: body.first_offsets[0],
+            count: events.count(),
+            timestamp_ns: body.timestamp_ns,
+            position: body.position,
+        }),
+        Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
+            Ok(Appended { first_offset, count, timestamp_ns, position })
+        }
+        other => Err(unexpected_response(&other)),
     }
 }
 

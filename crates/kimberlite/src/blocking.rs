@@ -98,6 +98,20 @@ impl Client {
         block_on(self.inner.append_with(stream, events, options))
     }
 
+    /// See [`crate::Client::append_named`].
+    pub fn append_named<I>(
+        &self,
+        name: &str,
+        events: I,
+        options: &AppendOptions,
+    ) -> Result<Appended, Error>
+    where
+        I: IntoIterator,
+        I::Item: AsEvent,
+    {
+        block_on(self.inner.append_named(name, events, options))
+    }
+
     /// See [`crate::Client::transact_with`].
     pub fn transact_with(
         &self,
@@ -150,9 +164,19 @@ impl Client {
         block_on(self.inner.read_with(stream, read))
     }
 
+    /// See [`crate::Client::read_named`].
+    pub fn read_named(&self, name: &str, read: ReadOptions) -> Result<Page, Error> {
+        block_on(self.inner.read_named(name, read))
+    }
+
     /// See [`crate::Client::pages_with`].
     pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
         self.to_core().pages_with(stream, read).with_options(self.options)
+    }
+
+    /// See [`crate::Client::pages_named`].
+    pub fn pages_named(&self, name: &str, read: ReadOptions) -> Pages {
+        self.to_core().pages_named(name, read).with_options(self.options)
     }
 
     /// See [`crate::Client::subscribe_with`].

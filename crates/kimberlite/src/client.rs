@@ -113,6 +113,21 @@ impl Client {
         Ok(self.core.append_with(&stop, stream, batch, options, &self.options).await?.into())
     }
 
+    /// [`Client::append_with`] by stream name. The stream must exist.
+    pub async fn append_named<I>(
+        &self,
+        name: &str,
+        events: I,
+        options: &AppendOptions,
+    ) -> Result<Appended, Error>
+    where
+        I: IntoIterator,
+        I::Item: AsEvent,
+    {
+        let (stop, batch) = (Stop::default(), EventBatch::from_events(events)?);
+        Ok(self.core.append_named(&stop, name, batch, options, &self.options).await?.into())
+    }
+
     /// Appends events only if the first one gets the offset `expected`. Otherwise it fails with
     /// OFFSET_MISMATCH, whose `value` is the stream's next offset.
     pub async fn append_at<I>(
@@ -175,9 +190,20 @@ impl Client {
         self.core.read_with(stream, &read, &self.options).await
     }
 
+    /// [`Client::read_with`] by stream name. The client caches names, so that only the first use
+    /// takes an additional round trip.
+    pub async fn read_named(&self, name: &str, read: ReadOptions) -> Result<Page, Error> {
+        self.core.read_named(name, &read, &self.options).await
+    }
+
     /// Reads page by page until no matching event remains. The size limits apply to each page.
     pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
         self.core.pages_with(stream, read).with_options(self.options)
+    }
+
+    /// [`Client::pages_with`] by stream name.
+    pub fn pages_named(&self, name: &str, read: ReadOptions) -> Pages {
+        self.core.pages_named(name, read).with_options(self.options)
     }
 
     /// Subscribes to one stream or to all of them, or opens a named reader.

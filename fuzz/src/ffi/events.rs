@@ -83,6 +83,10 @@ impl World {
         let (flags, shape) = (input.below(9) as u32, input.u8());
         let has = |flag| flags & flag != 0 || shape == 250;
         let key = if has(KMB_APPEND_WITH_KEY) { self.key(input) } else { (0, 0) };
+        let (stream_name, stream_name_len) = match shape {
+            230..250 => self.arena.text(input, &["orders", "absent"]),
+            _ => (std::ptr::null(), 0),
+        };
         let size = size_of::<KmbAppendOptions>();
         let options = KmbAppendOptions {
             size: if shape == 251 { input.below(size) } else { size } as u32,
@@ -94,6 +98,8 @@ impl World {
             condition_count: if shape == 253 { usize::MAX } else { conditions.len() },
             attributes,
             reserved: u32::from(shape == 254),
+            stream_name,
+            stream_name_len,
         };
         Some((options, conditions))
     }

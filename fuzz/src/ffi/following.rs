@@ -146,6 +146,10 @@ impl World {
     fn read_with_options(&mut self, submit: bool, input: &mut Input<'_>) {
         let (client, stream) = (self.handle(&self.clients, input), stream_id(input));
         let (call, filter) = (self.arena.call(input), filter(&mut self.arena, input));
+        let (stream_name, stream_name_len) = match stream {
+            0 => self.arena.text(input, &["orders", "absent"]),
+            _ => (std::ptr::null(), 0),
+        };
         let options = &KmbReadOptions {
             size: size::<KmbReadOptions>(input),
             flags: input.below(5) as u32,
@@ -154,6 +158,8 @@ impl World {
             max_events: input.number().wrapping_add(1),
             max_bytes: input.number(),
             filter: pointer(filter.as_ref()),
+            stream_name,
+            stream_name_len,
         };
         if input.flag() {
             let mut slot = Slot::new(input);

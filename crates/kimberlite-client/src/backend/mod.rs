@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
-use kimberlite_wire::session::Answer;
+use kimberlite_wire::session::{Answer, NamedStream};
 use kimberlite_wire::{Actor, ClientOptions, Error, Request, Response, Role};
 
 #[cfg(feature = "embedded")]
@@ -26,11 +26,14 @@ use crate::cancellation::{ClosedFlag, Stop};
 use crate::config::{CallOptions, Config};
 use crate::connect_options::ConnectOptions;
 use crate::process;
+use crate::types::StreamId;
 
 /// One client's database, and the person for whom its calls are made.
 pub(crate) struct Backend {
     shared: Arc<SharedBackend>,
     actor: Option<Arc<Actor>>,
+    /// Replaces the stream id in its requests.
+    stream: Option<Arc<NamedStream>>,
 }
 
 /// The database, with the configuration that holds for every call.
@@ -89,13 +92,24 @@ impl Backend {
             }
         };
         let shared = Arc::new(SharedBackend { kind, addresses, options, tenant_id, closed });
-        Ok(Backend { shared, actor: None })
+        Ok(Backend { shared, actor: None, stream: None })
     }
 
     /// The same database for calls on behalf of a person.
     pub(crate) fn acting_for(&self, actor: Actor) -> Result<Backend, Error> {
         actor.check()?;
-        Ok(Backend { shared: Arc::clone(&self.shared), actor: Some(Arc::new(actor)) })
+        Ok(Backend { shared: Arc::clone(&self.shared), actor: Some(Arc::new(actor)), stream: None })
+    }
+
+    /// The same database for reads or appends of the stream with this name.
+    pub(crate) fn for_stream(&self, name: &str) -> Backend {
+        let stream = Some(Arc::new(NamedStream::new(name)));
+        Backend { shared: Arc::clone(&self.shared), actor: self.actor.clone(), stream }
+    }
+
+    /// The stream that a successful request for `requested` has reached.
+    pub(crate) fn reached(&self, requested: StreamId) -> StreamId {
+        self.stream.as_ref().map_or(requested, |stream| StreamId(stream.stream_id()))
     }
 
     pub(crate) fn actor(&self) -> Option<&Actor> {
@@ -167,11 +181,22 @@ impl Backend {
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {
             BackendKind::Server(server) => {
-                server.call(self.actor.clone(), request, payload, timeout, stop).await
+                server
+                    .call(self.actor.clone(), self.stream.clone(), request, payload, timeout, stop)
+                    .await
             }
             #[cfg(feature = "embedded")]
             BackendKind::Embedded(embedded) => {
-                embedded.call(self.actor.clone(), request, payload, timeout, stop).await
+                embedded
+                    .call(
+                        self.actor.clone(),
+                        self.stream.as_deref(),
+                        request,
+                        payload,
+                        timeout,
+                        stop,
+                    )
+                    .await
             }
         }
     }

@@ -60,6 +60,7 @@ async fn read_runs(
     let ReadOptions { from_offset, max_events, backwards, .. } = *options;
     let request = request(backend, stream.0, options, call)?;
     let answer = backend.call(request, Bytes::new(), call, None).await?;
+    let stream = backend.reached(stream);
     let (end, position, chunks) = match &answer.body {
         Response::ReadFiltered(body) => (body.next_offset, body.position, answer.payload),
         Response::ReadBackwards(body) => {

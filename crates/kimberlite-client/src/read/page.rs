@@ -232,6 +232,7 @@ impl Page {
         let tenant_id = backend.tenant_id();
         let requested = RequestedEvents { tenant_id, stream, from_offset, max_events };
         let answer = requested.fetch(backend, max_bytes, options).await?;
+        let requested = RequestedEvents { stream: backend.reached(stream), ..requested };
         let mut builder = PageBuilder::new(&requested, max_bytes);
         let (end_offset, position) = requested.check(&answer, &mut |block| builder.add(block))?;
         Ok(builder.build(position, end_offset, None))

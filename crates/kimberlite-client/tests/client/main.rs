@@ -20,6 +20,7 @@ mod renewal;
 mod revocation;
 mod rollback;
 mod signing;
+mod stream_names;
 #[cfg(target_os = "linux")]
 mod threads;
 mod tls;

@@ -18,7 +18,7 @@ fn section(token: &str, options: &str) -> String {
     )
 }
 
-fn entry(token: &str, options: &str) -> TokenConfig {
+pub fn entry(token: &str, options: &str) -> TokenConfig {
     ServerSettings::from_toml(&section(token, options)).unwrap().tokens[0].clone()
 }
 

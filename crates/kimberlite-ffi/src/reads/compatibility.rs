@@ -42,7 +42,7 @@ pub unsafe extern "C" fn kmb_read_page(
 ) -> KmbError {
     boundary!(detail_out, {
         let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
-        read(call, client, stream_id, range(from_offset, max_events, max_bytes))
+        read(call, client, stream_id.into(), range(from_offset, max_events, max_bytes))
     })
 }
 
@@ -63,7 +63,7 @@ pub unsafe extern "C" fn kmb_submit_read_page(
     boundary!(detail_out, {
         let kind = CompletionKind::ReadPage;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        read(call, client, stream_id, range(from_offset, max_events, max_bytes))
+        read(call, client, stream_id.into(), range(from_offset, max_events, max_bytes))
     })
 }
 
@@ -84,7 +84,7 @@ pub unsafe extern "C" fn kmb_read_filtered(
     boundary!(detail_out, {
         let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
         let selection = range(from_offset, max_events, max_bytes);
-        read(call, client, stream_id, selection.filter(read_filter(filter)?))
+        read(call, client, stream_id.into(), selection.filter(read_filter(filter)?))
     })
 }
 
@@ -107,7 +107,7 @@ pub unsafe extern "C" fn kmb_submit_read_filtered(
         let kind = CompletionKind::ReadPage;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         let selection = range(from_offset, max_events, max_bytes);
-        read(call, client, stream_id, selection.filter(read_filter(filter)?))
+        read(call, client, stream_id.into(), selection.filter(read_filter(filter)?))
     })
 }
 
@@ -297,7 +297,7 @@ pub unsafe extern "C" fn kmb_reader_new(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        open_reader(client, stream_id, range(from_offset, page_events, 0), call, reader_out)
+        open_reader(client, stream_id.into(), range(from_offset, page_events, 0), call, reader_out)
     })
 }
 
@@ -315,6 +315,6 @@ pub unsafe extern "C" fn kmb_reader_new_filtered(
 ) -> KmbError {
     boundary!(detail_out, {
         let selection = range(from_offset, page_events, 0).filter(read_filter(filter)?);
-        open_reader(client, stream_id, selection, call, reader_out)
+        open_reader(client, stream_id.into(), selection, call, reader_out)
     })
 }

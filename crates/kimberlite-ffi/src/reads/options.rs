@@ -8,6 +8,7 @@ use kimberlite_wire::{Error, Place};
 use super::filter::{KmbFilter, KmbPlace, read_filter, read_place};
 use crate::boundary::arguments::{null, text};
 use crate::boundary::sized::read_sized;
+use crate::boundary::stream_argument::StreamArgument;
 use crate::generated::{
     KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_ALL_STREAMS,
     KMB_SUBSCRIBE_SKIP_EXPIRED,
@@ -32,6 +33,10 @@ pub struct KmbReadOptions {
     pub max_bytes: u64,
     /// The types and subjects to match, or NULL. Filtered and backward pages have origins.
     pub filter: *const KmbFilter,
+    /// The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0.
+    pub stream_name: *const c_char,
+    /// The length of stream_name in bytes.
+    pub stream_name_len: usize,
 }
 
 /// Selects the events of a subscription. Zero the struct and set size. It is copied before the call
@@ -60,9 +65,12 @@ pub struct KmbSubscribeOptions {
 
 /// # Safety
 /// The pointer must be NULL or valid as [`KmbReadOptions`] describes.
-pub(super) unsafe fn read_selection(options: *const KmbReadOptions) -> Result<ReadOptions, Error> {
+pub(super) unsafe fn read_selection(
+    stream_id: u64,
+    options: *const KmbReadOptions,
+) -> Result<(StreamArgument, ReadOptions), Error> {
     if options.is_null() {
-        return Ok(ReadOptions::default());
+        return Ok((stream_id.into(), ReadOptions::default()));
     }
     // SAFETY: guaranteed by the caller.
     let options = unsafe {
@@ -79,7 +87,10 @@ pub(super) unsafe fn read_selection(options: *const KmbReadOptions) -> Result<Re
         // SAFETY: guaranteed by the caller.
         read.filter = Some(unsafe { read_filter(options.filter)? });
     }
-    Ok(read.skip_expired(options.flags & KMB_READ_SKIP_EXPIRED != 0))
+    // SAFETY: guaranteed by the caller.
+    let stream =
+        unsafe { StreamArgument::new(stream_id, options.stream_name, options.stream_name_len)? };
+    Ok((stream, read.skip_expired(options.flags & KMB_READ_SKIP_EXPIRED != 0)))
 }
 
 /// # Safety

@@ -1,11 +1,12 @@
 //! Reading one page of events.
 
-use kimberlite_client::{ReadOptions, StreamId};
+use kimberlite_client::ReadOptions;
 use kimberlite_wire::{CompletionKind, Error};
 
 use super::options::{KmbReadOptions, read_selection};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
+use crate::boundary::stream_argument::StreamArgument;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
@@ -17,11 +18,15 @@ use crate::results::{KmbPage, page_pointer};
 pub(super) fn read(
     call: impl Call<ResultPointer<KmbPage>>,
     client: *mut KmbClient,
-    stream_id: u64,
+    stream: StreamArgument,
     read: ReadOptions,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
-        Ok(page_pointer(Some(client.read_with(StreamId(stream_id), &read, &options).await?)))
+        let page = match stream {
+            StreamArgument::Id(id) => client.read_with(id, &read, &options).await?,
+            StreamArgument::Name(name) => client.read_named(&name, &read, &options).await?,
+        };
+        Ok(page_pointer(Some(page)))
     })
 }
 
@@ -40,7 +45,8 @@ pub unsafe extern "C" fn kmb_stream_read(
 ) -> KmbError {
     boundary!(detail_out, {
         let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
-        read(call, client, stream_id, read_selection(options)?)
+        let (stream, selection) = read_selection(stream_id, options)?;
+        read(call, client, stream, selection)
     })
 }
 
@@ -59,6 +65,7 @@ pub unsafe extern "C" fn kmb_submit_stream_read(
     boundary!(detail_out, {
         let kind = CompletionKind::ReadPage;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        read(call, client, stream_id, read_selection(options)?)
+        let (stream, selection) = read_selection(stream_id, options)?;
+        read(call, client, stream, selection)
     })
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::{ReadOptions, StreamId};
+use kimberlite_client::ReadOptions;
 use kimberlite_wire::{CompletionKind, Error};
 
 use super::options::{KmbReadOptions, read_selection};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
+use crate::boundary::stream_argument::StreamArgument;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall, read_options};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
@@ -22,7 +23,7 @@ use crate::results::{KmbPage, page_pointer};
 /// The pointers must be valid as kmb_reader_open describes.
 pub(super) unsafe fn open_reader(
     client: *mut KmbClient,
-    stream_id: u64,
+    stream: StreamArgument,
     read: ReadOptions,
     call: *const KmbCallOptions,
     reader_out: *mut *mut KmbReader,
@@ -34,8 +35,11 @@ pub(super) unsafe fn open_reader(
     if read.max_events == 0 {
         return Err(Error::invalid("page_events is 0; ask for at least 1 event"));
     }
-    let pages = client.pages_with(StreamId(stream_id), read).with_options(call);
-    let reader = ReaderState { client, pages: Closable::new("reader", pages) };
+    let pages = match stream {
+        StreamArgument::Id(id) => client.pages_with(id, read),
+        StreamArgument::Name(name) => client.pages_named(&name, read),
+    };
+    let reader = ReaderState { client, pages: Closable::new("reader", pages.with_options(call)) };
     READERS.insert(Arc::new(reader)).map(|reader| reader_out.write(reader))
 }
 
@@ -57,7 +61,8 @@ pub unsafe extern "C" fn kmb_reader_open(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        open_reader(client, stream_id, read_selection(options)?, call, reader_out)
+        let (stream, selection) = read_selection(stream_id, options)?;
+        open_reader(client, stream, selection, call, reader_out)
     })
 }
 

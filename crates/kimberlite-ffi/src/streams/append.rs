@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::{AppendOptions, Appended, Stop, StreamId};
+use kimberlite_client::{AppendOptions, Appended, Stop};
 use kimberlite_wire::{Attribute, CompletionKind, Error, EventBatch, limit};
 
 use super::append_options::{KmbAppendOptions, read_append_options};
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
+use crate::boundary::stream_argument::StreamArgument;
 use crate::calls::{BlockingCall, Call, CallResult, KmbCallOptions, SubmittedCall};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
@@ -48,16 +49,22 @@ impl CallResult for KmbAppended {
 pub(super) fn append(
     mut call: impl Call<KmbAppended>,
     client: Arc<ClientState>,
-    stream_id: u64,
+    stream: StreamArgument,
     events: EventBatch,
     append: AppendOptions,
 ) -> Result<(), Error> {
-    let stream = StreamId(stream_id);
     let stop = call.cancelled_by_stop();
     call.run(client, async move |client, options| {
         let never = Stop::default();
         let stop = stop.as_deref().unwrap_or(&never);
-        let appended = client.append_with(stop, stream, events, &append, &options).await?;
+        let appended = match stream {
+            StreamArgument::Id(id) => {
+                client.append_with(stop, id, events, &append, &options).await?
+            }
+            StreamArgument::Name(name) => {
+                client.append_named(stop, &name, events, &append, &options).await?
+            }
+        };
         let Appended { first_offset, position, timestamp_ns, count } = appended;
         Ok(KmbAppended { first_offset, position, timestamp_ns, count, reserved: 0 })
     })
@@ -110,10 +117,10 @@ pub unsafe extern "C" fn kmb_stream_append(
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
         let call = BlockingCall::new(appended_out).with_options(call)?;
-        let (options, attributes) = read_append_options(options)?;
+        let (stream, options, attributes) = read_append_options(stream_id, options)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
-        append(call, client, stream_id, events, options)
+        append(call, client, stream, events, options)
     })
 }
 
@@ -138,10 +145,10 @@ pub unsafe extern "C" fn kmb_submit_stream_append(
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        let (options, attributes) = read_append_options(options)?;
+        let (stream, options, attributes) = read_append_options(stream_id, options)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
-        append(call, client, stream_id, events, options)
+        append(call, client, stream, events, options)
     })
 }
 

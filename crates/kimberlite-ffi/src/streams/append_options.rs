@@ -8,6 +8,7 @@ use kimberlite_wire::{AppendKey, Error, SubjectCondition, limit};
 
 use crate::boundary::arguments::{bounded, slice, text};
 use crate::boundary::sized::read_sized;
+use crate::boundary::stream_argument::StreamArgument;
 use crate::generated::{
     KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT, KMB_APPEND_WITH_KEY,
 };
@@ -50,15 +51,37 @@ pub struct KmbAppendOptions {
     pub attributes: u32,
     /// 0.
     pub reserved: u32,
+    /// The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0. Not
+    /// for transactions.
+    pub stream_name: *const c_char,
+    /// The length of stream_name in bytes.
+    pub stream_name_len: usize,
 }
 
-/// Returns the options and the set of attributes.
+/// Returns a transaction's options and the set of attributes.
+///
+/// # Safety
+/// As [`read_append_options`].
+pub(super) unsafe fn read_transact_options(
+    options: *const KmbAppendOptions,
+) -> Result<(AppendOptions, u32), Error> {
+    // SAFETY: the caller guarantees it.
+    let (StreamArgument::Id(_), options, attributes) =
+        (unsafe { read_append_options(0, options)? })
+    else {
+        return Err(Error::invalid("options.stream_name is set; a transaction takes stream ids"));
+    };
+    Ok((options, attributes))
+}
+
+/// Returns the stream, the options and the set of attributes.
 ///
 /// # Safety
 /// The pointer must be NULL or valid for reading, as [`KmbAppendOptions`] describes.
 pub(super) unsafe fn read_append_options(
+    stream_id: u64,
     options: *const KmbAppendOptions,
-) -> Result<(AppendOptions, u32), Error> {
+) -> Result<(StreamArgument, AppendOptions, u32), Error> {
     let flags = KMB_APPEND_EXPECT_OFFSET | KMB_APPEND_IDEMPOTENT | KMB_APPEND_WITH_KEY;
     // SAFETY: the caller guarantees it.
     let given = unsafe { read_sized(options, flags)? };
@@ -89,5 +112,8 @@ pub(super) unsafe fn read_append_options(
         check_name("a condition's subject", subject)?;
         options.conditions.push(SubjectCondition::new(subject, since_offset).in_stream(stream_id));
     }
-    Ok((options, given.attributes))
+    // SAFETY: the caller guarantees it.
+    let stream =
+        unsafe { StreamArgument::new(stream_id, given.stream_name, given.stream_name_len)? };
+    Ok((stream, options, given.attributes))
 }

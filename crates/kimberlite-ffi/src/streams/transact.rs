@@ -4,7 +4,7 @@ use kimberlite_client::{AppendOptions, Stop, Transaction};
 use kimberlite_wire::{CompletionKind, Error, StreamAppend, StreamOffset, TransactRequest, limit};
 
 use super::append::packed_batch;
-use super::append_options::{KmbAppendOptions, read_append_options};
+use super::append_options::{KmbAppendOptions, read_transact_options};
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
@@ -104,7 +104,7 @@ pub unsafe extern "C" fn kmb_transact_with(
     boundary!(detail_out, {
         let transacted_out = OutParam::new("transacted_out", transacted_out)?;
         let call = BlockingCall::new(transacted_out).with_options(call)?;
-        let (options, attributes) = read_append_options(options)?;
+        let (options, attributes) = read_transact_options(options)?;
         let parts = (parts, append_count, unchanged_count);
         transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
     })
@@ -130,7 +130,7 @@ pub unsafe extern "C" fn kmb_submit_transact_with(
     boundary!(detail_out, {
         let kind = CompletionKind::Transact;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        let (options, attributes) = read_append_options(options)?;
+        let (options, attributes) = read_transact_options(options)?;
         let parts = (parts, append_count, unchanged_count);
         transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
     })

@@ -89,6 +89,40 @@ static void ids_and_subjects(Way w) {
   CHECK(OK(append(w, s, "bs2", &options, DETAIL)) && offset == 1);
 }
 
+static void stream_names(Way w) {
+  const char *name = own_name(w, "by name");
+  KmbAppendOptions options = defaults;
+  KmbReadOptions read = {.size = sizeof read, .max_events = 9};
+  read.stream_name = options.stream_name = name;
+  read.stream_name_len = options.stream_name_len = strlen(name);
+  EXPECT(KMB_ERR_STREAM_NOT_FOUND, append(w, 0, "as1", &options, DETAIL));
+  uint64_t s = stream_for(w.client, name);
+  CHECK(OK(append(w, 0, "as1", &options, DETAIL)) && offset == 0);
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "stream_id", append(w, s, "as1", &options, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "stream_name", transact_one(w, s, "as1", &options, DETAIL));
+  /* The struct of an older header ends before the name. */
+  options.size = offsetof(KmbAppendOptions, stream_name);
+  CHECK(OK(append(w, s, "bs2", &options, DETAIL)) && offset == 1);
+
+  KmbPage *page = NULL;
+  KmbReader *reader = NULL;
+  CHECK(OK(kmb_stream_read(w.client, 0, &read, NULL, &page, DETAIL)) && page->count == 2);
+  kmb_page_free(page);
+  OK(kmb_reader_open(w.client, 0, &read, NULL, &reader, DETAIL));
+  CHECK(OK(kmb_reader_next(reader, &page, DETAIL)) && page->count == 2);
+  kmb_page_free(page);
+  OK(kmb_reader_close(reader, DETAIL));
+  read.stream_name_len = 0;
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "name", kmb_stream_read(w.client, 0, &read, NULL, &page, DETAIL));
+  read.stream_name_len = SIZE_MAX;
+  NAMES(KMB_ERR_LIMIT_EXCEEDED, "name", kmb_stream_read(w.client, 0, &read, NULL, &page, DETAIL));
+  read.stream_name = BAD_TEXT;
+  read.stream_name_len = strlen(BAD_TEXT);
+  NOT_UTF8("stream_name", kmb_stream_read(w.client, 0, &read, NULL, &page, DETAIL));
+  read.stream_name = NULL;
+  NULLED("stream_name", kmb_stream_read(w.client, 0, &read, NULL, &page, DETAIL));
+}
+
 #define REJECTED(number, argument, function, change)                                               \
   do {                                                                                             \
     KmbSubjectCondition condition = {s, 0, TEXT("s")};                                             \
@@ -123,5 +157,6 @@ static void bad_options(Way w) {
 void test_append_options(const Backend *backend) {
   both_ways(backend, offsets_and_keys);
   both_ways(backend, ids_and_subjects);
+  both_ways(backend, stream_names);
   both_ways(backend, bad_options);
 }

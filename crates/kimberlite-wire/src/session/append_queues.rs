@@ -103,6 +103,7 @@ impl AppendQueues {
             }
             self.holds.pop_first();
             self.schedule(stream_id);
+            self.remove_if_empty(stream_id);
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Session;
+use super::named_stream::NamedStream;
 use super::payload::CollectedPayload;
 use super::types::{Action, Answer, Call, CallId, CallKind, ConnectionId};
 use super::util::sorted;
@@ -23,6 +24,8 @@ const REFUSALS_PER_DOUBLING: u32 = 4;
 pub(super) enum CallStage {
     /// Between two stages, while an input is handled.
     Moving,
+    /// It waits for this call, which looks up its stream name.
+    Resolving(CallId),
     /// It waits to be sent: an append in the queue of its stream, another call in `waiting`.
     Waiting,
     /// It was refused and will be sent again at this time.
@@ -42,6 +45,8 @@ pub(super) enum CallOwner {
     Caller,
     /// The session itself, which needs a producer.
     Session,
+    /// This call, which needs the id of a stream name.
+    Lookup(CallId),
 }
 
 /// One call, with its stage and its response so far.
@@ -49,6 +54,9 @@ pub(super) enum CallOwner {
 pub(super) struct CallState {
     pub(super) request: Request,
     pub(super) actor: Option<Arc<Actor>>,
+    pub(super) stream: Option<Arc<NamedStream>>,
+    /// The generation of the name cache in which it was last sent.
+    pub(super) generation: u64,
     pub(super) bytes: Bytes,
     pub(super) deadline_ms: u64,
     /// See [`REFUSAL_MARGIN_MS`]; a short call gets less.
@@ -83,6 +91,8 @@ impl CallState {
         CallState {
             request: call.request,
             actor: None,
+            stream: None,
+            generation: 0,
             bytes: call.payload,
             deadline_ms: call.deadline_ms,
             margin_ms: (call.deadline_ms.saturating_sub(now_ms) / 8).min(REFUSAL_MARGIN_MS),
@@ -181,13 +191,15 @@ impl Session {
         &mut self,
         call: Call,
         actor: Option<Arc<Actor>>,
+        stream: Option<Arc<NamedStream>>,
         owner: CallOwner,
         now_ms: u64,
     ) -> CallId {
         let id = self.next_call_id();
         let max_response_bytes = self.config.options.max_response_bytes;
         self.deadlines.insert((call.deadline_ms, id));
-        let call = CallState { actor, ..CallState::new(call, owner, max_response_bytes, now_ms) };
+        let call =
+            CallState { actor, stream, ..CallState::new(call, owner, max_response_bytes, now_ms) };
         if call.is_write() && owner == CallOwner::Caller {
             self.leadership.write_began(now_ms);
         }
@@ -197,6 +209,9 @@ impl Session {
     }
 
     pub(super) fn enqueue(&mut self, id: CallId) {
+        if !self.resolve(id) {
+            return;
+        }
         let Some(call) = self.calls.get_mut(&id.0) else {
             return;
         };
@@ -225,7 +240,7 @@ impl Session {
             deadline_ms: now_ms.saturating_add(self.config.options.timeout_ms),
             kind: CallKind::Collect,
         };
-        self.add_call(call, None, CallOwner::Session, now_ms);
+        self.add_call(call, None, None, CallOwner::Session, now_ms);
     }
 
     /// Removes a call from its queue. If it was sent, the server is asked to cancel it.
@@ -236,6 +251,11 @@ impl Session {
         let stream_id = call.append_stream();
         match std::mem::replace(&mut call.stage, CallStage::Moving) {
             CallStage::Moving => {}
+            CallStage::Resolving(lookup) => {
+                self.unresolved_appends.remove(&id);
+                self.withdraw(lookup);
+                self.take(lookup);
+            }
             CallStage::Waiting => match stream_id {
                 Some(stream_id) => self.append_queues.remove(stream_id, id),
                 None => {
@@ -267,6 +287,9 @@ impl Session {
         let Some(call) = self.take(id) else {
             return;
         };
+        if let CallOwner::Lookup(owner) = call.owner {
+            return self.resolve_again(owner);
+        }
         if let Some(key) = call.key {
             self.producers.settled(key);
         }
@@ -303,6 +326,9 @@ impl Session {
         let Some(call) = self.take(id) else {
             return;
         };
+        if let CallOwner::Lookup(owner) = call.owner {
+            return self.lookup_failed(owner, error);
+        }
         if let Some(key) = call.key {
             if may_have_happened {
                 self.producers.unresolved(key);
@@ -362,6 +388,9 @@ impl Session {
         let Some(call) = self.calls.get_mut(&id.0) else {
             return;
         };
+        if let (Some(stream), ErrorCode::StreamNotFound) = (&call.stream, error.code) {
+            self.names.remove(&stream.name);
+        }
         if settles_earlier_copies(&call.request, &error) {
             call.copy_lost = false;
         } else if call.key.is_some() && !error.is_refusal() {
@@ -472,6 +501,11 @@ impl Session {
         let Some(call) = self.calls.get(&id.0) else {
             return Error::new(ErrorCode::Timeout, "");
         };
+        if let CallStage::Resolving(lookup) = call.stage
+            && !call.may_have_happened()
+        {
+            return self.timeout_error(lookup);
+        }
         if let (Some(rejection), None) = (&self.rejection, call.connection()) {
             return rejection.clone();
         }

@@ -74,6 +74,8 @@ pub(super) struct Connection {
     pub(super) hello_sent_ms: u64,
     /// Its Hello had a token that no server had accepted yet.
     pub(super) offers_token: bool,
+    /// The generation of the name cache that it started.
+    pub(super) generation: u64,
     /// The server is a member of a cluster, so another one can take its place.
     pub(super) is_to_member: bool,
     /// A subscription was opened on it.
@@ -115,6 +117,7 @@ impl Connection {
             dial_deadline_ms,
             hello_sent_ms: 0,
             offers_token: false,
+            generation: 0,
             is_to_member: false,
             has_subscribed: false,
             decoder: FrameDecoder::for_client(),

@@ -192,6 +192,7 @@ impl Session {
         }
         self.rejection = None;
         self.usable.push(id);
+        self.start_generation(id);
         self.addresses.reached(address);
         self.log_id = Some(welcome.log_id);
         self.adopt(view, is_new_member, now_ms);

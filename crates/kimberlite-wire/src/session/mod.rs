@@ -13,7 +13,10 @@ mod connection_map;
 mod connections;
 mod failover;
 mod leadership;
+mod lookups;
 mod member_names;
+mod name_cache;
+mod named_stream;
 mod payload;
 mod receive;
 mod released;
@@ -23,6 +26,7 @@ mod token_offers;
 mod types;
 mod util;
 
+pub use named_stream::NamedStream;
 pub use payload::CollectedPayload;
 pub use released::*;
 pub use types::{Action, Answer, Call, CallId, CallKind, ConnectionId, SessionConfig};
@@ -38,6 +42,7 @@ use self::calls::{CallOwner, CallState};
 use self::connection::{Connection, ConnectionPhase};
 use self::connection_map::ConnectionMap;
 use self::leadership::Leadership;
+use self::name_cache::NameCache;
 use self::token_offers::TokenOffer;
 use self::util::{IdMap, Random};
 use crate::contract::ErrorCode;
@@ -78,6 +83,9 @@ pub struct Session {
     /// Calls that wait to be sent, except for appends.
     waiting: BTreeSet<CallId>,
     append_queues: AppendQueues,
+    /// Appends whose stream names are being looked up.
+    unresolved_appends: BTreeSet<CallId>,
+    names: NameCache,
     /// Callers that wait for the first connection. They are few, and each type of map adds
     /// kilobytes to the WebAssembly module.
     connects: Vec<PendingConnect>,
@@ -128,6 +136,8 @@ impl Session {
             delayed: BTreeSet::new(),
             waiting: BTreeSet::new(),
             append_queues: AppendQueues::default(),
+            unresolved_appends: BTreeSet::new(),
+            names: NameCache::default(),
             connects: Vec::new(),
             producers: ProducerTable::new(),
             connections: ConnectionMap::default(),
@@ -233,13 +243,25 @@ impl Session {
 
     /// [`Session::call`] on behalf of a person.
     pub fn call_for(&mut self, actor: Option<Arc<Actor>>, call: Call, now_ms: u64) -> CallId {
+        self.call_named(actor, None, call, now_ms)
+    }
+
+    /// Like [`Session::call_for`], but a name replaces the stream id of a read or an append. The
+    /// deadline includes the lookup.
+    pub fn call_named(
+        &mut self,
+        actor: Option<Arc<Actor>>,
+        stream: Option<Arc<NamedStream>>,
+        call: Call,
+        now_ms: u64,
+    ) -> CallId {
         if self.closed {
             let id = self.next_call_id();
             self.actions.push_back(Action::Done { call: id, result: Err(client_closed()) });
             return id;
         }
         self.needs_connection = true;
-        let id = self.add_call(call, actor, CallOwner::Caller, now_ms);
+        let id = self.add_call(call, actor, stream, CallOwner::Caller, now_ms);
         self.advance(now_ms);
         id
     }

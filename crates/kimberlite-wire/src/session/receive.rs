@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::Session;
 use super::calls::CallStage;
 use super::connection::{Connection, ConnectionPhase, InFlight};
+use super::named_stream::stream_field;
 use super::response_check;
 use super::types::{Action, CallId, CallKind, ConnectionId};
 use crate::contract::{ErrorCode, FrameKind, Operation};
@@ -204,6 +205,14 @@ impl Session {
             };
             if let Err(e) = response_check::check(&call.request, &body, call.is_repeat) {
                 return self.invalid_response(id, e);
+            }
+            if let Some(conn) = self.connections.get(&connection) {
+                self.names.learn(&call.request, &body, conn.generation, call.generation);
+            }
+            if let Some(stream) = &call.stream
+                && let Some(stream_id) = stream_field(&mut call.request)
+            {
+                stream.reached(*stream_id);
             }
             if call.kind == CallKind::Collect {
                 call.payload.extend(skipped_members(&body, &frame.body));

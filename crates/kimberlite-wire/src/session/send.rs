@@ -21,7 +21,7 @@ enum AppendTurn {
     Sent,
     /// Nothing can be sent until something changes for the queue.
     Idle,
-    /// Its connection accepts no more requests now.
+    /// Its connection accepts no more requests now, or an earlier append is unresolved.
     Busy,
     /// No sequence number is free.
     NeedsNumber,
@@ -89,6 +89,10 @@ impl Session {
         else {
             return AppendTurn::Idle;
         };
+        // An earlier append by name may turn out to be for this stream.
+        if self.unresolved_appends.first().is_some_and(|unresolved| *unresolved < id) {
+            return AppendTurn::Busy;
+        }
         // All appends of a stream in flight share a connection. If that is draining, the queue
         // waits until they have ended and then uses another one.
         let bound = queue.connection.filter(|_| queue.in_flight > 0);
@@ -176,6 +180,7 @@ impl Session {
             }
         };
         call.stage = CallStage::Sent { connection, request_id };
+        call.generation = self.names.generation;
         // How many bytes of payload the server may send before the first credit frame.
         call.credit_left = call.request.credit_bytes().unwrap_or(conn.initial_credit);
         conn.add_request(request_id, id, left_ms, now_ms);

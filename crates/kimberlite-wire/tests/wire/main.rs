@@ -14,6 +14,7 @@ mod row_batches;
 mod runs;
 mod simulation;
 mod stored_blocks;
+mod stream_names;
 
 /// The number of random cases: KIMBERLITE_ROUNDS if set, else `long` with KIMBERLITE_LONG=1.
 /// These tests are the first to run, so they do not wait for kimberlite-testbed to compile.

@@ -309,7 +309,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbAppendOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 56;
+        internal const int LayoutBytes = 72;
 
         internal uint Size;
         internal uint Flags;
@@ -320,6 +320,8 @@ namespace Kimberlite.Client
         internal UIntPtr ConditionCount;
         internal uint Attributes;
         internal uint Reserved;
+        internal byte* StreamName;
+        internal UIntPtr StreamNameLen;
     }
 
     /// <summary>The result of an append.</summary>
@@ -624,7 +626,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbReadOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 48;
+        internal const int LayoutBytes = 64;
 
         internal uint Size;
         internal uint Flags;
@@ -633,6 +635,8 @@ namespace Kimberlite.Client
         internal ulong MaxEvents;
         internal ulong MaxBytes;
         internal KmbFilter* Filter;
+        internal byte* StreamName;
+        internal UIntPtr StreamNameLen;
     }
 
     /// <summary>The events that kmb_client_read returned.</summary>

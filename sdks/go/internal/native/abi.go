@@ -222,6 +222,8 @@ type AppendOptions struct {
 	ConditionCount uintptr
 	Attributes     uint32
 	Reserved       uint32
+	StreamName     uintptr
+	StreamNameLen  uintptr
 }
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.
@@ -362,13 +364,15 @@ type QueryResult struct {
 
 // ReadOptions is KmbReadOptions: Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer selects the first 1,000 events. It is copied before the call returns.
 type ReadOptions struct {
-	Size         uint32
-	Flags        uint32
-	FromOffset   uint64
-	BeforeOffset uint64
-	MaxEvents    uint64
-	MaxBytes     uint64
-	Filter       uintptr
+	Size          uint32
+	Flags         uint32
+	FromOffset    uint64
+	BeforeOffset  uint64
+	MaxEvents     uint64
+	MaxBytes      uint64
+	Filter        uintptr
+	StreamName    uintptr
+	StreamNameLen uintptr
 }
 
 // ReaderInfo is KmbReaderInfo: A named reader's description.

@@ -77,6 +77,8 @@ impl AppendOptions {
             condition_count: self.conditions.len(),
             attributes: events.attributes,
             reserved: 0,
+            stream_name: std::ptr::null(),
+            stream_name_len: 0,
         }
     }
 }

@@ -53,6 +53,8 @@ fn read_options(env: Env, packed: jlongArray, filter: Option<&KmbFilter>) -> Kmb
         max_events: numbers[3],
         max_bytes: numbers[4],
         filter: pointer(filter),
+        stream_name: std::ptr::null(),
+        stream_name_len: 0,
     }
 }
 

@@ -72,8 +72,8 @@ FIELD_NUMBER: Final = 0
 """The kind of a record's field that is an integer or a boolean."""
 FIELD_BYTES: Final = 1
 """The kind of a record's field that is a string, bytes, a list or a nested record."""
-APPEND_OPTIONS: Final = Struct("=IIQQQQQII")
-"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQ")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")
@@ -118,8 +118,8 @@ QUERY_RESULT: Final = Struct("=QQQ")
 """KmbQueryResult: _internal, row_count, column_count."""
 READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
-READ_OPTIONS: Final = Struct("=IIQQQQQ")
-"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter."""
+READ_OPTIONS: Final = Struct("=IIQQQQQQQ")
+"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
 READER_INFO: Final = Struct("=QQQQQQQQQII")

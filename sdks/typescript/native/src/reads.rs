@@ -32,6 +32,8 @@ fn range(
         max_events: events.0,
         max_bytes: bytes.0,
         filter: std::ptr::null(),
+        stream_name: std::ptr::null(),
+        stream_name_len: 0,
     }
 }
 

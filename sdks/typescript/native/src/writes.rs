@@ -50,6 +50,8 @@ impl WriteOptions {
             condition_count: conditions.len(),
             attributes,
             reserved: 0,
+            stream_name: std::ptr::null(),
+            stream_name_len: 0,
         })
     }
 }

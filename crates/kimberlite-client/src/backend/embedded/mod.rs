@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings};
-use kimberlite_wire::session::{Answer, CollectedPayload};
+use kimberlite_wire::session::{Answer, CollectedPayload, NamedStream};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
 use self::appends::AppendNumbers;
@@ -27,6 +27,7 @@ use crate::config::Config;
 use crate::connect_options::ConnectOptions;
 use crate::process;
 use crate::sync::lock;
+use crate::types::unexpected_response;
 use crate::wait::block_on::in_blocking_wait;
 use crate::wait::spawn_blocking::spawn_blocking;
 use crate::wait::timer::sleep;
@@ -122,13 +123,27 @@ impl EmbeddedBackend {
     pub(crate) async fn call(
         &self,
         actor: Option<Arc<Actor>>,
-        request: Request,
+        stream: Option<&NamedStream>,
+        mut request: Request,
         payload: Bytes,
         timeout: Duration,
         stop: Option<&Stop>,
     ) -> Result<Answer, Error> {
         let deadline = CallDeadline::new(request.operation().name(), timeout, stop);
         let caller = &self.caller_for(actor)?;
+        if let Some(stream) = stream {
+            // The engine responds without waiting, so appends keep their order and need no cache.
+            let stream_id = match self
+                .begin(caller, stream.lookup()?, Bytes::new(), Some(timeout), &deadline)
+                .await?
+                .0
+            {
+                Response::StreamInfo(found) => found.stream.stream_id,
+                other => return Err(unexpected_response(&other)),
+            };
+            stream.address(&mut request, stream_id)?;
+            stream.reached(stream_id);
+        }
         loop {
             let (request, payload) = (request.clone(), payload.clone());
             let result = match request.operation().has_events() {

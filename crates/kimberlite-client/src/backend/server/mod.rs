@@ -32,7 +32,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_wire::session::{Answer, Call, CallId, CallKind, SessionConfig};
+use kimberlite_wire::session::{Answer, Call, CallId, CallKind, NamedStream, SessionConfig};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
 pub(crate) use self::driver::SessionDriver;
@@ -96,6 +96,7 @@ impl ServerBackend {
     pub(crate) async fn call(
         &self,
         actor: Option<Arc<Actor>>,
+        stream: Option<Arc<NamedStream>>,
         request: Request,
         payload: Bytes,
         timeout: Duration,
@@ -103,7 +104,13 @@ impl ServerBackend {
     ) -> Result<Answer, Error> {
         let call = self.begin(|calls, response, now_ms| {
             let (deadline_ms, kind) = (deadline_ms(now_ms, timeout), CallKind::Collect);
-            calls.call(response, actor, Call { request, payload, deadline_ms, kind }, now_ms)
+            calls.call(
+                response,
+                actor,
+                stream,
+                Call { request, payload, deadline_ms, kind },
+                now_ms,
+            )
         });
         let answer = call.result(stop).await?;
         answer.ok_or_else(|| Error::protocol("the response ended without a body"))
@@ -123,6 +130,7 @@ impl ServerBackend {
             calls.call(
                 response,
                 actor,
+                None,
                 Call { request, payload, deadline_ms: u64::MAX, kind },
                 now_ms,
             )

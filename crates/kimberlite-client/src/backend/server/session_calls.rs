@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use kimberlite_wire::Actor;
-use kimberlite_wire::session::{Action, Call, CallId, Session};
+use kimberlite_wire::session::{Action, Call, CallId, NamedStream, Session};
 
 use super::response_buffer::ResponseBuffer;
 
@@ -34,12 +34,13 @@ impl SessionCalls {
         &mut self,
         response: Arc<ResponseBuffer>,
         actor: Option<Arc<Actor>>,
+        stream: Option<Arc<NamedStream>>,
         call: Call,
         now_ms: u64,
     ) -> CallId {
         let is_alone = self.responses.is_empty();
         self.sequential_calls = if is_alone { self.sequential_calls.saturating_add(1) } else { 0 };
-        let id = self.session.call_for(actor, call, now_ms);
+        let id = self.session.call_named(actor, stream, call, now_ms);
         self.responses.insert(id, response);
         id
     }

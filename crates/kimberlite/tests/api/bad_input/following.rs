@@ -8,6 +8,7 @@ use kimberlite::{
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::block::hide_writer_number;
 use kimberlite_wire::runs::{RawRun, RunView};
+use kimberlite_wire::session::NamedStream;
 use kimberlite_wire::{AppendKey, ErrorCode, EventBatch, EventFilter, Place, limit};
 
 use super::table::Table;
@@ -17,7 +18,7 @@ const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale
 const JUDGED: &str = "takes every value; the call judges it";
 
 /// Why functions of kimberlite-wire have no row.
-pub const WIRE_EXEMPT: [(&str, &str); 17] = [
+pub const WIRE_EXEMPT: [(&str, &str); 19] = [
     ("EventFilter::data_class", JUDGED),
     ("EventFilter::event_type", JUDGED),
     ("EventFilter::stream_prefix", JUDGED),
@@ -28,6 +29,8 @@ pub const WIRE_EXEMPT: [(&str, &str); 17] = [
     ("Place::before", JUDGED),
     ("Request::set_append_key", JUDGED),
     ("session::Session::call_for", JUDGED),
+    ("session::Session::call_named", JUDGED),
+    ("session::NamedStream::reached", JUDGED),
     ("TransactRequest::is_refused_for_good", "takes every error"),
     ("block::BlockWriter::digests", "hashes every body"),
     ("block::write_block_by", "as write_block"),
@@ -42,6 +45,23 @@ fn nameless() -> EventFilter {
 }
 
 pub fn of_wire(t: &mut Table) {
+    t.refused(
+        "session::NamedStream::new",
+        "a long name",
+        ErrorCode::LimitExceeded,
+        &["255"],
+        || NamedStream::new(&"x".repeat(256)).lookup(),
+    );
+    t.refused(
+        "session::NamedStream::address",
+        "no read or append",
+        INVALID,
+        &["stream name"],
+        || {
+            let stream = NamedStream::new("s");
+            stream.address(&mut stream.lookup()?, 1)
+        },
+    );
     t.holds("runs::RunView::peek", "a short header", || RunView::peek(&[0; 8]).is_none());
     t.holds("runs::RunView::check_header", "noise", || RunView::check_header(&[255; 99]).is_err());
     let batch = EventBatch::from_events(["a", "b"]).expect("fits");
@@ -183,6 +203,20 @@ pub fn of_client(t: &mut Table) {
 fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::blocking::Client)) {
     let s = c.1.create_stream("s", DataClass::NonPhi, &NONE).expect("creates");
     let forward = ReadOptions::default().before_offset(0_u64);
+    both!(t, c, read_named("", &ReadOptions::default(), &NONE), "no name", "name is empty");
+    let (batch, plain) = (EventBatch::from_events(["x"]).expect("fits"), AppendOptions::default());
+    t.refused("Client::append_named", "no name", INVALID, &["name is empty"], || {
+        block_on(c.0.append_named(&Stop::default(), "", batch.clone(), &plain, &NONE))
+    });
+    t.refused("blocking::Client::append_named", "no name", INVALID, &["name is empty"], || {
+        c.1.append_named("", batch, &plain, &NONE)
+    });
+    t.refused("Client::pages_named", "no name", INVALID, &["name is empty"], || {
+        block_on(c.0.pages_named("", ReadOptions::default()).next())
+    });
+    t.refused("blocking::Client::pages_named", "no name", INVALID, &["name is empty"], || {
+        c.1.pages_named("", ReadOptions::default()).next().transpose()
+    });
     both!(t, c, read_with(s, &forward, &NONE), "no direction", "requires backwards");
     both!(t, c, subscribe_with(SubscribeOptions::reader("", 0), &NONE), "no name", "name is empty");
     t.refused("Client::pages_with", "no direction", INVALID, &["backwards"], || {
@@ -253,6 +287,14 @@ pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) 
     both!(t, c, follow(0, nameless()), "an empty type", "types[0]");
     both!(t, c, reader("", EventFilter::default()), "no name", "name is empty");
     let forward = || ReadOptions::default().before_offset(0_u64);
+    both!(t, c, read_named("", ReadOptions::default()), "no name", "name is empty");
+    both!(t, c, append_named("", ["x"], &AppendOptions::default()), "no name", "name is empty");
+    t.refused("Client::pages_named", "no name", INVALID, &["name is empty"], || {
+        block_on(c.0.pages_named("", ReadOptions::default()).next())
+    });
+    t.refused("blocking::Client::pages_named", "no name", INVALID, &["name is empty"], || {
+        c.1.pages_named("", ReadOptions::default()).next().transpose()
+    });
     both!(t, c, read_with(s, forward()), "no direction", "requires backwards");
     both!(t, c, subscribe_with(SubscribeOptions::reader("", 0)), "no name", "name is empty");
     both!(t, c, create_stream_exact("", DataClass::Phi), "no name", "name");

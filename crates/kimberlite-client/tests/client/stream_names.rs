@@ -1,0 +1,143 @@
+//! Reads and appends by stream name.
+
+use std::path::Path;
+use std::task::{Context, Waker};
+
+use kimberlite_client::blocking::Client;
+use kimberlite_client::{
+    AppendOptions, Config, ErrorCode, EventFilter, ReadOptions, Stop, SubjectCondition, block_on,
+};
+use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::TIMEOUT;
+
+use crate::common::proxy::Proxy;
+use crate::common::*;
+use crate::renewal::entry;
+
+fn append(client: &Client, name: &str, number: u64) -> Result<u64, ErrorCode> {
+    let appended =
+        client.append_named(name, events(number..number + 1), &AppendOptions::default(), &NONE);
+    appended.map(|appended| appended.first_offset).map_err(|error| error.code)
+}
+
+fn read(client: &Client, name: &str) -> Result<Vec<String>, ErrorCode> {
+    let page = client.read_named(name, &ReadOptions::default(), &NONE);
+    page.map(|page| texts(&page)).map_err(|error| error.code)
+}
+
+/// Every kind of read and append takes a name, in any case, on every backend.
+#[test]
+fn names_work_like_ids() {
+    for Backend { client, .. } in &backends() {
+        assert_eq!(append(client, "s", 0), Err(ErrorCode::StreamNotFound));
+        assert_eq!(read(client, "s"), Err(ErrorCode::StreamNotFound));
+        assert_eq!(read(client, ""), Err(ErrorCode::InvalidArgument));
+        assert_eq!(read(client, &"s".repeat(256)), Err(ErrorCode::LimitExceeded));
+        let [_, id] = ["other", "s"].map(|name| stream(client, name));
+        assert_eq!(append(client, "S", 0), Ok(0));
+        let guarded = AppendOptions::default().condition(SubjectCondition::new("x", 0u64));
+        client.append_named("s", events(1..3), &guarded, &NONE).unwrap();
+        let all = ReadOptions::default();
+        for options in [all.clone(), all.filter(EventFilter::default()), ReadOptions::backwards()] {
+            let by_id = texts(&client.read_with(id, &options, &NONE).unwrap());
+            assert_eq!(by_id.len(), 3);
+            assert_eq!(texts(&client.read_named("S", &options, &NONE).unwrap()), by_id);
+            let pages = client.pages_named("s", options.max_events(1));
+            assert_eq!(Vec::from_iter(pages.flat_map(|page| texts(&page.unwrap()))), by_id);
+        }
+    }
+}
+
+/// Concurrent appends by an uncached name and by id commit in call order.
+#[test]
+fn appends_keep_their_order() {
+    let (server, embedded) = (server(), memory());
+    for (creator, client) in [(connect(&server), connect(&server)), (embedded.clone(), embedded)] {
+        let (id, client) = (stream(&creator, "s"), &client.to_async());
+        let start = |n: u64| {
+            let mut call = Box::pin(async move {
+                let (stop, batch, plain) = (Stop::default(), events(n..n + 1), Default::default());
+                match n % 2 {
+                    0 => client.append_named(&stop, "s", batch, &plain, &NONE).await,
+                    _ => client.append_with(&stop, id, batch, &plain, &NONE).await,
+                }
+            });
+            call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending().then_some(call)
+        };
+        for call in Vec::from_iter((0..50).filter_map(start)) {
+            block_on(call).unwrap();
+        }
+        assert_eq!(read(&creator, "s"), Ok(expected(0..50)));
+    }
+}
+
+/// An append grant is enough to use a name, and a cached name gives a new token no access.
+#[test]
+fn grants_apply() {
+    let mut settings = ServerConfig::development(TOKEN);
+    settings.tokens.push(entry("device", "grants = ['append:a']"));
+    let server = Server::start(settings).unwrap();
+    let client = connect(&server);
+    let _ids = ["a", "b"].map(|name| stream(&client, name));
+    client.set_token("device", &NONE).unwrap();
+    assert_eq!(append(&client, "a", 0), Ok(0));
+    assert_eq!(read(&client, "a"), Err(ErrorCode::PermissionDenied));
+    assert_eq!(append(&client, "b", 0), Err(ErrorCode::StreamNotFound));
+}
+
+/// Tenants share no names, and the cache can rely on a deleted tenant never coming back.
+#[test]
+fn tenants_are_separate() {
+    let server = server();
+    let one = connect(&server);
+    one.create_tenant(2, &NONE).unwrap();
+    let two = Client::connect(config(&server).tenant(2)).unwrap();
+    let _ids = [stream(&two, "other"), stream(&two, "s"), stream(&one, "s")];
+    assert_eq!([append(&one, "s", 1), append(&two, "s", 2)], [Ok(0); 2]);
+    assert_eq!([read(&one, "s"), read(&two, "other")], [Ok(expected(1..2)), Ok(vec![])]);
+    one.delete_tenant(2, &NONE).unwrap();
+    assert_eq!(one.create_tenant(2, &NONE).unwrap_err().code, ErrorCode::InvalidArgument);
+    assert_eq!(read(&two, "s"), Err(ErrorCode::TenantNotFound));
+}
+
+/// An older copy of the directory gives the cached ids to other streams. No call reaches those, not
+/// even an append that was already sent, or the next page of a read.
+#[test]
+fn a_rollback_reassigns_ids() {
+    let start = |directory: &Path| {
+        let data_dir = directory.into();
+        Server::start(ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) })
+            .unwrap()
+    };
+    let (data, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let server = start(data.path());
+    let proxy = Proxy::start(server.local_addr());
+    let client = Client::connect(Config::new([proxy.address()]).token(TOKEN)).unwrap();
+    stream(&client, "kept");
+    append(&client, "kept", 0).unwrap();
+    server.shutdown(TIMEOUT).unwrap();
+    for file in data.path().read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+    }
+
+    let (server, rolled_back) = (start(data.path()), start(copy.path()));
+    proxy.retarget(server.local_addr());
+    let other = connect(&rolled_back);
+    let ids = ["a", "b", "lost"].map(|name| stream(&client, name));
+    assert_eq!(["b", "a", "new"].map(|name| stream(&other, name)), ids);
+    append(&connect(&server), "a", 0).unwrap();
+    let mut pages = client.pages_named("a", ReadOptions::default());
+    pages.next().unwrap().unwrap();
+
+    proxy.black_hole(true);
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_eq!(append(&client, "a", 1), Ok(0)));
+        proxy.wait_until_swallowed();
+        proxy.retarget(rolled_back.local_addr());
+        proxy.black_hole(false);
+        proxy.cut();
+    });
+    assert_eq!([read(&other, "a"), read(&client, "b")], [Ok(expected(1..2)), Ok(vec![])]);
+    assert_eq!(append(&client, "lost", 2), Err(ErrorCode::StreamNotFound));
+    assert_eq!(pages.next().unwrap().unwrap_err().code, ErrorCode::StreamNotFound);
+}

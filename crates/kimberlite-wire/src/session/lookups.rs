@@ -1,0 +1,66 @@
+//! Resolves stream names. A call gets its stream id whenever it is queued, including for a retry,
+//! because the next server may have another id for the name.
+
+use bytes::Bytes;
+
+use super::Session;
+use super::calls::{CallOwner, CallStage, CallState};
+use super::types::{Call, CallId, CallKind, ConnectionId};
+use crate::error::Error;
+
+impl Session {
+    /// Returns whether a call has its stream id. Otherwise, it has failed or waits for a lookup.
+    pub(super) fn resolve(&mut self, id: CallId) -> bool {
+        self.try_resolve(id).unwrap_or_else(|error| {
+            self.fail(id, error);
+            false
+        })
+    }
+
+    fn try_resolve(&mut self, id: CallId) -> Result<bool, Error> {
+        let Some(call) = self.calls.get_mut(&id.0) else { return Ok(false) };
+        let Some(stream) = &call.stream else { return Ok(true) };
+        if let Some(stream_id) = self.names.get(&stream.name) {
+            return stream.address(&mut call.request, stream_id).map(|()| true);
+        }
+        let (request, deadline_ms) = (stream.lookup()?, call.deadline_ms);
+        if call.append_stream().is_some() {
+            self.unresolved_appends.insert(id);
+        }
+        let actor = call.actor.clone();
+        let lookup = Call { request, payload: Bytes::new(), deadline_ms, kind: CallKind::Collect };
+        // Only writes use the time.
+        let lookup = self.add_call(lookup, actor, None, CallOwner::Lookup(id), 0);
+        if let Some(call) = self.calls.get_mut(&id.0) {
+            call.stage = CallStage::Resolving(lookup);
+        }
+        Ok(false)
+    }
+
+    /// Queues a call again, with the id that its stream name has now.
+    pub(super) fn resolve_again(&mut self, id: CallId) {
+        self.withdraw(id);
+        self.enqueue(id);
+    }
+
+    /// Fails a call with the error of its lookup.
+    pub(super) fn lookup_failed(&mut self, id: CallId, mut error: Error) {
+        // An append whose earlier copy may have committed must not look safe to repeat.
+        let is_unsettled = |call: &CallState| call.key.is_some() && call.may_have_happened();
+        if error.is_retryable() && self.calls.get(&id.0).is_some_and(is_unsettled) {
+            error = self.timeout_error(id);
+        }
+        self.fail(id, error);
+    }
+
+    /// Makes sure that a new connection gets no stream id from another history.
+    pub(super) fn start_generation(&mut self, connection: ConnectionId) {
+        if let Some(conn) = self.connections.get_mut(&connection) {
+            conn.generation = self.names.next_generation();
+        }
+        for id in self.calls_where(|call| call.stream.is_some() && call.stage == CallStage::Waiting)
+        {
+            self.resolve_again(id);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The ids of stream names, for as long as they are known to be right.
+//!
+//! A running database never reuses a tenant id or a stream id, and a restored one has a log id that
+//! the session rejects. However, a server that restarts from an older copy of its directory assigns
+//! ids again. Each new connection therefore starts a generation, and earlier entries are used only
+//! after an earlier connection has proved that its server is still running.
+
+use std::collections::HashMap;
+
+use crate::contract::limit;
+use crate::messages::{Request, Response};
+
+/// The maximum number of names. Typical ones take about 100 bytes each.
+const CAPACITY: usize = 131_072;
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    stream_id: u64,
+    /// The generation in which the request for it was sent.
+    generation: u64,
+}
+
+/// The stream names of one session, and therefore of one database and tenant.
+#[derive(Debug, Default)]
+pub(super) struct NameCache {
+    /// By name in lower case.
+    entries: HashMap<Box<str>, Entry>,
+    /// The number of connections that have become usable.
+    pub(super) generation: u64,
+    /// The oldest generation that is known to share its history with the current one.
+    valid_from: u64,
+}
+
+impl NameCache {
+    pub(super) fn get(&self, name: &str) -> Option<u64> {
+        let entry = self.entries.get(name.to_ascii_lowercase().as_str())?;
+        (entry.generation >= self.valid_from).then_some(entry.stream_id)
+    }
+
+    pub(super) fn remove(&mut self, name: &str) {
+        self.entries.remove(name.to_ascii_lowercase().as_str());
+    }
+
+    /// Starts the generation of a new connection, and returns it.
+    pub(super) fn next_generation(&mut self) -> u64 {
+        self.generation += 1;
+        self.valid_from = self.generation;
+        self.generation
+    }
+
+    /// Learns from the response to a request that was sent in generation `sent_in`, on the
+    /// connection that started generation `connected_in`.
+    pub(super) fn learn(
+        &mut self,
+        request: &Request,
+        response: &Response,
+        connected_in: u64,
+        sent_in: u64,
+    ) {
+        if sent_in == self.generation {
+            self.valid_from = self.valid_from.min(connected_in);
+        }
+        let streams = match (request, response) {
+            (Request::CreateStream(request), Response::CreateStream(body)) => {
+                return self.insert(&request.name, body.stream_id, sent_in);
+            }
+            (_, Response::StreamInfo(body)) => std::slice::from_ref(&body.stream),
+            (_, Response::ListStreams(body)) => &body.streams,
+            _ => return,
+        };
+        for stream in streams {
+            self.insert(&stream.name, stream.stream_id, sent_in);
+        }
+    }
+
+    fn insert(&mut self, name: &str, stream_id: u64, generation: u64) {
+        if name.len() as u64 > limit::STREAM_NAME_BYTES {
+            return;
+        }
+        if self.entries.len() >= CAPACITY {
+            // Evicting an arbitrary eighth needs no bookkeeping on hits, and a scan of more streams
+            // than fit still finds most of them.
+            let mut index = 0_usize;
+            self.entries.retain(|_, _| {
+                index += 1;
+                !index.is_multiple_of(8)
+            });
+        }
+        self.entries.insert(name.to_ascii_lowercase().into(), Entry { stream_id, generation });
+    }
+}

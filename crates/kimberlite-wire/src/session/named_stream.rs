@@ -1,0 +1,72 @@
+//! A stream that calls address by name.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::contract::{ErrorCode, limit};
+use crate::error::Error;
+use crate::messages::{Request, StreamInfoRequest};
+
+/// The name of a call's stream, and afterwards its id. Calls that share one, such as the pages of
+/// a read, all reach the same stream or fail.
+#[derive(Debug)]
+pub struct NamedStream {
+    pub(super) name: Box<str>,
+    stream_id: AtomicU64,
+}
+
+impl NamedStream {
+    /// A name that no call has resolved yet.
+    pub fn new(name: &str) -> NamedStream {
+        NamedStream { name: name.into(), stream_id: AtomicU64::new(0) }
+    }
+
+    /// The request that resolves the name. It fails if the name is empty or too long.
+    pub fn lookup(&self) -> Result<Request, Error> {
+        match self.name.len() as u64 {
+            0 => Err(Error::invalid("the stream name is empty")),
+            len if len > limit::STREAM_NAME_BYTES => {
+                let what = "the length of the stream name in bytes";
+                Err(Error::limit(what, len, limit::STREAM_NAME_BYTES))
+            }
+            _ => {
+                let name = String::from(&*self.name);
+                Ok(Request::StreamInfo(StreamInfoRequest { stream_id: 0, name }))
+            }
+        }
+    }
+
+    /// The id of the stream that a call has reached; 0 until then.
+    pub fn stream_id(&self) -> u64 {
+        self.stream_id.load(Ordering::Acquire)
+    }
+
+    /// Records that a call has reached this stream.
+    pub fn reached(&self, stream_id: u64) {
+        self.stream_id.store(stream_id, Ordering::Release);
+    }
+
+    /// Sets the stream of a read or an append to the id that the name has now.
+    pub fn address(&self, request: &mut Request, stream_id: u64) -> Result<(), Error> {
+        if ![0, stream_id].contains(&self.stream_id()) {
+            let detail = format!("the stream {:?} was replaced; read it again", &*self.name);
+            return Err(Error::new(ErrorCode::StreamNotFound, detail));
+        }
+        let field = stream_field(request);
+        *field.ok_or_else(|| Error::invalid("the operation takes no stream name"))? = stream_id;
+        Ok(())
+    }
+}
+
+/// The stream id in a request that may use a name.
+pub(super) fn stream_field(request: &mut Request) -> Option<&mut u64> {
+    match request {
+        Request::Read(read) => Some(&mut read.stream_id),
+        Request::ReadFiltered(read) => Some(&mut read.stream_id),
+        Request::ReadBackwards(read) => Some(&mut read.stream_id),
+        Request::Append(append) => Some(&mut append.stream_id),
+        Request::AppendIf(append) if !append.is_transaction => {
+            append.appends.first_mut().map(|only| &mut only.stream_id)
+        }
+        _ => None,
+    }
+}

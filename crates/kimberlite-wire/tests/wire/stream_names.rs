@@ -1,0 +1,215 @@
+//! The requests that a session sends for calls by stream name.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
+use kimberlite_wire::session::{
+    Action, Call, CallId, CallKind, ConnectionId, NamedStream, Session, SessionConfig,
+};
+use kimberlite_wire::*;
+
+/// A session whose server responds when the test says so.
+struct Script {
+    session: Session,
+    /// The requests without a response, except for Hello.
+    requests: Vec<(ConnectionId, FrameHeader, Request)>,
+    errors: Vec<Error>,
+}
+
+fn info(name: &str, stream_id: u64) -> StreamInfo {
+    let data_class = DataClass::NonPhi.number();
+    StreamInfo { name: name.into(), stream_id, data_class, ..Default::default() }
+}
+
+impl Script {
+    fn new(pool_connections: u64) -> Script {
+        let config = SessionConfig {
+            addresses: vec!["server:5432".into()],
+            tenant_id: 1,
+            auth_token: String::new(),
+            client_version: String::new(),
+            options: ClientOptions { pool_connections, ..Default::default() },
+            seed: 1,
+        };
+        Script { session: Session::new(config, 0), requests: Vec::new(), errors: Vec::new() }
+    }
+
+    fn run(&mut self) {
+        while let Some(action) = self.session.poll_action() {
+            match action {
+                Action::Dial { connection, .. } => self.session.connected(connection, 0),
+                Action::Send { connection, pieces } => self.receive(connection, &pieces.concat()),
+                Action::Done { result, .. } => self.errors.extend(result.err()),
+                _ => {}
+            }
+        }
+    }
+
+    fn receive(&mut self, connection: ConnectionId, bytes: &[u8]) {
+        let mut decoder = FrameDecoder::for_client();
+        decoder.push(bytes);
+        while let Some(frame) = decoder.next().unwrap() {
+            if frame.header.kind != FrameKind::Request {
+                continue;
+            }
+            let operation = Operation::from_number(frame.header.operation).unwrap();
+            let request = Request::decode(operation, &frame.body).unwrap();
+            self.requests.push((connection, frame.header, request));
+            if operation == Operation::Hello {
+                let hello = HelloResponse { protocol_version: 1, ..Default::default() };
+                self.respond(self.requests.len() - 1, Response::Hello(hello));
+            }
+        }
+    }
+
+    fn respond(&mut self, index: usize, body: Response) {
+        self.send_frame(index, flag::END, |out| body.encode(out));
+    }
+
+    fn not_found(&mut self, index: usize) {
+        let body = ErrorBody { code: ErrorCode::StreamNotFound.number(), ..Default::default() };
+        self.send_frame(index, flag::ERROR, |out| body.encode(out));
+    }
+
+    fn send_frame(&mut self, index: usize, flags: u8, body: impl FnOnce(&mut Vec<u8>)) {
+        let (connection, request, _) = self.requests.remove(index);
+        let header = FrameHeader { kind: FrameKind::Response, flags, timeout_ms: 0, ..request };
+        let mut bytes = Vec::new();
+        encode_frame(&header, &mut bytes, body);
+        self.session.received(connection, &bytes, 0);
+        self.run();
+    }
+
+    fn found(&mut self, index: usize, name: &str, stream_id: u64) {
+        let body = StreamInfoResponse { stream: info(name, stream_id), position: 0 };
+        self.respond(index, Response::StreamInfo(body));
+    }
+
+    fn call(&mut self, name: Option<&str>, request: Request) -> CallId {
+        let call =
+            Call { request, payload: Bytes::new(), deadline_ms: 1000, kind: CallKind::Collect };
+        let id = self.session.call_named(None, name.map(NamedStream::new).map(Arc::new), call, 0);
+        self.run();
+        id
+    }
+
+    fn read(&mut self, name: &str) {
+        self.call(Some(name), Request::Read(Default::default()));
+    }
+
+    fn append(&mut self, name: Option<&str>, stream_id: u64, sequence: u64) -> CallId {
+        let request = AppendRequest { stream_id, producer_id: 1, sequence, ..Default::default() };
+        self.call(name, Request::Append(request))
+    }
+
+    fn list(&mut self, streams: Vec<StreamInfo>) {
+        self.call(None, Request::ListStreams(Default::default()));
+        self.respond(
+            0,
+            Response::ListStreams(ListStreamsResponse { streams, ..Default::default() }),
+        );
+    }
+
+    fn sent(&self) -> Vec<String> {
+        let describe = |(_, _, request): &(_, _, Request)| match request {
+            Request::StreamInfo(lookup) => format!("find {}", lookup.name),
+            Request::Read(read) => format!("read {}", read.stream_id),
+            Request::Append(append) => format!("#{} to {}", append.sequence, append.stream_id),
+            other => other.operation().name().into(),
+        };
+        self.requests.iter().map(describe).collect()
+    }
+}
+
+/// Creating, listing and describing a stream each save the lookup. A description is never cached.
+#[test]
+fn responses_fill_the_cache() {
+    let mut script = Script::new(1);
+    let create = CreateStreamRequest { name: "A".into(), ..Default::default() };
+    script.call(None, Request::CreateStream(create));
+    script.respond(
+        0,
+        Response::CreateStream(CreateStreamResponse { stream_id: 1, ..Default::default() }),
+    );
+    script.list(vec![info("b", 2)]);
+    for _ in 0..2 {
+        script.call(None, NamedStream::new("c").lookup().unwrap());
+        script.found(0, "c", 3);
+    }
+    ["a", "B", "c", "d"].into_iter().for_each(|name| script.read(name));
+    assert_eq!(script.sent(), ["read 1", "read 2", "read 3", "find d"]);
+    // Neither a missing name nor a stream that has disappeared stays in the cache.
+    script.not_found(3);
+    script.not_found(2);
+    ["c", "d"].into_iter().for_each(|name| script.read(name));
+    assert_eq!(script.sent()[2..], ["find c", "find d"]);
+}
+
+/// 100,000 names fit, and a larger number evicts some.
+#[test]
+fn the_cache_is_bounded() {
+    let mut script = Script::new(1);
+    for (thousands, evicts) in [(0..100, false), (100..140, true)] {
+        for first in thousands.map(|thousand| thousand * 1000 + 1) {
+            script.list((first..first + 1000).map(|id| info(&id.to_string(), id)).collect());
+        }
+        let misses = (1..100_000).step_by(100).any(|id| {
+            script.read(&id.to_string());
+            let is_miss = script.sent()[0].starts_with("find");
+            if !is_miss {
+                script.respond(0, Response::Read(Default::default()));
+            }
+            is_miss
+        });
+        assert_eq!(misses, evicts);
+    }
+}
+
+/// No append overtakes one whose name is being resolved, until that one ends.
+#[test]
+fn appends_keep_their_order() {
+    let mut script = Script::new(1);
+    script.append(Some("a"), 0, 1);
+    script.append(None, 7, 2);
+    script.append(Some("a"), 0, 3);
+    let cancelled = script.append(Some("b"), 0, 4);
+    script.append(None, 7, 5);
+    script.found(1, "a", 7);
+    assert_eq!(script.sent(), ["find a", "find b"]);
+    script.found(0, "a", 7);
+    assert_eq!(script.sent()[1..], ["#1 to 7", "#2 to 7", "#3 to 7"]);
+    script.session.cancel(cancelled, 0);
+    script.run();
+    assert_eq!(script.sent()[4..], ["#5 to 7"]);
+    assert_eq!(script.session.pending_calls(), 4);
+}
+
+/// A call ends at its deadline, during the lookup or after it, and leaves nothing behind.
+#[test]
+fn one_deadline_covers_both_steps() {
+    let mut script = Script::new(1);
+    ["a", "b"].into_iter().for_each(|name| script.read(name));
+    script.found(0, "a", 1);
+    script.session.tick(1000);
+    script.run();
+    assert_eq!(Vec::from_iter(script.errors.iter().map(|e| e.code)), [ErrorCode::Timeout; 2]);
+    assert_eq!(script.session.pending_calls(), 0);
+}
+
+/// An additional connection may lead to a restarted server. The cache is used again once the first
+/// connection has responded to a later request.
+#[test]
+fn a_new_connection_suspends_the_cache() {
+    let mut script = Script::new(2);
+    script.list(vec![info("a", 1), info("b", 2)]);
+    (0..9).for_each(|_| script.read("a"));
+    (0..9).for_each(|_| script.respond(0, Response::Read(Default::default())));
+    (0..2).for_each(|_| script.read("a"));
+    script.found(1, "a", 1);
+    script.read("b");
+    assert_eq!(script.sent(), ["find a", "read 1", "find b"]);
+    script.found(0, "a", 1);
+    script.read("b");
+    assert_eq!(script.sent()[2..], ["read 1", "read 2"]);
+}
