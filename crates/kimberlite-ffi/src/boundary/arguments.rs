@@ -60,7 +60,10 @@ pub(crate) unsafe fn text<'a>(
     pointer: *const c_char,
     len: usize,
 ) -> Result<&'a str, Error> {
-    bounded(&format!("the length of {argument} in bytes"), len, limit::REQUEST_FRAME_BYTES)?;
+    if len as u64 > limit::REQUEST_FRAME_BYTES {
+        let what = format!("the length of {argument} in bytes");
+        return Err(Error::limit(&what, len as u64, limit::REQUEST_FRAME_BYTES));
+    }
     // SAFETY: the caller's promise.
     let bytes = unsafe { slice(argument, pointer.cast::<u8>(), len)? };
     std::str::from_utf8(bytes).map_err(|e| not_utf8(argument, e.valid_up_to()))
