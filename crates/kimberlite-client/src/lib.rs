@@ -83,3 +83,6 @@ pub use wait::block_on::block_on;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use wait::block_on::{before_blocking, block_on_for};
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use wait::poller::{Poller, ReadySockets};

@@ -10,6 +10,11 @@ mod chosen {
 
     pub(crate) use kimberlite_client::block_on_for;
 
+    /// Runs a task on the I/O threads, which its submission has started.
+    pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        let _ = kimberlite_client::runtime::handle().map(|runtime| runtime.spawn(task));
+    }
+
     /// Marks a system call, during which any other thread may run.
     #[inline]
     pub(crate) fn system_call() {}
@@ -25,6 +30,10 @@ mod chosen {
     /// Schedules have no clock, so the timeout never expires.
     pub(crate) fn block_on_for<F: Future>(_: std::time::Duration, future: F) -> Option<F::Output> {
         Some(shuttle::future::block_on(future))
+    }
+
+    pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        shuttle::thread::spawn(|| shuttle::future::block_on(task));
     }
 
     static SWITCH_POINT: AtomicU8 = AtomicU8::new(0);

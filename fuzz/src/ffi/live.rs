@@ -33,8 +33,11 @@ impl World {
         match input.below(4) {
             0 => {
                 let mut slot = Slot::<i32>::new(input);
-                let error =
-                    self.called(|detail| unsafe { kmb_queue_fd(queue, slot.pointer(), detail) });
+                let for_loop = self.operations.len() % 2 == 1;
+                let error = self.called(|detail| match for_loop {
+                    true => unsafe { kmb_queue_loop_fd(queue, slot.pointer(), detail) },
+                    false => unsafe { kmb_queue_fd(queue, slot.pointer(), detail) },
+                });
                 slot.take(error);
             }
             1 => {

@@ -86,7 +86,9 @@ impl SessionDriver {
     }
 
     /// The host receives, so nothing is to be done.
-    pub(super) fn await_response(self: &Arc<SessionDriver>) {}
+    pub(super) fn await_response(&self, _waiter: &mut Option<usize>, _is_endless: bool) {}
+
+    pub(super) fn end_wait(&self, _waiter: Option<usize>) {}
 
     fn perform(self: &Arc<SessionDriver>, action: Action, address: &str) {
         match action {

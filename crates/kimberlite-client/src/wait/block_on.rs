@@ -2,8 +2,6 @@
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
-#[cfg(target_os = "linux")]
-use std::os::fd::AsFd;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,16 +9,17 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use super::poller::Poller;
 use super::timer::Timer;
-#[cfg(target_os = "linux")]
-use super::wake_event::WakeEvent;
+use crate::process;
 
 /// Wakes one thread.
-pub(crate) struct ThreadWaker {
+struct ThreadWaker {
     thread: Thread,
     woken: AtomicBool,
-    #[cfg(target_os = "linux")]
-    event: WakeEvent,
+    poller: Arc<Poller>,
+    /// The thread waits in its poller instead of being parked.
+    polling: AtomicBool,
 }
 
 impl Wake for ThreadWaker {
@@ -29,36 +28,57 @@ impl Wake for ThreadWaker {
     }
 
     fn wake_by_ref(self: &Arc<ThreadWaker>) {
-        // Sequentially consistent with the event's own flag: either the thread sees this store, or
+        // Sequentially consistent with `polling`: either the thread sees this store, or
         // we see that it polls.
         if !self.woken.swap(true, Ordering::SeqCst) {
-            #[cfg(target_os = "linux")]
-            self.event.notify();
+            if self.polling.load(Ordering::SeqCst) {
+                self.poller.interrupt();
+            }
             self.thread.unpark();
         }
     }
 }
 
 impl ThreadWaker {
-    fn new() -> Arc<ThreadWaker> {
-        Arc::new(ThreadWaker {
-            thread: thread::current(),
-            woken: AtomicBool::new(false),
-            #[cfg(target_os = "linux")]
-            event: WakeEvent::default(),
+    /// Runs `work` with this thread's waker.
+    #[inline]
+    fn with<T>(work: impl FnOnce(&ThreadWaker, &Waker) -> T) -> T {
+        let (thread_waker, waker) = ThreadWaker::take();
+        let output = work(&thread_waker, &waker);
+        ThreadWaker::put_back((thread_waker, waker));
+        output
+    }
+
+    fn take() -> (Arc<ThreadWaker>, Waker) {
+        // A thread that is being torn down has no locals any more; a new waker works as well.
+        IDLE_WAKER.try_with(Cell::take).ok().flatten().unwrap_or_else(|| {
+            let thread_waker = Arc::new(ThreadWaker {
+                thread: thread::current(),
+                woken: AtomicBool::new(false),
+                poller: Arc::default(),
+                polling: AtomicBool::new(false),
+            });
+            (Arc::clone(&thread_waker), Waker::from(thread_waker))
         })
     }
-}
 
-#[cfg(target_os = "linux")]
-impl ThreadWaker {
-    pub(crate) fn is_woken(&self) -> bool {
-        self.woken.load(Ordering::SeqCst)
+    fn put_back(wakers: (Arc<ThreadWaker>, Waker)) {
+        let _ = IDLE_WAKER.try_with(|idle| idle.set(Some(wakers)));
     }
 
-    /// Waits until the socket is readable; `false` if the thread is woken first.
-    pub(crate) fn wait_for_socket(&self, socket: impl AsFd) -> bool {
-        self.event.wait_for_socket(socket.as_fd(), || self.is_woken())
+    /// Waits until the thread is woken, and reads its borrowed sockets meanwhile.
+    fn sleep(&self) {
+        while !self.woken.swap(false, Ordering::Acquire) {
+            // After a fork, the sockets belong to the parent.
+            if process::is_forked() || !self.poller.has_sockets() {
+                thread::park();
+                continue;
+            }
+            self.polling.store(true, Ordering::SeqCst);
+            let ready = (!self.woken.load(Ordering::SeqCst)).then(|| self.poller.wait(None));
+            self.polling.store(false, Ordering::SeqCst);
+            ready.iter().for_each(|ready| self.poller.receive(ready));
+        }
     }
 }
 
@@ -67,24 +87,6 @@ thread_local! {
     /// outer one's wake-ups, so it creates its own.
     static IDLE_WAKER: Cell<Option<(Arc<ThreadWaker>, Waker)>> = const { Cell::new(None) };
     static WAIT: Cell<Wait> = const { Cell::new(Wait::None) };
-    /// What the thread does instead of sleeping.
-    #[cfg(target_os = "linux")]
-    static WORK_WHILE_WAITING: Cell<Option<Box<dyn WorkWhileWaiting>>> = const { Cell::new(None) };
-}
-
-/// Work that a waiting thread does itself, because its own wait depends on it.
-#[cfg(target_os = "linux")]
-pub(crate) trait WorkWhileWaiting {
-    /// Works until the thread is woken or nothing is left to do.
-    fn run_until_woken(&self, waker: &ThreadWaker);
-}
-
-/// Gives this thread work to do instead of sleeping, until the future that it polls now is polled
-/// again.
-#[cfg(target_os = "linux")]
-pub(crate) fn work_while_waiting(work: impl WorkWhileWaiting + 'static) {
-    // A thread that is being torn down has no locals any more; it sleeps.
-    let _ = WORK_WHILE_WAITING.try_with(|slot| slot.set(Some(Box::new(work))));
 }
 
 /// How a thread waits for the future that it is polling.
@@ -113,22 +115,12 @@ pub(crate) fn in_blocking_wait() -> bool {
     WAIT.get() == Wait::Unbounded
 }
 
-/// Whether this thread accepts [`work_while_waiting`].
-#[cfg(target_os = "linux")]
-pub(crate) fn can_work_while_waiting() -> bool {
-    WAIT.get() != Wait::None
-}
-
 /// Runs `poll` for a caller that will pass the polled future to [`block_on_for`] next, so that no
 /// I/O thread is woken for it. If the future is not polled again, an I/O thread takes over within
 /// 40 ms.
 pub fn before_blocking<T>(poll: impl FnOnce() -> T) -> T {
     let _scope = WaitScope(WAIT.replace(Wait::Bounded));
-    let polled = poll();
-    // The next poll offers the work again.
-    #[cfg(target_os = "linux")]
-    let _ = WORK_WHILE_WAITING.try_with(Cell::take);
-    polled
+    ThreadWaker::with(|thread_waker, _| thread_waker.poller.enter(poll))
 }
 
 /// Like [`block_on`], but returns `None` after `timeout`.
@@ -152,33 +144,20 @@ fn run<F: Future>(wait: Wait, future: F) -> F::Output {
     // Inside a task, tokio's channels stop being ready after a budget of 128 operations, until the
     // task yields, which a blocking caller never does.
     let mut future = pin!(tokio::task::coop::unconstrained(future));
-    // A thread that is being torn down has no locals any more; a new waker works as well.
-    let (thread_waker, waker) =
-        IDLE_WAKER.try_with(Cell::take).ok().flatten().unwrap_or_else(|| {
-            let thread_waker = ThreadWaker::new();
-            (Arc::clone(&thread_waker), Waker::from(thread_waker))
-        });
-    // A wakeup left by an earlier wait would end the work below prematurely.
-    thread_waker.woken.store(false, Ordering::Relaxed);
-    let output = loop {
-        let scope = WaitScope(WAIT.replace(wait));
-        let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
-        drop(scope);
-        #[cfg(target_os = "linux")]
-        let work = WORK_WHILE_WAITING.try_with(Cell::take).ok().flatten();
-        if let Poll::Ready(output) = polled {
-            break output;
+    ThreadWaker::with(|thread_waker, waker| {
+        // A wakeup left by an earlier wait would cause a needless poll.
+        thread_waker.woken.store(false, Ordering::Relaxed);
+        let mut context = Context::from_waker(waker);
+        loop {
+            let scope = WaitScope(WAIT.replace(wait));
+            let polled = thread_waker.poller.enter(|| future.as_mut().poll(&mut context));
+            drop(scope);
+            if let Poll::Ready(output) = polled {
+                return output;
+            }
+            thread_waker.sleep();
         }
-        #[cfg(target_os = "linux")]
-        if let Some(work) = work {
-            work.run_until_woken(&thread_waker);
-        }
-        while !thread_waker.woken.swap(false, Ordering::Acquire) {
-            thread::park();
-        }
-    };
-    let _ = IDLE_WAKER.try_with(|idle| idle.set(Some((thread_waker, waker))));
-    output
+    })
 }
 
 #[cfg(test)]

@@ -7,9 +7,14 @@
 pub(crate) mod background;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) mod block_on;
+#[cfg(not(target_family = "wasm"))]
+#[cfg_attr(not(target_os = "linux"), path = "epoll_portable.rs")]
+mod epoll;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod lending;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod poller;
 #[cfg(feature = "embedded")]
 pub(crate) mod spawn_blocking;
 #[cfg_attr(target_family = "wasm", path = "../host/timer.rs")]
 pub(crate) mod timer;
-#[cfg(target_os = "linux")]
-mod wake_event;

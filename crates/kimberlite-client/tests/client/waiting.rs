@@ -138,3 +138,82 @@ fn answers_arrive_whole() {
         }
     }
 }
+
+#[cfg(target_os = "linux")]
+mod event_loop {
+    use std::os::fd::AsRawFd;
+    use std::os::unix::net::UnixDatagram;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::{Context, Poll, Wake, Waker};
+
+    use kimberlite_client::Poller;
+
+    use super::*;
+
+    /// Counts the wakeups that come from other threads.
+    struct Loop {
+        poller: Arc<Poller>,
+        thread: thread::ThreadId,
+        handoffs: AtomicUsize,
+    }
+
+    impl Wake for Loop {
+        fn wake(self: Arc<Loop>) {
+            if thread::current().id() != self.thread {
+                self.handoffs.fetch_add(1, Ordering::SeqCst);
+                self.poller.interrupt();
+            }
+        }
+    }
+
+    /// Runs concurrent reads until a round needs no handoff.
+    fn read_without_handoffs(poller: &Arc<Poller>, client: &Client, s: StreamId) {
+        let (core, thread) = (client.to_async(), thread::current().id());
+        let own = Arc::new(Loop { poller: poller.clone(), thread, handoffs: AtomicUsize::new(0) });
+        let waker = Waker::from(own.clone());
+        let mut context = Context::from_waker(&waker);
+        kimberlite_testbed::wait_until("a round without handoffs", || {
+            for _ in 0..3 {
+                own.handoffs.store(0, Ordering::SeqCst);
+                let mut reads: Vec<_> =
+                    (0..6).map(|_| Box::pin(core.read(s, 0, 3000, 0, &NONE))).collect();
+                let mut pages = Vec::new();
+                loop {
+                    reads.retain_mut(|read| {
+                        match poller.enter(|| read.as_mut().poll(&mut context)) {
+                            Poll::Ready(page) => {
+                                pages.push(page.expect("a page"));
+                                false
+                            }
+                            Poll::Pending => true,
+                        }
+                    });
+                    if reads.is_empty() {
+                        break;
+                    }
+                    poller.receive(&poller.wait(None));
+                }
+                assert!(pages.iter().all(|page| page.count() == 3000));
+            }
+            own.handoffs.load(Ordering::SeqCst) == 0 && poller.has_sockets()
+        });
+    }
+
+    /// A loop receives concurrent responses itself, over TLS and after a reconnect too. If it
+    /// stalls, it loses the sockets.
+    #[test]
+    fn it_receives_until_it_stalls() {
+        let (plain, secure) = (server(), SecureServer::start(false));
+        let proxy = Proxy::start(plain.local_addr());
+        let wake = UnixDatagram::unbound().expect("a socket");
+        let (poller, _) = Poller::for_event_loop(wake.as_raw_fd()).expect("a poller");
+        for client in [through(&proxy), Client::connect(secure.config()).expect("connects")] {
+            let s = stream(&client, "s");
+            client.append(s, ExpectedOffset::Any, events(0..3000), &NONE).expect("done");
+            read_without_handoffs(&poller, &client, s);
+            proxy.cut();
+            read_without_handoffs(&poller, &client, s);
+            kimberlite_testbed::wait_until("the loan expires", || !poller.has_sockets());
+        }
+    }
+}

@@ -15,7 +15,8 @@ use crate::boundary::arguments::OutParam;
 use crate::boundary::panicked;
 use crate::cancellation::{register, unregister};
 use crate::objects::client::{ClientState, PendingOperation};
-use crate::queue::{self, Completion, CompletionPayload, KmbQueue, ParkedTask, Queue};
+use crate::queue::{self, Completion, CompletionPayload, KmbQueue, Queue, Task};
+use crate::sync::spawn;
 
 type PayloadFuture = Pin<Box<dyn Future<Output = Result<CompletionPayload, Error>> + Send>>;
 
@@ -64,18 +65,25 @@ impl SubmittedCall {
     /// Starts the operation. Its first step runs on the caller's thread, so that the requests of
     /// one thread leave in the order of their submission.
     fn start(self, pending: Option<PendingOperation>, future: PayloadFuture) -> Result<(), Error> {
-        let runtime = runtime::handle()?;
+        // Fails now if the threads that would continue the operation cannot start.
+        runtime::handle()?;
         let SubmittedCall { queue, kind, tag, operation_out, stop, heeds_stop, .. } = self;
         let id = register(queue.id(), &stop);
         // The caller must know the id before the completion can arrive.
         operation_out.write(id);
         let (stop, future) = ((!heeds_stop).then_some(stop), Some(future));
         let mut operation = SubmittedOperation { id, queue, kind, tag, stop, future, pending };
-        let parked = ParkedTask::new(move |task| drop(runtime.spawn(task)));
+        let parked = operation.queue.parked_task();
         let waker = Waker::from(Arc::clone(&parked));
         let polled_next = operation.queue.expects_poll().then(|| Arc::clone(&operation.queue));
+        let poller = operation.queue.poller();
         let mut step = || operation.step(&mut Context::from_waker(&waker));
-        match if polled_next.is_some() { before_blocking(step) } else { step() } {
+        let polled = match poller {
+            Some(poller) => poller.enter(step),
+            None if polled_next.is_some() => before_blocking(step),
+            None => step(),
+        };
+        match polled {
             Poll::Pending => {
                 parked.park(Box::pin(operation));
                 if let Some(queue) = polled_next {
@@ -84,7 +92,8 @@ impl SubmittedCall {
             }
             // A callback must not run inside the submitting call: its caller may hold a lock.
             Poll::Ready(result) if operation.queue.has_callback() => {
-                parked.spawn(Box::pin(async move { operation.complete(result, Queue::post) }));
+                let post: Task = Box::pin(async move { operation.complete(result, Queue::post) });
+                spawn(post);
             }
             Poll::Ready(result) => operation.complete(result, Queue::post_submitted),
         }

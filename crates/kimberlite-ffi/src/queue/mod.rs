@@ -13,15 +13,17 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 use std::ffi::c_void;
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, PoisonError};
 use std::task::{Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
+use kimberlite_client::Poller;
 use kimberlite_wire::Error;
 
 pub(crate) use completion::{Completion, CompletionPayload};
 pub use completion::{KmbCompletion, kmb_completion_free};
-pub(crate) use parked_task::ParkedTask;
+pub(crate) use parked_task::{ParkedTask, Task};
 use wake_fd::WakeFd;
 
 use crate::boundary::arguments::{OutParam, null};
@@ -31,7 +33,7 @@ use crate::cancellation::{self, QueueId};
 use crate::detail::KmbDetail;
 use crate::library;
 use crate::numbers::KmbError;
-use crate::sync::{Condvar, Mutex, MutexGuard, block_on_for, thread_local};
+use crate::sync::{Condvar, Mutex, MutexGuard, block_on_for, spawn, thread_local};
 
 /// A queue that receives the completions of submitted operations.
 ///
@@ -77,6 +79,12 @@ struct QueueState {
     offered: Option<Arc<ParkedTask>>,
     /// Wakes the thread that is running such an operation.
     runner: Option<Waker>,
+    /// After kmb_queue_loop_fd: the sockets that polls read, and the descriptor that covers them.
+    event_loop: Option<(Arc<Poller>, i32)>,
+    /// How many polls are reading sockets. They signal the completions that they do not take.
+    receivers: usize,
+    /// Operations that were woken meanwhile, which those polls run.
+    runnable: Vec<Task>,
 }
 
 impl QueueState {
@@ -85,6 +93,25 @@ impl QueueState {
         let is_watched = self.fd.is_some() || self.wake.is_some();
         let is_polled = self.pollers > 0 || self.runner.is_some();
         !is_watched && !is_polled && !self.closed && self.offered.is_none()
+    }
+
+    fn poller(&self) -> Option<Arc<Poller>> {
+        self.event_loop.as_ref().map(|(poller, _)| Arc::clone(poller))
+    }
+
+    fn descriptor(&self) -> Result<i32, Error> {
+        self.fd.as_ref().map(WakeFd::number).ok_or_else(|| {
+            Error::invalid("queue has no descriptor; pass true as with_fd to kmb_queue_new")
+        })
+    }
+
+    /// Makes the descriptor readable; `false` if the queue was already signalled.
+    fn signal(&mut self) -> bool {
+        let is_first = !std::mem::replace(&mut self.signalled, true);
+        if let (true, Some(fd)) = (is_first, &self.fd) {
+            fd.signal();
+        }
+        is_first
     }
 
     fn wake_runner(&self) {
@@ -134,6 +161,9 @@ impl Queue {
             pollers: 0,
             offered: None,
             runner: None,
+            event_loop: None,
+            receivers: 0,
+            runnable: Vec::new(),
         };
         Queue { state: Mutex::new(state), arrived: Condvar::new(), woken: Condvar::new() }
     }
@@ -155,6 +185,63 @@ impl Queue {
     /// Whether the caller is likely to wait for its next operation in kmb_queue_poll.
     pub(crate) fn expects_poll(&self) -> bool {
         self.state().expects_poll()
+    }
+
+    /// The poller of the event loop that watches this queue.
+    pub(crate) fn poller(&self) -> Option<Arc<Poller>> {
+        self.state().poller()
+    }
+
+    fn loop_descriptor(&self) -> Result<i32, Error> {
+        let mut state = self.state();
+        let wake = state.descriptor()?;
+        if state.wake.is_some() {
+            return Err(callback_and_loop());
+        }
+        if state.event_loop.is_none() {
+            state.event_loop = Poller::for_event_loop(wake);
+        }
+        // Waiting polls must move to the poller.
+        self.arrived.notify_all();
+        Ok(state.event_loop.as_ref().map_or(wake, |(_, descriptor)| *descriptor))
+    }
+
+    /// Creates the waker for one step of an operation.
+    pub(crate) fn parked_task(self: &Arc<Queue>) -> Arc<ParkedTask> {
+        let queue = Arc::clone(self);
+        ParkedTask::new(move |task| {
+            let mut state = queue.state();
+            if state.receivers > 0 {
+                return state.runnable.push(task);
+            }
+            drop(state);
+            spawn(task);
+        })
+    }
+
+    /// Calls `receive`, and runs the operations that it wakes. The caller must take or signal the
+    /// completions before it unlocks the queue.
+    fn run_woken<'a>(
+        self: &'a Arc<Queue>,
+        mut state: MutexGuard<'a, QueueState>,
+        receive: impl FnOnce(),
+    ) -> MutexGuard<'a, QueueState> {
+        state.receivers += 1;
+        drop(state);
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            receive();
+            let runnable = std::mem::take(&mut self.state().runnable);
+            runnable.into_iter().for_each(|task| self.parked_task().step(task));
+        }));
+        let mut state = self.state();
+        state.receivers -= 1;
+        // Running later wakeups too could keep this thread indefinitely.
+        state.runnable.drain(..).for_each(spawn);
+        if let Err(panic) = outcome {
+            state.signal();
+            resume_unwind(panic);
+        }
+        state
     }
 
     /// Lets the next poll run an operation. On a connection with one caller, that thread then
@@ -190,7 +277,7 @@ impl Queue {
             task.as_mut().poll(context).map(|()| true)
         });
         if timeout.is_zero() || block_on_for(timeout, run) != Some(true) {
-            offered.spawn(task);
+            spawn(task);
         }
         let mut state = self.state();
         state.runner = None;
@@ -219,16 +306,13 @@ impl Queue {
         }
         state.completions.push_back(completion);
         state.wake_runner();
-        if std::mem::replace(&mut state.signalled, true) {
+        if state.receivers > 0 || !state.signal() {
             let pollers = state.pollers;
             drop(state);
             if pollers > 0 {
                 self.arrived.notify_one();
             }
             return;
-        }
-        if let Some(fd) = &state.fd {
-            fd.signal();
         }
         if state.pollers > 0 {
             self.arrived.notify_one();
@@ -277,6 +361,9 @@ impl Queue {
         if state.closed {
             return Err(QUEUES.closed("queue"));
         }
+        if wake.is_some() && state.event_loop.is_some() {
+            return Err(callback_and_loop());
+        }
         state.wake = wake;
         state.wake_runner();
         let mut state = self.await_callback(state);
@@ -292,41 +379,89 @@ impl Queue {
     }
 
     /// Moves completions to `out`, waiting for the first.
-    fn poll(&self, out: &mut Vec<Completion>, max: usize, timeout_ms: u64) -> Result<(), Error> {
+    fn poll(
+        self: &Arc<Queue>,
+        out: &mut Vec<Completion>,
+        max: usize,
+        timeout_ms: u64,
+    ) -> Result<(), Error> {
         let timeout = Duration::from_millis(timeout_ms);
         let deadline = Instant::now().checked_add(timeout);
         let mut state = self.run_offered(self.state(), timeout);
-        while state.completions.is_empty() {
+        let (mut expired, mut received) = (false, false);
+        while state.completions.is_empty() && !expired {
             if state.closed {
                 return Err(QUEUES.closed("queue"));
             }
-            if timeout_ms == 0 {
-                return Ok(());
+            let left = deadline.map(|at| at.saturating_duration_since(Instant::now()));
+            expired = left == Some(Duration::ZERO);
+            // A non-blocking poll leaves the sockets to one that is waiting for them.
+            let reads =
+                |poller: &Arc<Poller>| !expired || (state.pollers == 0 && poller.has_sockets());
+            if let Some(poller) = state.poller().filter(reads) {
+                (state, received) = (self.receive(state, &poller, left), true);
+            } else if !expired {
+                state = self.await_arrival(state, left);
             }
-            state.pollers += 1;
-            state = match deadline.map(|at| at.saturating_duration_since(Instant::now())) {
-                None => self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner),
-                Some(left) if left.is_zero() => {
-                    state.pollers -= 1;
-                    return Ok(());
-                }
-                Some(left) => {
-                    let waited = self.arrived.wait_timeout(state, left);
-                    waited.unwrap_or_else(PoisonError::into_inner).0
-                }
-            };
-            state.pollers -= 1;
         }
+        self.take(state, out, max, received);
+        Ok(())
+    }
+
+    fn await_arrival<'a>(
+        &'a self,
+        mut state: MutexGuard<'a, QueueState>,
+        timeout: Option<Duration>,
+    ) -> MutexGuard<'a, QueueState> {
+        state.pollers += 1;
+        state = match timeout {
+            None => self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner),
+            Some(left) => {
+                self.arrived.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0
+            }
+        };
+        state.pollers -= 1;
+        state
+    }
+
+    /// Waits for the event loop's descriptor, and processes what has arrived on its sockets.
+    fn receive<'a>(
+        self: &'a Arc<Queue>,
+        mut state: MutexGuard<'a, QueueState>,
+        poller: &Arc<Poller>,
+        timeout: Option<Duration>,
+    ) -> MutexGuard<'a, QueueState> {
+        state.pollers += 1;
+        drop(state);
+        let ready = poller.wait(timeout);
+        let mut state = self.state();
+        state.pollers -= 1;
+        if state.closed {
+            // Receiving would reset the interrupt, which the other polls need too.
+            return state;
+        }
+        poller.enter(|| self.run_woken(state, || poller.receive(&ready)))
+    }
+
+    /// Takes completions. `received` says that this poll has called [`Queue::run_woken`].
+    fn take(
+        &self,
+        mut state: MutexGuard<'_, QueueState>,
+        out: &mut Vec<Completion>,
+        max: usize,
+        received: bool,
+    ) {
         let take = max.min(state.completions.len());
         out.extend(state.completions.drain(..take));
         if state.completions.is_empty() {
             if let (true, Some(fd)) = (std::mem::take(&mut state.signalled), &state.fd) {
                 fd.reset();
             }
+        } else if received {
+            state.signal();
         } else if state.pollers > 0 {
             self.arrived.notify_one();
         }
-        Ok(())
     }
 
     fn close(self: &Arc<Queue>) {
@@ -339,12 +474,19 @@ impl Queue {
         state.wake_runner();
         let discarded = std::mem::take(&mut state.completions);
         let fd = state.fd.take();
+        if let Some((poller, _)) = state.event_loop.take() {
+            poller.interrupt();
+        }
         self.arrived.notify_all();
         drop(self.await_callback(state));
         drop(fd);
         drop(discarded);
         cancellation::cancel_all(self.id());
     }
+}
+
+fn callback_and_loop() -> Error {
+    Error::invalid("a queue cannot have both a callback and the descriptor of kmb_queue_loop_fd")
 }
 
 /// Creates a completion queue.
@@ -380,12 +522,28 @@ pub unsafe extern "C" fn kmb_queue_fd(
     boundary!(detail_out, {
         let queue = get(queue)?;
         let out = OutParam::new("fd_out", fd_out)?;
-        let state = queue.state();
-        let fd = state.fd.as_ref().map(WakeFd::number);
-        drop(state);
-        out.write(fd.ok_or_else(|| {
-            Error::invalid("queue has no descriptor; pass true as with_fd to kmb_queue_new")
-        })?);
+        out.write(queue.state().descriptor()?);
+        Ok(())
+    })
+}
+
+/// Like kmb_queue_fd, but lets an event loop receive responses itself, which saves a thread switch
+/// per call. On Linux, the descriptor is also readable when a server has sent data. kmb_queue_poll
+/// then processes that data, and may return no completion. The library's threads take over whenever
+/// another caller waits for the same client, and within 40 ms if the loop stops polling. The queue
+/// must not have a callback.
+///
+/// fd_out: receives the descriptor, which belongs to the queue. Watch it level-triggered, and stop
+/// watching it before kmb_queue_close.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_queue_loop_fd(
+    queue: *mut KmbQueue,
+    fd_out: *mut i32,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let queue = get(queue)?;
+        OutParam::new("fd_out", fd_out)?.write(queue.loop_descriptor()?);
         Ok(())
     })
 }

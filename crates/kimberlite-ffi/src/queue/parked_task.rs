@@ -1,12 +1,13 @@
 //! A submitted operation between its first step and its first wakeup.
 //!
 //! Spawning it at once would wake an I/O thread only to find that it is still waiting. It is
-//! therefore spawned by its first wakeup, unless a thread that polls its queue takes it earlier.
+//! therefore spawned by its first wakeup, unless a thread that polls its queue takes it earlier
+//! or has caused that wakeup by reading a socket.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, PoisonError};
-use std::task::Wake;
+use std::task::{Context, Wake, Waker};
 
 use crate::sync::{Mutex, MutexGuard};
 
@@ -28,8 +29,8 @@ pub(crate) struct ParkedTask {
 }
 
 impl ParkedTask {
-    /// `spawn` continues a task in the background.
-    pub(crate) fn new(spawn: impl Fn(Task) + Send + Sync + 'static) -> Arc<ParkedTask> {
+    /// `spawn` arranges for a woken task to continue. It must not run the task itself.
+    pub(super) fn new(spawn: impl Fn(Task) + Send + Sync + 'static) -> Arc<ParkedTask> {
         Arc::new(ParkedTask { state: Mutex::new(State::Starting), spawn: Box::new(spawn) })
     }
 
@@ -48,7 +49,7 @@ impl ParkedTask {
         }
     }
 
-    /// Removes the task if it is still parked. The caller must finish it or [`Self::spawn`] it.
+    /// Removes the task if it is still parked. The caller must finish it or spawn it.
     pub(super) fn take(&self) -> Option<Task> {
         match std::mem::replace(&mut *self.state(), State::Released) {
             State::Parked(task) => Some(task),
@@ -56,7 +57,15 @@ impl ParkedTask {
         }
     }
 
-    pub(crate) fn spawn(&self, task: Task) {
+    /// Runs a task's next step on this thread, and parks it if it is unfinished.
+    pub(super) fn step(self: Arc<ParkedTask>, mut task: Task) {
+        let waker = Waker::from(Arc::clone(&self));
+        if task.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+            self.park(task);
+        }
+    }
+
+    fn spawn(&self, task: Task) {
         (self.spawn)(task);
     }
 }

@@ -32,7 +32,7 @@ fn join(threads: Vec<JoinHandle<()>>) {
 }
 
 /// Takes what is there without waiting.
-fn take(queue: &Queue, max: usize) -> Vec<u64> {
+fn take(queue: &Arc<Queue>, max: usize) -> Vec<u64> {
     let mut out = Vec::new();
     match queue.poll(&mut out, max, 0) {
         Ok(()) => out.into_iter().map(|completion| completion.into_raw().tag).collect(),
@@ -284,15 +284,17 @@ fn submit(queue: &Arc<Queue>, signal: &Arc<Signal>, tag: u64) {
         destination.post(completion(tag));
         Poll::Ready(())
     }));
-    let parked = ParkedTask::new(|task| drop(thread::spawn(|| shuttle::future::block_on(task))));
+    let parked = queue.parked_task();
     let waker = Waker::from(parked.clone());
     if task.as_mut().poll(&mut std::task::Context::from_waker(&waker)).is_pending() {
         parked.park(task);
-        queue.offer(parked);
+        if queue.expects_poll() {
+            queue.offer(parked);
+        }
     }
 }
 
-fn wait_for_one(queue: &Queue) -> Result<u64, Error> {
+fn wait_for_one(queue: &Arc<Queue>) -> Result<u64, Error> {
     let mut out = Vec::new();
     queue.poll(&mut out, 1, FOR_EVER)?;
     Ok(out.remove(0).into_raw().tag)
@@ -335,5 +337,55 @@ fn a_running_poll_can_be_interrupted() {
         thread::spawn(move || closing.close());
         assert_eq!(wait_for_one(&queue).unwrap_err().code, ErrorCode::Closed);
         second.set();
+    });
+}
+
+/// A poll that receives these responses, and takes at most one completion.
+fn receive(queue: &Arc<Queue>, responses: &[Arc<Signal>]) -> Vec<u64> {
+    let mut out = Vec::new();
+    let state = queue.run_woken(queue.state(), || responses.iter().for_each(|signal| signal.set()));
+    queue.take(state, &mut out, 1, true);
+    out.into_iter().map(|completion| completion.into_raw().tag).collect()
+}
+
+fn submit_four(queue: &Arc<Queue>) -> [Arc<Signal>; 4] {
+    let signals: [Arc<Signal>; 4] = Default::default();
+    signals.iter().zip(0..).for_each(|(signal, tag)| submit(queue, signal, tag));
+    signals
+}
+
+/// Two polls receive while an I/O thread wakes another operation. Each operation completes once,
+/// and the descriptor reports the completions that the polls leave.
+#[test]
+fn receiving_polls_lose_no_operation_or_signal() {
+    explore(|| {
+        let queue = queue(true);
+        let ([a, b, c, d], other) = (submit_four(&queue), queue.clone());
+        thread::spawn(move || d.set());
+        let second = thread::spawn(move || receive(&other, &[c]));
+        let mut tags = receive(&queue, &[a, b]);
+        tags.extend(second.join().unwrap());
+        while tags.len() < 4 {
+            let state = queue.state();
+            assert_eq!(is_readable(state.descriptor().unwrap()), !state.completions.is_empty());
+            drop(state);
+            tags.push(wait_for_one(&queue).unwrap());
+        }
+        tags.sort_unstable();
+        assert_eq!(tags, [0, 1, 2, 3]);
+    });
+}
+
+/// A close during a receiving poll leaves no operation that would keep the queue alive.
+#[test]
+fn a_close_during_a_receiving_poll_leaks_nothing() {
+    explore(|| {
+        let queue = queue(true);
+        let (signals, closing) = (submit_four(&queue), queue.clone());
+        let close = thread::spawn(move || closing.close());
+        receive(&queue, &signals);
+        close.join().unwrap();
+        assert!(take(&queue, 9).is_empty());
+        assert_eq!(Arc::strong_count(&queue), 1);
     });
 }

@@ -106,6 +106,7 @@ void test_submit(const Backend *backend);
 void test_queue(const Backend *backend);
 void test_quiet_queue(const Backend *backend);
 void test_polling_caller(const Backend *backend);
+void test_event_loop(const Backend *backend);
 void test_wake(const Backend *backend);
 void test_cancel(const Backend *backend);
 void test_close_in_flight(const Backend *backend);

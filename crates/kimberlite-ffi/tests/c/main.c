@@ -42,6 +42,7 @@ static const struct {
     {"queue", test_queue},
     {"quiet_queue", test_quiet_queue},
     {"polling_caller", test_polling_caller},
+    {"event loop", test_event_loop},
     {"wake", test_wake},
     {"cancel", test_cancel},
     {"close in flight", test_close_in_flight},

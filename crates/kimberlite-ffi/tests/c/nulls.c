@@ -174,6 +174,8 @@ void test_submitted_nulls(const Backend *backend) {
 
   NULLED("queue", kmb_queue_fd(NULL, &fd, DETAIL));
   NULLED("fd_out", kmb_queue_fd(q, NULL, DETAIL));
+  NULLED("queue", kmb_queue_loop_fd(NULL, &fd, DETAIL));
+  NULLED("fd_out", kmb_queue_loop_fd(q, NULL, DETAIL));
   NULLED("queue", kmb_queue_set_quiet(NULL, true, DETAIL));
   NULLED("queue", kmb_queue_poll(NULL, &completion, 1, 0, &z, DETAIL));
   NULLED("completions_out", kmb_queue_poll(q, NULL, 1, 0, &z, DETAIL));

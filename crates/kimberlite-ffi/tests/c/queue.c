@@ -517,3 +517,85 @@ void test_close_in_flight(const Backend *backend) {
   }
   OK(kmb_queue_close(queue, DETAIL));
 }
+
+typedef struct {
+  KmbClient *client;
+  KmbQueue *queue;
+  uint64_t stream_id;
+  int32_t loop_fd, completions_fd;
+} Loop;
+
+static void submit_read(const Loop *loop) {
+  OK(kmb_submit_read_page(loop->client, loop->queue, loop->stream_id, 0, 1, 0, NULL, 0, NULL,
+                          DETAIL));
+}
+
+/* Takes one completion as an event loop does. Returns whether the poll itself produced it. */
+static bool loop_turn(const Loop *loop) {
+  KmbCompletion taken;
+  bool was_posted = false;
+  for (size_t count = 0; count == 0;) {
+    CHECK(readable(loop->loop_fd, LONG_TIMEOUT_MS));
+    was_posted = readable(loop->completions_fd, 0);
+    if (!OK(kmb_queue_poll(loop->queue, &taken, 1, 0, &count, DETAIL))) return true;
+  }
+  CHECK(taken.error == KMB_OK && ((KmbPage *)taken.result)->count == 1);
+  kmb_completion_free(&taken);
+  return !was_posted;
+}
+
+/* Makes calls until the loop receives a response itself, where that is possible. */
+static void borrow_sockets(const Loop *loop, const Backend *backend) {
+  bool can_borrow = strcmp(backend->name, "server") == 0 && loop->loop_fd != loop->completions_fd;
+  do submit_read(loop);
+  while (!loop_turn(loop) && can_borrow);
+}
+
+static void *poll_until_closed(void *queue) {
+  KmbCompletion taken;
+  size_t count = 0;
+  KmbError error = kmb_queue_poll(queue, &taken, 1, KMB_FOREVER, &count, NULL);
+  return error == KMB_ERR_CLOSED ? queue : NULL;
+}
+
+/* An event loop receives its own responses, and calls still complete if it stalls. */
+void test_event_loop(const Backend *backend) {
+  Loop loop = {.client = client_for(backend)};
+  loop.stream_id = stream_for(loop.client, "event loop");
+  append_some(loop.client, loop.stream_id, 1);
+  OK(kmb_queue_new(false, &loop.queue, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "with_fd", kmb_queue_loop_fd(loop.queue, &loop.loop_fd, DETAIL));
+  OK(kmb_queue_close(loop.queue, DETAIL));
+  OK(kmb_queue_new(true, &loop.queue, DETAIL));
+  OK(kmb_queue_fd(loop.queue, &loop.completions_fd, DETAIL));
+  OK(kmb_queue_loop_fd(loop.queue, &loop.loop_fd, DETAIL));
+#ifdef __linux__
+  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_submit_callback(loop.queue, on_wake, NULL, DETAIL));
+#endif
+  for (int calls = 1; calls <= 64; calls *= 4) {
+    borrow_sockets(&loop, backend);
+    for (int i = 0; i < calls; i++) submit_read(&loop);
+    for (int i = 0; i < calls; i++) loop_turn(&loop);
+  }
+  for (int has_other_caller = 0; has_other_caller < 2; has_other_caller++) {
+    borrow_sockets(&loop, backend);
+    submit_read(&loop);
+    if (has_other_caller) append_some(loop.client, loop.stream_id, 1);
+    CHECK(readable(loop.completions_fd, LONG_TIMEOUT_MS));
+    loop_turn(&loop);
+  }
+  borrow_sockets(&loop, backend);
+  submit_read(&loop);
+  KmbCompletion taken = completion_of(loop.queue, 0);
+  CHECK(taken.error == KMB_OK);
+  kmb_completion_free(&taken);
+
+  pthread_t pollers[2];
+  for (int i = 0; i < 2; i++) pthread_create(&pollers[i], NULL, poll_until_closed, loop.queue);
+  OK(kmb_client_close(loop.client, CLOSE_TIMEOUT_MS, DETAIL));
+  OK(kmb_queue_close(loop.queue, DETAIL));
+  for (int i = 0; i < 2; i++) {
+    void *closed = NULL;
+    CHECK(pthread_join(pollers[i], &closed) == 0 && closed != NULL);
+  }
+}

@@ -7,9 +7,7 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Write};
 use std::sync::atomic::AtomicBool;
-#[cfg(target_os = "linux")]
-use std::sync::atomic::Ordering;
-use std::sync::{Mutex, MutexGuard, TryLockError};
+use std::sync::{Mutex, MutexGuard};
 
 use bytes::{Buf, Bytes, BytesMut};
 use kimberlite_wire::session::ConnectionId;
@@ -35,11 +33,10 @@ pub(super) struct Connection {
     received: Mutex<ReceiveBuffer>,
     /// The server has sent something.
     pub(super) answered: AtomicBool,
-    /// The connection's task is to write.
+    /// A poller watches the socket instead of the connection's task.
+    pub(super) lent: AtomicBool,
+    /// The connection's task is to write, and to check `lent`.
     flush_request: Notify,
-    /// A caller has received since the connection's task checked last.
-    #[cfg(target_os = "linux")]
-    caller_received: AtomicBool,
 }
 
 #[derive(Default)]
@@ -68,26 +65,19 @@ impl Connection {
             received: Mutex::default(),
             answered: AtomicBool::new(false),
             flush_request: Notify::new(),
-            #[cfg(target_os = "linux")]
-            caller_received: AtomicBool::new(false),
+            lent: AtomicBool::new(false),
         })
     }
 
-    /// The right to receive, unless another thread has it. Keep it until the session has the bytes.
-    pub(super) fn try_lock_received(&self) -> Option<MutexGuard<'_, ReceiveBuffer>> {
-        match self.received.try_lock() {
-            Ok(received) => Some(received),
-            Err(TryLockError::Poisoned(received)) => Some(received.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+    /// The right to receive. Keep it until the session has the bytes, and never while waiting.
+    pub(super) fn lock_received(&self) -> MutexGuard<'_, ReceiveBuffer> {
+        lock(&self.received)
     }
 
     /// What arrived together with the end of the TLS handshake.
     pub(super) fn take_early(&self) -> io::Result<BytesMut> {
-        match (self.tls(), self.try_lock_received()) {
-            (Some(mut tls), Some(mut received)) => received.take_early(&mut tls),
-            _ => Ok(BytesMut::new()),
-        }
+        let mut received = self.lock_received();
+        self.tls().map_or_else(|| Ok(BytesMut::new()), |mut tls| received.take_early(&mut tls))
     }
 
     /// The next bytes of the protocol; empty at the end. `WouldBlock` if nothing has arrived.
@@ -108,18 +98,6 @@ impl Connection {
     /// Resolves when a flush was requested since the last time.
     pub(super) async fn flush_requested(&self) {
         self.flush_request.notified().await;
-    }
-
-    /// Notes that a caller has received on its own thread.
-    #[cfg(target_os = "linux")]
-    pub(super) fn note_caller_received(&self) {
-        self.caller_received.store(true, Ordering::Relaxed);
-    }
-
-    /// Whether a caller has received since the last call of this method.
-    #[cfg(target_os = "linux")]
-    pub(super) fn take_caller_received(&self) -> bool {
-        self.caller_received.swap(false, Ordering::Relaxed)
     }
 
     /// Writes what is queued, unless another thread does.

@@ -5,10 +5,8 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::path::Path;
 use std::pin::pin;
-#[cfg(target_os = "linux")]
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -18,13 +16,10 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
-#[cfg(target_os = "linux")]
-use tokio::time::timeout;
 
 use super::connection::{Connection, Written};
 use super::dial::dial;
 use super::foreign_server::{POSTGRES, is_postgres, recognise};
-use super::receive_buffer::ReceiveBuffer;
 use super::session_calls::{Routed, SessionCalls};
 use super::session_config;
 use super::tls::TlsSetup;
@@ -33,10 +28,8 @@ use crate::address::{ServerAddress, parse_server};
 use crate::config::Config;
 use crate::runtime;
 use crate::sync::lock;
-#[cfg(target_os = "linux")]
-use crate::wait::block_on::{
-    ThreadWaker, WorkWhileWaiting, can_work_while_waiting, work_while_waiting,
-};
+use crate::wait::lending::Lending;
+use crate::wait::poller::{Poller, Source};
 
 /// The server's log shows this name for clients that have no `client_name`.
 const CLIENT_NAME: &str = "kimberlite-rust";
@@ -53,9 +46,7 @@ pub(crate) struct SessionDriver {
     token_file: Option<TokenFile>,
     /// The session must be woken earlier than the ticker knows.
     earlier: Notify,
-    /// Callers receive their responses on their own threads; a connection's task does not.
-    #[cfg(target_os = "linux")]
-    callers_receive: AtomicBool,
+    lending: Lending,
 }
 
 /// What the lock protects.
@@ -64,7 +55,7 @@ struct DriverState {
     connections: HashMap<ConnectionId, Arc<Connection>>,
     /// The task that dials a connection and then receives on it.
     tasks: HashMap<ConnectionId, JoinHandle<()>>,
-    /// The ticker, and the task that watches the token file.
+    /// The ticker, and the tasks that expire loans and watch the token file.
     timers: Vec<JoinHandle<()>>,
     /// When the ticker next wakes the session, at the latest.
     armed_ms: u64,
@@ -80,9 +71,8 @@ struct DeferredWork {
     batch_writes: bool,
 }
 
-/// While callers receive, a connection's task checks after this time whether they still do.
-#[cfg(target_os = "linux")]
-const CALLERS_RECEIVE: Duration = Duration::from_millis(20);
+/// The most consecutive reads of a lent socket, so that an event loop stays responsive.
+const READS_PER_TURN: usize = 4;
 
 /// From this many calls in flight on, the connection's task writes the requests, together with all
 /// that were queued until it runs: one write for many requests takes little more than a write for
@@ -154,14 +144,15 @@ impl SessionDriver {
             tls: OnceLock::new(),
             token_file,
             earlier: Notify::new(),
-            #[cfg(target_os = "linux")]
-            callers_receive: AtomicBool::new(false),
+            lending: Lending::default(),
         });
         if servers.iter().any(|server| server.tls) {
             // A file that cannot be used is an error of the call, not of one address.
             driver.tls()?;
         }
         let mut timers = vec![driver.handle.spawn(tick(Arc::clone(&driver)))];
+        let lender = Arc::clone(&driver);
+        timers.push(driver.handle.spawn(async move { lender.lending.expire_loans().await }));
         if driver.token_file.is_some() {
             timers.push(driver.handle.spawn(watch_token_file(Arc::clone(&driver))));
         }
@@ -237,11 +228,8 @@ impl SessionDriver {
     }
 
     /// Receives once and gives the session the bytes. Returns whether more may have arrived.
-    fn receive(
-        self: &Arc<SessionDriver>,
-        connection: &Arc<Connection>,
-        mut received: MutexGuard<'_, ReceiveBuffer>,
-    ) -> Result<bool, Error> {
+    fn receive(self: &Arc<SessionDriver>, connection: &Arc<Connection>) -> Result<bool, Error> {
+        let mut received = connection.lock_received();
         let bytes = match connection.receive(&mut received) {
             Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(false),
             result => result.map_err(|e| connection_failed(&e))?,
@@ -266,52 +254,33 @@ impl SessionDriver {
         Ok(may_have_more)
     }
 
-    /// Makes sure that a thread receives the response that a call waits for: the caller's own if it
-    /// is the only one that waits, else that of the connection's task.
-    #[cfg(target_os = "linux")]
-    pub(super) fn await_response(self: &Arc<SessionDriver>) {
-        let may_receive = can_work_while_waiting();
-        if !may_receive && !self.callers_receive.load(Ordering::SeqCst) {
-            return;
-        }
-        let state = lock(&self.state);
-        let mut connections = state.connections.values();
-        if may_receive
-            && state.calls.are_sequential()
-            && let (Some(connection), None) = (connections.next(), connections.next())
-            && connection.answered.load(Ordering::Relaxed)
-        {
-            let (driver, connection) = (Arc::clone(self), Arc::clone(connection));
-            work_while_waiting(ReceiveOnCaller { driver, connection });
-        } else if self.callers_receive.load(Ordering::SeqCst) {
-            state.connections.values().for_each(|connection| connection.request_flush());
-        }
-    }
-
-    /// On other systems the connection's task always receives.
-    #[cfg(not(target_os = "linux"))]
-    pub(super) fn await_response(self: &Arc<SessionDriver>) {}
-
-    /// Lets callers receive until they pause, or until a call waits that does not receive itself.
-    #[cfg(target_os = "linux")]
-    async fn let_callers_receive(self: &Arc<SessionDriver>, connection: &Arc<Connection>) {
-        let _scope = CallersReceiveScope::new(&self.callers_receive);
-        // A call that began to wait before relies on a caller that still receives, which requests a
-        // flush when it stops.
-        let mut callers_receive = connection.try_lock_received().is_none();
-        while callers_receive {
-            let requested = timeout(CALLERS_RECEIVE, connection.flush_requested()).await.is_ok();
-            if requested {
-                self.flush(connection);
+    /// Receives in place of the connection's task; `false` if the connection is lost.
+    fn receive_lent(self: &Arc<SessionDriver>, connection: &Arc<Connection>) -> bool {
+        for _ in 0..READS_PER_TURN {
+            match self.receive(connection) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(e) => {
+                    self.disconnected(connection.id, e);
+                    return false;
+                }
             }
-            callers_receive = !requested
-                && (connection.try_lock_received().is_none() || connection.take_caller_received());
+        }
+        true
+    }
+
+    /// Ensures that a pending call's response is received, by its caller or by an I/O thread.
+    pub(super) fn await_response(&self, waiter: &mut Option<usize>, is_endless: bool) {
+        if cfg!(target_os = "linux") {
+            // A subscription must also receive after the thread that polled it has returned.
+            let poller = Poller::current().filter(|poller| !is_endless || poller.is_event_loop());
+            self.lending.wait(waiter, poller);
         }
     }
 
-    /// On other systems only the connection's task receives.
-    #[cfg(not(target_os = "linux"))]
-    async fn let_callers_receive(self: &Arc<SessionDriver>, _connection: &Arc<Connection>) {}
+    pub(super) fn end_wait(&self, waiter: Option<usize>) {
+        self.lending.end_wait(waiter);
+    }
 
     fn disconnected(self: &Arc<SessionDriver>, id: ConnectionId, error: Error) {
         if let Some(Ok(tls)) = self.tls.get() {
@@ -343,55 +312,26 @@ impl SessionDriver {
     }
 }
 
-/// Receives on the thread of a caller while it waits for its response.
-///
-/// If the connection's task did, it would have to wake the caller's thread. That takes about as
-/// long as everything else that a small call needs, except for the disk.
-#[cfg(target_os = "linux")]
-struct ReceiveOnCaller {
+/// A connection as a poller borrows it.
+struct LendableConnection {
     driver: Arc<SessionDriver>,
     connection: Arc<Connection>,
 }
 
-#[cfg(target_os = "linux")]
-impl WorkWhileWaiting for ReceiveOnCaller {
-    fn run_until_woken(&self, waker: &ThreadWaker) {
-        while let Some(received) = self.connection.try_lock_received() {
-            if !waker.wait_for_socket(&self.connection.socket) {
-                break;
-            }
-            if let Err(e) = self.driver.receive(&self.connection, received) {
-                return self.driver.disconnected(self.connection.id, e);
-            }
-            if waker.is_woken() {
-                break;
-            }
-        }
-        self.connection.note_caller_received();
-        // If other calls wait, the connection's task receives for them.
-        if lock(&self.driver.state).calls.len() > 0 {
+impl Source for LendableConnection {
+    fn descriptor(&self) -> i32 {
+        self.connection.socket.descriptor()
+    }
+
+    fn receive(&self) -> bool {
+        self.driver.lending.renew();
+        self.driver.receive_lent(&self.connection)
+    }
+
+    fn set_lent(&self, is_lent: bool) {
+        if self.connection.lent.swap(is_lent, Ordering::SeqCst) != is_lent {
             self.connection.request_flush();
         }
-    }
-}
-
-/// Sets the flag that callers receive until it is dropped, because the task may be aborted at any
-/// time.
-#[cfg(target_os = "linux")]
-struct CallersReceiveScope<'a>(&'a AtomicBool);
-
-#[cfg(target_os = "linux")]
-impl CallersReceiveScope<'_> {
-    fn new(callers_receive: &AtomicBool) -> CallersReceiveScope<'_> {
-        callers_receive.store(true, Ordering::SeqCst);
-        CallersReceiveScope(callers_receive)
-    }
-}
-
-#[cfg(target_os = "linux")]
-impl Drop for CallersReceiveScope<'_> {
-    fn drop(&mut self) {
-        self.0.store(false, Ordering::SeqCst);
     }
 }
 
@@ -416,6 +356,11 @@ async fn tick(driver: Arc<SessionDriver>) {
             && tokio::time::timeout(Duration::from_millis(pause_ms), earlier).await.is_ok()
         {
             continue;
+        }
+        // A response that a stalled borrower has not read must not count as a timeout.
+        let connections: Vec<_> = lock(&driver.state).connections.values().cloned().collect();
+        for connection in connections.iter().filter(|c| c.lent.load(Ordering::SeqCst)) {
+            driver.receive_lent(connection);
         }
         driver.drive_state(|state, now_ms| {
             state.calls.session.tick(now_ms);
@@ -464,21 +409,31 @@ async fn serve_until_lost(
         }
     });
     let mut watch = connection.socket.watch().map_err(broken)?;
+    let mut offered = None;
     loop {
+        if offered.is_none() && connection.answered.load(Ordering::Relaxed) {
+            let source = LendableConnection {
+                driver: Arc::clone(driver),
+                connection: Arc::clone(&connection),
+            };
+            offered = Some(driver.lending.offer(Arc::new(source)));
+        }
+        if connection.lent.load(Ordering::SeqCst) {
+            // Otherwise the runtime would wake its thread for everything that the borrower reads.
+            drop(watch);
+            while connection.lent.load(Ordering::SeqCst) {
+                connection.flush_requested().await;
+                driver.flush(&connection);
+            }
+            watch = connection.socket.watch().map_err(broken)?;
+        }
         let flush_requested = connection.flush_requested();
         let Some(readable) = unless_first(flush_requested, watch.readable()).await else {
             driver.flush(&connection);
             continue;
         };
         let readable = readable.map_err(broken)?;
-        let Some(received) = connection.try_lock_received() else {
-            // Otherwise the runtime would wake its thread for everything that callers receive.
-            drop(watch);
-            driver.let_callers_receive(&connection).await;
-            watch = connection.socket.watch().map_err(broken)?;
-            continue;
-        };
-        match driver.receive(&connection, received) {
+        match driver.receive(&connection) {
             // Lets other tasks run on this thread, however much arrives.
             Ok(true) => consume_budget().await,
             Ok(false) => readable.clear(),

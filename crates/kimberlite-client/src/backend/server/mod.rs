@@ -124,7 +124,8 @@ impl ServerBackend {
         request: Request,
         timeout: Duration,
     ) -> Result<(Response, ServerResponseStream), Error> {
-        let operation = request.operation().name();
+        let (operation, is_endless) =
+            (request.operation().name(), request.operation().is_endless());
         let mut call = self.begin(|calls, response, now_ms| {
             let (payload, kind) = (Bytes::new(), CallKind::Stream);
             calls.call(
@@ -141,11 +142,11 @@ impl ServerBackend {
             if let Poll::Ready(body) = response.poll_body(context) {
                 return Poll::Ready(Some(body));
             }
-            self.driver.await_response();
+            self.driver.await_response(&mut call.waiter, is_endless);
             timer.poll(context).map(|fired| fired.err().map(Err))
         });
         match body.await {
-            Some(Ok(body)) => Ok((body, ServerResponseStream { call })),
+            Some(Ok(body)) => Ok((body, ServerResponseStream { call, is_endless })),
             Some(Err(e)) => {
                 call.ended = true;
                 Err(e)
@@ -178,7 +179,7 @@ impl ServerBackend {
         let response = Arc::new(ResponseBuffer::default());
         let filled = Arc::clone(&response);
         let id = self.driver.drive(|calls, now_ms| begin(calls, filled, now_ms));
-        InFlightCall { driver: Arc::clone(&self.driver), id, response, ended: false }
+        InFlightCall { driver: Arc::clone(&self.driver), id, response, ended: false, waiter: None }
     }
 
     /// Ends every pending call with CLOSED, and waits until the sockets are closed.
@@ -249,6 +250,8 @@ struct InFlightCall {
     response: Arc<ResponseBuffer>,
     /// The session has ended the call, so there is nothing to cancel.
     ended: bool,
+    /// Who last waited for the response.
+    waiter: Option<usize>,
 }
 
 impl InFlightCall {
@@ -263,7 +266,7 @@ impl InFlightCall {
             }
             let result = response.poll_result(context);
             if result.is_pending() {
-                self.driver.await_response();
+                self.driver.await_response(&mut self.waiter, false);
             }
             result
         })
@@ -275,7 +278,11 @@ impl InFlightCall {
 
 impl Drop for InFlightCall {
     fn drop(&mut self) {
-        if !self.ended && !process::is_forked() {
+        if process::is_forked() {
+            return;
+        }
+        self.driver.end_wait(self.waiter);
+        if !self.ended {
             self.driver.drive(|calls, now_ms| calls.abandon(self.id, now_ms));
         }
     }
@@ -284,6 +291,7 @@ impl Drop for InFlightCall {
 /// The payload of a response as a server sends it.
 pub(crate) struct ServerResponseStream {
     call: InFlightCall,
+    is_endless: bool,
 }
 
 impl ServerResponseStream {
@@ -293,9 +301,12 @@ impl ServerResponseStream {
     ) -> Poll<Option<Result<Bytes, Error>>> {
         let polled = self.call.response.poll_chunk(context);
         if polled.is_pending() {
-            self.call.driver.await_response();
+            self.call.driver.await_response(&mut self.call.waiter, self.is_endless);
         }
         self.call.ended |= matches!(polled, Poll::Ready(None | Some(Err(_))));
+        if self.call.ended {
+            self.call.driver.end_wait(self.call.waiter.take());
+        }
         polled
     }
 

@@ -21,13 +21,11 @@ pub(super) enum Routed {
 pub(crate) struct SessionCalls {
     pub(crate) session: Session,
     responses: HashMap<CallId, Arc<ResponseBuffer>>,
-    /// How many calls in a row began while no other was in flight.
-    sequential_calls: u32,
 }
 
 impl SessionCalls {
     pub(super) fn new(session: Session) -> SessionCalls {
-        SessionCalls { session, responses: HashMap::new(), sequential_calls: 0 }
+        SessionCalls { session, responses: HashMap::new() }
     }
 
     pub(super) fn call(
@@ -38,8 +36,6 @@ impl SessionCalls {
         call: Call,
         now_ms: u64,
     ) -> CallId {
-        let is_alone = self.responses.is_empty();
-        self.sequential_calls = if is_alone { self.sequential_calls.saturating_add(1) } else { 0 };
         let id = self.session.call_named(actor, stream, call, now_ms);
         self.responses.insert(id, response);
         id
@@ -87,14 +83,6 @@ impl SessionCalls {
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn len(&self) -> usize {
         self.responses.len()
-    }
-
-    /// Whether a single caller makes one call after the other.
-    #[cfg(target_os = "linux")]
-    pub(super) fn are_sequential(&self) -> bool {
-        /// After this many calls, the next one is expected to be sequential too.
-        const EXPECTED_FROM: u32 = 8;
-        self.responses.len() == 1 && self.sequential_calls >= EXPECTED_FROM
     }
 
     /// Hands an action of the session to the call that it concerns, if it concerns one.

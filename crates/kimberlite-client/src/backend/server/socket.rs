@@ -3,7 +3,7 @@
 use std::io::{self, IoSlice};
 use std::net::Shutdown;
 use std::net::TcpStream;
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::AsRawFd;
 use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
@@ -50,6 +50,10 @@ impl Socket {
         Ok(received)
     }
 
+    pub(super) fn descriptor(&self) -> i32 {
+        self.tcp.as_raw_fd()
+    }
+
     pub(super) fn watch(&self) -> io::Result<Watch> {
         register(Arc::clone(&self.tcp), Interest::READABLE).map(Watch)
     }
@@ -86,12 +90,6 @@ fn register(tcp: Arc<TcpStream>, interest: Interest) -> io::Result<AsyncFd<Arc<T
     // SAFETY: the registered value keeps the socket open until it is deregistered.
     let registered = unsafe { AsyncFd::register_with_interest(tcp, interest) };
     registered.map_err(|e| e.into_parts().1)
-}
-
-impl AsFd for Socket {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.tcp.as_fd()
-    }
 }
 
 impl Watch {

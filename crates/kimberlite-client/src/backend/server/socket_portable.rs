@@ -28,6 +28,11 @@ impl Socket {
         self.0.try_read_buf(buffer)
     }
 
+    /// No poller can watch this socket.
+    pub(super) fn descriptor(&self) -> i32 {
+        -1
+    }
+
     pub(super) fn watch(&self) -> io::Result<Watch> {
         Ok(Watch(Arc::clone(&self.0)))
     }
