@@ -416,6 +416,12 @@ struct ArrowArrayStream {
 #define KMB_APPEND_WITH_KEY 4
 
 /**
+ * KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append
+ * consumes. Not for transactions.
+ */
+#define KMB_APPEND_FROM_BUFFER 8
+
+/**
  * KmbDetail flag: a retry may succeed and cannot create duplicates.
  */
 #define KMB_DETAIL_RETRYABLE 1
@@ -2151,6 +2157,19 @@ KmbError kmb_append_with_key(KmbClient *client,
 void kmb_blocks_free(KmbBlocks *blocks);
 
 /**
+ * Reserves or releases a buffer for the data of one append. With KMB_APPEND_FROM_BUFFER, the
+ * append sends the buffer instead of a copy, unless the batch is small. After the append, even a
+ * failed one, do not access the buffer until you have reserved it again. It can be released while
+ * the append is pending.
+ *
+ * capacity: the size in bytes, at most 64 MiB; 0 releases the buffer. buffer_inout: holds NULL or
+ * the previous buffer, and receives one with unspecified contents, or NULL after a release. The
+ * address stays the same if the buffer is large enough and no append still uses it; otherwise the
+ * previous buffer is released.
+ */
+KmbError kmb_buffer_reserve(size_t capacity, uint8_t **buffer_inout, KmbDetail **detail_out);
+
+/**
  * Cancels an operation without waiting. Its completion arrives on the queue with CANCELLED; for an
  * append that was already sent, the detail has the retry key. Does nothing if the operation is
  * unknown or has finished.
@@ -2889,6 +2908,18 @@ KmbError kmb_queue_close(KmbQueue *queue, KmbDetail **detail_out);
 KmbError kmb_queue_fd(KmbQueue *queue, int32_t *fd_out, KmbDetail **detail_out);
 
 /**
+ * Like kmb_queue_fd, but lets an event loop receive responses itself, which saves a thread switch
+ * per call. On Linux, the descriptor is also readable when a server has sent data. kmb_queue_poll
+ * then processes that data, and may return no completion. The library's threads take over whenever
+ * another caller waits for the same client, and within 40 ms if the loop stops polling. The queue
+ * must not have a callback.
+ *
+ * fd_out: receives the descriptor, which belongs to the queue. Watch it level-triggered, and stop
+ * watching it before kmb_queue_close.
+ */
+KmbError kmb_queue_loop_fd(KmbQueue *queue, int32_t *fd_out, KmbDetail **detail_out);
+
+/**
  * Creates a completion queue.
  *
  * with_fd: whether it has a descriptor for poll, epoll, kqueue or an event loop. queue_out:
@@ -3524,9 +3555,9 @@ KmbError kmb_submit_reader_next(KmbReader *reader,
                                 KmbDetail **detail_out);
 
 /**
- * Submits kmb_stream_append. The data is copied before this returns, and one thread's appends to a
- * stream commit in submission order. The completion's values: first offset, position, commit time
- * in nanoseconds.
+ * Submits kmb_stream_append. The data is copied or consumed before this returns, and one thread's
+ * appends to a stream commit in submission order. The completion's values: first offset, position,
+ * commit time in nanoseconds.
  */
 KmbError kmb_submit_stream_append(KmbClient *client,
                                   KmbQueue *queue,

@@ -73,15 +73,20 @@ func (c *Client) append(
 ) (AppendResult, error) {
 	settings, err := combine(options)
 	if err != nil {
+		events.release()
 		return AppendResult{}, err
 	}
 	call, err := c.beginTraced(ctx,
 		TracedCall{Operation: "append", Stream: stream, Events: events.count})
 	if err != nil {
+		events.release()
 		return AppendResult{}, err
 	}
 	defer call.Release()
 	injectTraceContext(call, events, &settings)
+	if events.isInSendBuffer() {
+		settings.native.Flags |= native.AppendFromBuffer
+	}
 	appending := &c.connected().appending
 	appending.RLock()
 	defer appending.RUnlock()

@@ -161,3 +161,18 @@ func TestCloudEventsOfBadInput(t *testing.T) {
 		t.Errorf("%s: %v", line, err)
 	}
 }
+
+// A large batch, which is packed into the library's memory, keeps its data and attributes.
+func TestLargeBatch(t *testing.T) {
+	events := make([]kimberlite.NewEvent, 900)
+	for i := range events {
+		events[i] = created
+		events[i].Data, events[i].EventID = fmt.Appendf(nil, "event %d", i), fmt.Sprint(i)
+	}
+	read := stored(t, events...)
+	for i, event := range events {
+		if got := read[i].ToNewEvent(); !reflect.DeepEqual(got, event) {
+			t.Fatalf("event %d is %v", i, got)
+		}
+	}
+}

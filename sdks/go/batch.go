@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -13,15 +14,17 @@ import (
 // batch is a batch of events, packed for the library: the data of each, then a column of values for
 // each attribute in the set.
 type batch struct {
-	// data is the buffer, or the caller's only event.
+	// data is one of the buffers, or the caller's only event.
 	data       []byte
 	lengths    []uint32
 	count      int
 	attributes uint32
 	buffer     []byte
+	// sendBuffer is the address of the library's buffer for a large batch, or 0.
+	sendBuffer uintptr
 }
 
-// batches can be reused, because the library copies the events before the submission returns.
+// batches can be reused, because the library needs no Go memory after the submission returns.
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
 // keptBytes is the size up to which a batch is reused; keeping a larger one would waste memory.
@@ -33,8 +36,30 @@ func newBatch(count int) *batch {
 	return b
 }
 
+// sendBufferBytes is the size from which the library sends its own buffer without copying it.
+const sendBufferBytes = 16 << 10
+
+// reserve returns memory for the packed events. If the library has none, the append reports why.
+func (b *batch) reserve(size int) []byte {
+	if size >= sendBufferBytes && native.Load() == nil &&
+		native.BufferReserve(uintptr(size), &b.sendBuffer, nil) == 0 {
+		return native.Slice[byte](b.sendBuffer, uintptr(size))
+	}
+	b.buffer = slices.Grow(b.buffer, size)
+	return b.buffer[:size]
+}
+
+// isInSendBuffer is false for small batches, and after tracing has rewritten the data.
+func (b *batch) isInSendBuffer() bool {
+	return b.sendBuffer != 0 && unsafe.SliceData(b.data) == native.At[byte](b.sendBuffer)
+}
+
+// release must be called exactly once, because the garbage collector does not free a send buffer.
 func (b *batch) release() {
 	b.data = nil
+	if b.sendBuffer != 0 {
+		native.BufferReserve(0, &b.sendBuffer, nil)
+	}
 	if cap(b.buffer) <= keptBytes {
 		batches.Put(b)
 	}
@@ -59,11 +84,11 @@ func packData(events [][]byte) *batch {
 		b.data = events[0]
 		return b
 	}
-	data, end := slices.Grow(b.buffer, total)[:total], 0
+	data, end := b.reserve(total), 0
 	for _, event := range events {
 		end += copy(data[end:], event)
 	}
-	b.data, b.buffer = data, data
+	b.data = data
 	return b
 }
 
@@ -79,10 +104,10 @@ func packEvents(events []NewEvent) (*batch, error) {
 		}
 	}
 	b := newBatch(len(events))
-	b.buffer = slices.Grow(b.buffer, data+types+subjects+ids+times+metadata)[:data]
+	b.data = b.reserve(data + types + subjects + ids + times + metadata)[:data]
 	// The columns are views of both slices, which must not move.
 	b.lengths = slices.Grow(b.lengths, maxColumns*len(events))
-	dataColumn := column{data: b.buffer, lengths: b.nextLengths()}
+	dataColumn := column{data: b.data, lengths: b.nextLengths()}
 	typeColumn := b.nextColumn(native.AttributeType, types)
 	subjectColumn := b.nextColumn(native.AttributeSubject, subjects)
 	idColumn := b.nextColumn(native.AttributeEventID, ids)
@@ -96,8 +121,11 @@ func packEvents(events []NewEvent) (*batch, error) {
 		put(&idColumn, i, e.EventID)
 		put(&metadataColumn, i, e.Metadata)
 	}
-	b.data = b.buffer
-	return b, timeColumn.putTimes(events)
+	if err := timeColumn.putTimes(events); err != nil {
+		b.release()
+		return nil, err
+	}
+	return b, nil
 }
 
 const maxColumns = 6
@@ -115,9 +143,9 @@ func (b *batch) nextColumn(attribute, size int) column {
 		return column{}
 	}
 	b.attributes |= 1 << attribute
-	start := len(b.buffer)
-	b.buffer = b.buffer[:start+size]
-	return column{data: b.buffer[start:], lengths: b.nextLengths()}
+	start := len(b.data)
+	b.data = b.data[:start+size]
+	return column{data: b.data[start:], lengths: b.nextLengths()}
 }
 
 // put stores an event's value, unless the batch does not have the column.

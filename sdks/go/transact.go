@@ -73,6 +73,7 @@ func (c *Client) TransactWith(
 	}
 	call, err := c.beginTraced(ctx, TracedCall{Operation: "transact", Events: events.count})
 	if err != nil {
+		events.release()
 		return TransactResult{}, err
 	}
 	defer call.Release()

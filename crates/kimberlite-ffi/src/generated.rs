@@ -333,6 +333,10 @@ pub const KMB_APPEND_IDEMPOTENT: u32 = 2;
 /// KmbAppendOptions flag: key_producer_id and key_sequence are set.
 pub const KMB_APPEND_WITH_KEY: u32 = 4;
 
+/// KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append
+/// consumes. Not for transactions.
+pub const KMB_APPEND_FROM_BUFFER: u32 = 8;
+
 /// KmbDetail flag: a retry may succeed and cannot create duplicates.
 pub const KMB_DETAIL_RETRYABLE: u32 = 1;
 

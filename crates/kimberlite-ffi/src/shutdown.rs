@@ -7,6 +7,7 @@ use crate::detail::KmbDetail;
 use crate::library::log;
 use crate::numbers::KmbError;
 use crate::objects::{cursor, reader, subscription};
+use crate::streams::trim_send_buffers;
 use crate::{client, queue};
 
 /// Closes every client within timeout_ms, and every queue, reader, cursor, subscription and options
@@ -27,6 +28,7 @@ pub unsafe extern "C" fn kmb_shutdown(
         client::free_all_options();
         log::stop();
         trim_page_pool();
+        trim_send_buffers();
         closed
     })
 }

@@ -45,6 +45,8 @@ pub mod constant {
     pub const APPEND_IDEMPOTENT: u32 = 2;
     /// KmbAppendOptions flag: key_producer_id and key_sequence are set.
     pub const APPEND_WITH_KEY: u32 = 4;
+    /// KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions.
+    pub const APPEND_FROM_BUFFER: u32 = 8;
     /// KmbDetail flag: a retry may succeed and cannot create duplicates.
     pub const DETAIL_RETRYABLE: u32 = 1;
     /// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events.

@@ -80,7 +80,7 @@ impl World {
             let (stream_id, since_offset) = (stream_id(input), input.number());
             conditions.push(KmbSubjectCondition { stream_id, since_offset, subject, subject_len });
         }
-        let (flags, shape) = (input.below(9) as u32, input.u8());
+        let (flags, shape) = (input.below(17) as u32, input.u8());
         let has = |flag| flags & flag != 0 || shape == 250;
         let key = if has(KMB_APPEND_WITH_KEY) { self.key(input) } else { (0, 0) };
         let (stream_name, stream_name_len) = match shape {
@@ -111,6 +111,17 @@ impl World {
         let Packed { data, data_len: len, lens, count, attributes: set } =
             Packed::new(&mut self.arena, count, input);
         let options = self.append_options(set, input);
+        let mut buffer = std::ptr::null_mut();
+        let flags = options.as_ref().map_or(0, |(options, _)| options.flags);
+        if flags & KMB_APPEND_FROM_BUFFER != 0 && !data.is_null() {
+            self.called(|detail| unsafe { kmb_buffer_reserve(len, &raw mut buffer, detail) });
+        }
+        let data = if buffer.is_null() {
+            data
+        } else {
+            unsafe { buffer.copy_from_nonoverlapping(data, len) };
+            buffer.cast_const()
+        };
         let appended: Option<KmbAppended> = self.either(
             submit,
             input,
@@ -149,6 +160,7 @@ impl World {
                 }
             },
         );
+        self.called(|detail| unsafe { kmb_buffer_reserve(0, &raw mut buffer, detail) });
         if let Some(appended) = appended {
             assert_eq!(appended.count as usize, count, "another number of events");
         }

@@ -94,6 +94,9 @@ export const APPEND_IDEMPOTENT = 2;
 /** KmbAppendOptions flag: key_producer_id and key_sequence are set. */
 export const APPEND_WITH_KEY = 4;
 
+/** KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions. */
+export const APPEND_FROM_BUFFER = 8;
+
 /** KmbDetail flag: a retry may succeed and cannot create duplicates. */
 export const DETAIL_RETRYABLE = 1;
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use kimberlite_client::{AppendOptions, Appended, Stop};
 use kimberlite_wire::{Attribute, CompletionKind, Error, EventBatch, limit};
 
-use super::append_options::{KmbAppendOptions, read_append_options};
+use super::append_options::{KmbAppendOptions, Packing, read_append_options};
+use super::send_buffer::take_batch;
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
 use crate::boundary::stream_argument::StreamArgument;
@@ -87,8 +88,26 @@ pub(crate) unsafe fn packed_batch(
     count: usize,
     attributes: u32,
 ) -> Result<EventBatch, Error> {
+    let packing = Packing { attributes, in_send_buffer: false };
+    // SAFETY: the caller's promise.
+    unsafe { read_batch(data, data_len, lens, count, packing) }
+}
+
+/// # Safety
+/// As kmb_stream_append says.
+unsafe fn read_batch(
+    data: *const u8,
+    data_len: usize,
+    lens: *const u32,
+    count: usize,
+    Packing { attributes, in_send_buffer }: Packing,
+) -> Result<EventBatch, Error> {
     bounded("the number of events", count, limit::BATCH_EVENTS)?;
     let count = count * (1 + Attribute::of_set(attributes)?.count());
+    if in_send_buffer {
+        // SAFETY: the caller's promise.
+        return take_batch(data, data_len, unsafe { slice("lens", lens, count)? }, attributes);
+    }
     // SAFETY: the caller's promise.
     let (data, lens) = unsafe { (slice("data", data, data_len)?, slice("lens", lens, count)?) };
     EventBatch::from_columns(data, lens, attributes)
@@ -117,16 +136,16 @@ pub unsafe extern "C" fn kmb_stream_append(
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
         let call = BlockingCall::new(appended_out).with_options(call)?;
-        let (stream, options, attributes) = read_append_options(stream_id, options)?;
+        let (stream, options, packing) = read_append_options(stream_id, options)?;
         let client = client::get(client)?;
-        let events = packed_batch(data, data_len, lens, count, attributes)?;
+        let events = read_batch(data, data_len, lens, count, packing)?;
         append(call, client, stream, events, options)
     })
 }
 
-/// Submits kmb_stream_append. The data is copied before this returns, and one thread's appends to a
-/// stream commit in submission order. The completion's values: first offset, position, commit time
-/// in nanoseconds.
+/// Submits kmb_stream_append. The data is copied or consumed before this returns, and one thread's
+/// appends to a stream commit in submission order. The completion's values: first offset, position,
+/// commit time in nanoseconds.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_submit_stream_append(
     client: *mut KmbClient,
@@ -145,9 +164,9 @@ pub unsafe extern "C" fn kmb_submit_stream_append(
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        let (stream, options, attributes) = read_append_options(stream_id, options)?;
+        let (stream, options, packing) = read_append_options(stream_id, options)?;
         let client = client::get(client)?;
-        let events = packed_batch(data, data_len, lens, count, attributes)?;
+        let events = read_batch(data, data_len, lens, count, packing)?;
         append(call, client, stream, events, options)
     })
 }

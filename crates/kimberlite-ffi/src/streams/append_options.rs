@@ -10,7 +10,8 @@ use crate::boundary::arguments::{bounded, slice, text};
 use crate::boundary::sized::read_sized;
 use crate::boundary::stream_argument::StreamArgument;
 use crate::generated::{
-    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT, KMB_APPEND_WITH_KEY,
+    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_FROM_BUFFER, KMB_APPEND_IDEMPOTENT,
+    KMB_APPEND_WITH_KEY,
 };
 
 /// Requires that a stream has no event with a subject at or after an offset.
@@ -58,6 +59,12 @@ pub struct KmbAppendOptions {
     pub stream_name_len: usize,
 }
 
+/// How the caller has packed the events.
+pub(super) struct Packing {
+    pub(super) attributes: u32,
+    pub(super) in_send_buffer: bool,
+}
+
 /// Returns a transaction's options and the set of attributes.
 ///
 /// # Safety
@@ -66,23 +73,28 @@ pub(super) unsafe fn read_transact_options(
     options: *const KmbAppendOptions,
 ) -> Result<(AppendOptions, u32), Error> {
     // SAFETY: the caller guarantees it.
-    let (StreamArgument::Id(_), options, attributes) =
-        (unsafe { read_append_options(0, options)? })
+    let (StreamArgument::Id(_), options, packing) = (unsafe { read_append_options(0, options)? })
     else {
         return Err(Error::invalid("options.stream_name is set; a transaction takes stream ids"));
     };
-    Ok((options, attributes))
+    if packing.in_send_buffer {
+        return Err(Error::invalid("a transaction does not accept KMB_APPEND_FROM_BUFFER"));
+    }
+    Ok((options, packing.attributes))
 }
 
-/// Returns the stream, the options and the set of attributes.
+/// Returns the stream, the options and the packing.
 ///
 /// # Safety
 /// The pointer must be NULL or valid for reading, as [`KmbAppendOptions`] describes.
 pub(super) unsafe fn read_append_options(
     stream_id: u64,
     options: *const KmbAppendOptions,
-) -> Result<(StreamArgument, AppendOptions, u32), Error> {
-    let flags = KMB_APPEND_EXPECT_OFFSET | KMB_APPEND_IDEMPOTENT | KMB_APPEND_WITH_KEY;
+) -> Result<(StreamArgument, AppendOptions, Packing), Error> {
+    let flags = KMB_APPEND_EXPECT_OFFSET
+        | KMB_APPEND_IDEMPOTENT
+        | KMB_APPEND_WITH_KEY
+        | KMB_APPEND_FROM_BUFFER;
     // SAFETY: the caller guarantees it.
     let given = unsafe { read_sized(options, flags)? };
     if given.reserved != 0 {
@@ -115,5 +127,6 @@ pub(super) unsafe fn read_append_options(
     // SAFETY: the caller guarantees it.
     let stream =
         unsafe { StreamArgument::new(stream_id, given.stream_name, given.stream_name_len)? };
-    Ok((stream, options, given.attributes))
+    let in_send_buffer = given.flags & KMB_APPEND_FROM_BUFFER != 0;
+    Ok((stream, options, Packing { attributes: given.attributes, in_send_buffer }))
 }

@@ -4,6 +4,7 @@ mod append;
 mod append_compatibility;
 mod append_options;
 mod blocks;
+mod send_buffer;
 mod transact;
 mod verification;
 
@@ -16,6 +17,7 @@ pub use append::*;
 pub use append_compatibility::*;
 pub use append_options::*;
 pub use blocks::*;
+pub use send_buffer::*;
 pub use transact::*;
 pub use verification::*;
 

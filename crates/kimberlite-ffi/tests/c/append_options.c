@@ -137,7 +137,7 @@ static void stream_names(Way w) {
 static void bad_options(Way w) {
   uint64_t s = stream_for(w.client, own_name(w, "bad options"));
   REJECTED(INVALID_ARGUMENT, "size", append, options.size = 0);
-  REJECTED(INVALID_ARGUMENT, "flags", append, options.flags = 8);
+  REJECTED(INVALID_ARGUMENT, "flags", append, options.flags = 1u << 31);
   REJECTED(INVALID_ARGUMENT, "reserved", append, options.reserved = 1);
   REJECTED(INVALID_ARGUMENT, "KMB_APPEND_EXPECT_OFFSET", append, options.expected_offset = 1);
   REJECTED(INVALID_ARGUMENT, "KMB_APPEND_WITH_KEY", append, options.key_sequence = 1);
@@ -153,10 +153,65 @@ static void bad_options(Way w) {
   CHECK(OK(append(w, s, "a", NULL, DETAIL)) && offset == 0);
 }
 
+enum { EVENTS = 500, EVENT_BYTES = 99, BUFFER_BYTES = EVENTS * (EVENT_BYTES + 1), BATCHES = 8 };
+
+/* Refilling or releasing a buffer never changes the events of a pending append. */
+static void send_buffers(Way w) {
+  uint64_t s = stream_for(w.client, own_name(w, "buffers"));
+  KmbAppendOptions options = defaults;
+  options.flags = KMB_APPEND_FROM_BUFFER;
+  options.attributes = 1u << KMB_ATTRIBUTE_SUBJECT;
+  uint32_t lens[2 * EVENTS];
+  for (int i = 0; i < 2 * EVENTS; i++) lens[i] = i < EVENTS ? EVENT_BYTES : 1;
+  uint8_t *buffer = NULL;
+  for (int i = 0; i < BATCHES; i++) {
+    KmbAppended done;
+    OK(kmb_buffer_reserve(BUFFER_BYTES, &buffer, DETAIL));
+    memset(buffer, 'a' + i, BUFFER_BYTES);
+    OK(w.is_submitted ? kmb_submit_stream_append(w.client, w.queue, s, buffer, BUFFER_BYTES, lens,
+                                                 EVENTS, &options, NULL, 1, NULL, DETAIL)
+                      : kmb_stream_append(w.client, s, buffer, BUFFER_BYTES, lens, EVENTS, &options,
+                                          NULL, &done, DETAIL));
+  }
+  CHECK(OK(kmb_buffer_reserve(0, &buffer, DETAIL)) && buffer == NULL);
+  for (int i = 0; i < BATCHES && w.is_submitted; i++) OK(completed(w, KMB_OK, DETAIL));
+  for (int i = 0; i < BATCHES; i++) {
+    static uint8_t wanted[EVENTS * EVENT_BYTES];
+    memset(wanted, 'a' + i, sizeof wanted);
+    KmbPage *page = NULL;
+    OK(kmb_read_page(w.client, s, (uint64_t)i * EVENTS, EVENTS, 0, NULL, &page, DETAIL));
+    CHECK(page->count == EVENTS && memcmp(page->data, wanted, sizeof wanted) == 0);
+    kmb_page_free(page);
+  }
+}
+
+static void bad_buffers(Way w) {
+  uint64_t s = stream_for(w.client, own_name(w, "bad buffers"));
+  REJECTED(INVALID_ARGUMENT, "kmb_buffer_reserve", append, options.flags = KMB_APPEND_FROM_BUFFER);
+  REJECTED(INVALID_ARGUMENT, "transaction", transact_one, options.flags = KMB_APPEND_FROM_BUFFER);
+  KmbAppendOptions options = {.size = sizeof options, .flags = KMB_APPEND_FROM_BUFFER};
+  uint8_t *buffer = NULL;
+  NULLED("buffer_inout", kmb_buffer_reserve(1, NULL, DETAIL));
+  NAMES(KMB_ERR_LIMIT_EXCEEDED, "capacity", kmb_buffer_reserve(SIZE_MAX, &buffer, DETAIL));
+  OK(kmb_buffer_reserve(2, &buffer, DETAIL));
+  uint8_t *first = memcpy(buffer, "a", 2);
+  OK(append(w, s, (char *)buffer, &options, DETAIL));
+  KmbAppended done;
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "already",
+        kmb_stream_append(w.client, s, buffer, 1, ones, 1, &options, NULL, &done, DETAIL));
+  CHECK(OK(kmb_buffer_reserve(2, &buffer, DETAIL)) && buffer == first);
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "data_len",
+        kmb_stream_append(w.client, s, buffer, SIZE_MAX, ones, 1, &options, NULL, &done, DETAIL));
+  OK(kmb_buffer_reserve(0, &buffer, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "released", kmb_buffer_reserve(0, &first, DETAIL));
+}
+
 /* Each option takes effect, and invalid options append nothing. */
 void test_append_options(const Backend *backend) {
   both_ways(backend, offsets_and_keys);
   both_ways(backend, ids_and_subjects);
   both_ways(backend, stream_names);
   both_ways(backend, bad_options);
+  both_ways(backend, send_buffers);
+  both_ways(backend, bad_buffers);
 }

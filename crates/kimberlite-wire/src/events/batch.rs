@@ -1,5 +1,7 @@
 //! The events of one append: packs them, and checks them against the limits.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::packed::{PackedError, PackedEvents};
@@ -53,36 +55,45 @@ impl EventBatch {
     /// Like [`EventBatch::from_packed`], where `data` and `lens` go on with a value for every event
     /// of each attribute in the set `attributes`, in the order of their numbers.
     pub fn from_columns(data: &[u8], lens: &[u32], attributes: u32) -> Result<EventBatch, Error> {
-        let (given, columns) =
-            (Attribute::of_set(attributes)?, 1 + attributes.count_ones() as usize);
-        let sum = |lens: &[u32]| lens.iter().map(|len| u64::from(*len)).sum::<u64>();
-        if sum(lens) != data.len() as u64 {
-            let detail = format!("lens add up to {} bytes, but data has {}", sum(lens), data.len());
-            return Err(Error::invalid(detail));
-        }
-        if !lens.len().is_multiple_of(columns) {
-            let detail =
-                format!("lens has {} elements, but each event needs {columns}", lens.len());
-            return Err(Error::invalid(detail));
-        }
-        let count = lens.len() / columns;
-        let data_lens = lens[..count].iter().map(|len| u64::from(*len));
-        let mut sizes = BatchSizes::of_data(data_lens.clone())?;
-        let column = |number: usize| {
-            let mut rest = &data[sum(&lens[..number * count]) as usize..];
-            lens[number * count..][..count].iter().map(move |len| {
-                let value;
-                (value, rest) = rest.split_at(*len as usize);
-                value
-            })
-        };
-        for (attribute, number) in given.clone().zip(1..) {
-            sizes.add_column(attribute, column(number))?;
-        }
-        let mut payload = sizes.ends(data_lens);
+        let sizes = BatchSizes::of_columns(data, lens, attributes)?;
+        let mut payload = sizes.ends(lens[..sizes.count].iter().map(|len| u64::from(*len)));
         payload.extend_from_slice(&data[..sizes.data_bytes]);
-        given.zip(1..).for_each(|(attribute, n)| write_column(&mut payload, attribute, column(n)));
-        Ok(EventBatch::checked(count, payload, sizes.value_bytes))
+        sizes.write_columns(&mut payload, data, lens, attributes)?;
+        Ok(EventBatch::checked(sizes.count, payload, sizes.value_bytes))
+    }
+
+    /// Like [`EventBatch::from_columns`] for `buffer[range]`, but builds the payload in the buffer.
+    /// That needs 4 bytes per event before the range, and room for the attributes' codes after it;
+    /// otherwise the events are copied.
+    pub fn from_buffer(
+        mut buffer: impl AsRef<[u8]> + AsMut<[u8]> + Send + 'static,
+        range: Range<usize>,
+        lens: &[u32],
+        attributes: u32,
+    ) -> Result<EventBatch, Error> {
+        let bytes = buffer.as_mut();
+        let data = bytes
+            .get(range.clone())
+            .ok_or_else(|| Error::invalid("range is outside the buffer"))?;
+        let sizes = BatchSizes::of_columns(data, lens, attributes)?;
+        let Some(start) = range.start.checked_sub(4 * sizes.count) else {
+            return EventBatch::from_columns(data, lens, attributes);
+        };
+        let mut section = Vec::with_capacity(sizes.max_section_bytes());
+        sizes.write_columns(&mut section, data, lens, attributes)?;
+        let end = range.start + sizes.data_bytes + section.len();
+        if end > bytes.len() {
+            return EventBatch::from_columns(data, lens, attributes);
+        }
+        bytes[end - section.len()..end].copy_from_slice(&section);
+        let mut event_end = 0;
+        for (slot, len) in bytes[start..range.start].as_chunks_mut().0.iter_mut().zip(lens) {
+            event_end += len;
+            *slot = u32::to_le_bytes(event_end);
+        }
+        let payload = Bytes::from_owner(buffer).slice(start..end);
+        let (count, crc) = (sizes.count as u32, crc32c::crc32c(&payload));
+        Ok(EventBatch { count, crc, payload, value_bytes: sizes.value_bytes })
     }
 
     /// The events of these batches as one. Fails as [`EventBatch::from_events`] does.
@@ -207,6 +218,45 @@ impl BatchSizes {
         Ok(BatchSizes { count, data_bytes: sum as usize, ..BatchSizes::default() })
     }
 
+    /// Validates the arguments of [`EventBatch::from_columns`].
+    fn of_columns(data: &[u8], lens: &[u32], attributes: u32) -> Result<BatchSizes, Error> {
+        let (given, columns) =
+            (Attribute::of_set(attributes)?, 1 + attributes.count_ones() as usize);
+        if sum(lens) != data.len() as u64 {
+            let detail = format!("lens add up to {} bytes, but data has {}", sum(lens), data.len());
+            return Err(Error::invalid(detail));
+        }
+        if !lens.len().is_multiple_of(columns) {
+            let detail =
+                format!("lens has {} elements, but each event needs {columns}", lens.len());
+            return Err(Error::invalid(detail));
+        }
+        let count = lens.len() / columns;
+        let mut sizes = BatchSizes::of_data(lens[..count].iter().map(|len| u64::from(*len)))?;
+        for (attribute, number) in given.zip(1..) {
+            sizes.add_column(attribute, column(data, lens, count, number))?;
+        }
+        Ok(sizes)
+    }
+
+    /// Encodes the attributes that [`BatchSizes::of_columns`] has validated.
+    fn write_columns(
+        &self,
+        out: &mut Vec<u8>,
+        data: &[u8],
+        lens: &[u32],
+        attributes: u32,
+    ) -> Result<(), Error> {
+        for (attribute, number) in Attribute::of_set(attributes)?.zip(1..) {
+            write_column(out, attribute, column(data, lens, self.count, number));
+        }
+        Ok(())
+    }
+
+    fn max_section_bytes(&self) -> usize {
+        self.attributes.count_ones() as usize * stored_bytes(self.count, 0) + self.value_bytes
+    }
+
     fn add_column<V: AsRef<[u8]>>(
         &mut self,
         attribute: Attribute,
@@ -223,9 +273,8 @@ impl BatchSizes {
 
     /// The ends of events with these lengths, with capacity for all that follows.
     fn ends(&self, lens: impl Iterator<Item = u64>) -> Vec<u8> {
-        let codes = self.attributes.count_ones() as usize * stored_bytes(self.count, 0);
         let mut payload =
-            Vec::with_capacity(4 * self.count + self.data_bytes + codes + self.value_bytes);
+            Vec::with_capacity(4 * self.count + self.data_bytes + self.max_section_bytes());
         let mut end = 0;
         for len in lens {
             end += len as u32;
@@ -233,6 +282,25 @@ impl BatchSizes {
         }
         payload
     }
+}
+
+fn sum(lens: &[u32]) -> u64 {
+    lens.iter().map(|len| u64::from(*len)).sum()
+}
+
+/// The `count` values of one column; column 0 is the events' data.
+fn column<'a>(
+    data: &'a [u8],
+    lens: &[u32],
+    count: usize,
+    number: usize,
+) -> impl Iterator<Item = &'a [u8]> {
+    let mut rest = &data[sum(&lens[..number * count]) as usize..];
+    lens[number * count..][..count].iter().map(move |len| {
+        let value;
+        (value, rest) = rest.split_at(*len as usize);
+        value
+    })
 }
 
 fn check_total(bytes: usize) -> Result<(), Error> {

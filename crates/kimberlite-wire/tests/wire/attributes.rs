@@ -225,3 +225,18 @@ fn the_largest_batch_fits_a_frame() {
     events[0].data.push(0);
     assert_eq!(EventBatch::from_events(&events).unwrap_err().code, ErrorCode::LimitExceeded);
 }
+
+/// A batch that is built in place equals a copied one, and is copied only if a margin is too small.
+#[test]
+fn a_buffer_becomes_the_payload() {
+    let (data, lens) = (b"abctypetypes", [1, 2, 4, 4, 0, 1]);
+    let set = Attribute::Type.bit() | Attribute::Subject.bit();
+    let copied = EventBatch::from_columns(data, &lens, set).unwrap();
+    for (before, after) in (0..12).flat_map(|before| (0..14).map(move |after| (before, after))) {
+        let buffer = [&vec![7; before][..], data, &vec![7; after]].concat();
+        let memory = buffer.as_ptr_range();
+        let batch = EventBatch::from_buffer(buffer, before..before + 12, &lens, set).unwrap();
+        assert_eq!(batch, copied);
+        assert_eq!(memory.contains(&batch.payload().as_ptr()), before >= 8 && after >= 10);
+    }
+}

@@ -72,6 +72,10 @@ namespace Kimberlite.Client
         /// <summary>KmbAppendOptions flag: key_producer_id and key_sequence are set.</summary>
         internal const uint AppendWithKey = 4;
 
+        /// <summary>KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents
+        /// the append consumes. Not for transactions.</summary>
+        internal const uint AppendFromBuffer = 8;
+
         /// <summary>KmbDetail flag: a retry may succeed and cannot create duplicates.</summary>
         internal const uint DetailRetryable = 1;
 
@@ -819,6 +823,16 @@ namespace Kimberlite.Client
         internal static extern void kmb_blocks_free(
             KmbBlocks* @blocks);
 
+        /// <summary>Reserves or releases a buffer for the data of one append. With
+        /// KMB_APPEND_FROM_BUFFER, the append sends the buffer instead of a copy, unless the batch
+        /// is small. After the append, even a failed one, do not access the buffer until you have
+        /// reserved it again. It can be released while the append is pending.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_buffer_reserve(
+            UIntPtr @capacity,
+            byte** @bufferInout,
+            KmbDetail** @detailOut);
+
         /// <summary>Cancels an operation without waiting. Its completion arrives on the queue with
         /// CANCELLED; for an append that was already sent, the detail has the retry key. Does
         /// nothing if the operation is unknown or has finished.</summary>
@@ -1155,6 +1169,17 @@ namespace Kimberlite.Client
         /// INVALID_ARGUMENT if the queue was created without one.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_queue_fd(
+            IntPtr @queue,
+            int* @fdOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Like kmb_queue_fd, but lets an event loop receive responses itself, which saves
+        /// a thread switch per call. On Linux, the descriptor is also readable when a server has
+        /// sent data. kmb_queue_poll then processes that data, and may return no completion. The
+        /// library's threads take over whenever another caller waits for the same client, and
+        /// within 40 ms if the loop stops polling. The queue must not have a callback.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_queue_loop_fd(
             IntPtr @queue,
             int* @fdOut,
             KmbDetail** @detailOut);
@@ -1586,9 +1611,9 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
-        /// <summary>Submits kmb_stream_append. The data is copied before this returns, and one
-        /// thread's appends to a stream commit in submission order. The completion's values: first
-        /// offset, position, commit time in nanoseconds.</summary>
+        /// <summary>Submits kmb_stream_append. The data is copied or consumed before this returns,
+        /// and one thread's appends to a stream commit in submission order. The completion's
+        /// values: first offset, position, commit time in nanoseconds.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_submit_stream_append(
             IntPtr @client,

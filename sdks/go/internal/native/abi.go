@@ -47,6 +47,8 @@ const (
 	AppendIdempotent = 0x2
 	// KmbAppendOptions flag: key_producer_id and key_sequence are set.
 	AppendWithKey = 0x4
+	// KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions.
+	AppendFromBuffer = 0x8
 	// KmbDetail flag: a retry may succeed and cannot create duplicates.
 	DetailRetryable = 0x1
 	// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events.
@@ -477,6 +479,7 @@ type Verification struct {
 const (
 	inABIVersion = iota
 	inBlocksFree
+	inBufferReserve
 	inCancel
 	inClientActingFor
 	inClientClose
@@ -518,6 +521,7 @@ const (
 	inQueryResultPosition
 	inQueueClose
 	inQueueFD
+	inQueueLoopFD
 	inQueueNew
 	inQueuePoll
 	inQueueSetQuiet
@@ -584,6 +588,7 @@ const (
 var symbols = [...]string{
 	"kmb_abi_version",
 	"kmb_blocks_free",
+	"kmb_buffer_reserve",
 	"kmb_cancel",
 	"kmb_client_acting_for",
 	"kmb_client_close",
@@ -625,6 +630,7 @@ var symbols = [...]string{
 	"kmb_query_result_position",
 	"kmb_queue_close",
 	"kmb_queue_fd",
+	"kmb_queue_loop_fd",
 	"kmb_queue_new",
 	"kmb_queue_poll",
 	"kmb_queue_set_quiet",
@@ -699,6 +705,12 @@ func ABIVersion() uint32 {
 // BlocksFree is kmb_blocks_free: Frees raw blocks. Call it only once; NULL is ignored.
 func BlocksFree(blocks uintptr) {
 	purego.SyscallN(addresses[inBlocksFree], blocks)
+}
+
+// BufferReserve is kmb_buffer_reserve: Reserves or releases a buffer for the data of one append. With KMB_APPEND_FROM_BUFFER, the append sends the buffer instead of a copy, unless the batch is small. After the append, even a failed one, do not access the buffer until you have reserved it again. It can be released while the append is pending.
+func BufferReserve(capacity uintptr, bufferInout *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inBufferReserve], capacity, uintptr(unsafe.Pointer(bufferInout)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
 }
 
 // Cancel is kmb_cancel: Cancels an operation without waiting. Its completion arrives on the queue with CANCELLED; for an append that was already sent, the detail has the retry key. Does nothing if the operation is unknown or has finished.
@@ -942,6 +954,12 @@ func QueueFD(queue uintptr, fdOut *int32, detailOut *uintptr) uint32 {
 	return uint32(r)
 }
 
+// QueueLoopFD is kmb_queue_loop_fd: Like kmb_queue_fd, but lets an event loop receive responses itself, which saves a thread switch per call. On Linux, the descriptor is also readable when a server has sent data. kmb_queue_poll then processes that data, and may return no completion. The library's threads take over whenever another caller waits for the same client, and within 40 ms if the loop stops polling. The queue must not have a callback.
+func QueueLoopFD(queue uintptr, fdOut *int32, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inQueueLoopFD], queue, uintptr(unsafe.Pointer(fdOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // QueueNew is kmb_queue_new: Creates a completion queue.
 func QueueNew(withFD bool, queueOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inQueueNew], truth(withFD), uintptr(unsafe.Pointer(queueOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1155,7 +1173,7 @@ func SubmitReaderNext(reader uintptr, queue uintptr, tag uint64, operationOut *u
 	return uint32(r)
 }
 
-// SubmitStreamAppend is kmb_submit_stream_append: Submits kmb_stream_append. The data is copied before this returns, and one thread's appends to a stream commit in submission order. The completion's values: first offset, position, commit time in nanoseconds.
+// SubmitStreamAppend is kmb_submit_stream_append: Submits kmb_stream_append. The data is copied or consumed before this returns, and one thread's appends to a stream commit in submission order. The completion's values: first offset, position, commit time in nanoseconds.
 func SubmitStreamAppend(client uintptr, queue uintptr, streamID uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, options *AppendOptions, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitStreamAppend], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)

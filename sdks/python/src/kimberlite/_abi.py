@@ -44,6 +44,8 @@ APPEND_IDEMPOTENT: Final = 2
 """KmbAppendOptions flag: if the events' ids were already appended, return the original result."""
 APPEND_WITH_KEY: Final = 4
 """KmbAppendOptions flag: key_producer_id and key_sequence are set."""
+APPEND_FROM_BUFFER: Final = 8
+"""KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions."""
 DETAIL_RETRYABLE: Final = 1
 """KmbDetail flag: a retry may succeed and cannot create duplicates."""
 DETAIL_OUTCOME_UNKNOWN: Final = 2
@@ -231,6 +233,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         ),
     ),
     ("kmb_blocks_free", None, (c_void_p,)),
+    ("kmb_buffer_reserve", c_uint32, (c_size_t, c_void_p, c_void_p)),
     ("kmb_cancel", c_uint32, (c_uint64, c_void_p)),
     (
         "kmb_client_acting_for",
@@ -371,6 +374,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_query_result_position", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_queue_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_queue_fd", c_uint32, (c_void_p, c_void_p, c_void_p)),
+    ("kmb_queue_loop_fd", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_queue_new", c_uint32, (c_bool, c_void_p, c_void_p)),
     ("kmb_queue_poll", c_uint32, (c_void_p, c_void_p, c_size_t, c_uint64, c_void_p, c_void_p)),
     ("kmb_queue_set_quiet", c_uint32, (c_void_p, c_bool, c_void_p)),

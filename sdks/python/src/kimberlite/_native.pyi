@@ -101,6 +101,13 @@ class Functions:
         blocks: Any,
         /,
     ) -> None: ...
+    def kmb_buffer_reserve(
+        self,
+        capacity: int,
+        buffer_inout: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_cancel(
         self,
         operation: int,
@@ -653,6 +660,13 @@ class Functions:
         /,
     ) -> int: ...
     def kmb_queue_fd(
+        self,
+        queue: Any,
+        fd_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_queue_loop_fd(
         self,
         queue: Any,
         fd_out: Any,

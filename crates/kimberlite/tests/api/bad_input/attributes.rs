@@ -19,6 +19,9 @@ pub fn of_wire(table: &mut Table) {
     table.refused(from_columns, "Latin-1", ErrorCode::InvalidUtf8, &["event 0's subject"], || {
         EventBatch::from_columns(b"\xe9", &[0, 1], subject)
     });
+    table.refused("EventBatch::from_buffer", "a long range", INVALID, &["range"], || {
+        EventBatch::from_buffer([0; 4], 4..5, &[1], 0)
+    });
     table.refused("Attribute::of_set", "every bit", INVALID, &["0xffffffff"], || {
         Attribute::of_set(u32::MAX).map(drop)
     });

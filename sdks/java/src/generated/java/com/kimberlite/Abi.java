@@ -101,6 +101,12 @@ final class Abi {
     static final int APPEND_WITH_KEY = 4;
 
     /**
+     * KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append
+     * consumes. Not for transactions.
+     */
+    static final int APPEND_FROM_BUFFER = 8;
+
+    /**
      * KmbDetail flag: a retry may succeed and cannot create duplicates.
      */
     static final int DETAIL_RETRYABLE = 1;
