@@ -1,9 +1,18 @@
 /** Packs events for the library, which copies them before the call returns. @internal */
 
-import { hasUtf8, text } from './arguments.js';
+import { Attribute } from './abi.js';
+import { ColumnWriter } from './column-writer.js';
 import { Limit } from './generated.js';
-import { type ColumnValue, type EventColumn, columnsOf } from './new-events.js';
-import { type Buffer, room, utf8Length } from './platform.js';
+import {
+  checkProperties,
+  isEventObject,
+  isGiven,
+  metadataOf,
+  textOf,
+  timeOf,
+  wrongValue,
+} from './new-events.js';
+import { isBytes } from './platform.js';
 import type { Data, NewEvent } from './types.js';
 
 /** The concatenated data of events, then their attributes, and the length of each. @internal */
@@ -14,42 +23,14 @@ export interface Packed {
   readonly attributes: number;
 }
 
-/**
- * Batches up to this size are packed into a buffer that is reused, because allocating a new one
- * takes longer than the copy.
- */
-const KEPT_BYTES = 1_048_576;
-const KEPT_LENGTHS = 8_192;
+/** Smaller batches reuse their array of lengths. */
+const KEPT_EVENTS = 4_096;
 
-const TIME_BYTES = BigInt64Array.BYTES_PER_ELEMENT;
+/** Bounds the length of joined types and subjects. */
+const RUN_EVENTS = 1_024;
 
-/**
- * Texts up to this average length are encoded together, because each call of the encoder costs more
- * than encoding them.
- */
-const JOINED_BYTES = 128;
-
-/** In Node 20, calling it directly takes half as long as looking it up for each event. */
-// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a receiver
-const copyBytes = Uint8Array.prototype.set;
-
-let keptData = room(0);
-const keptLengths = new Uint32Array(KEPT_LENGTHS);
-
-/** Returns a buffer for a batch. The reused buffer is no larger than the largest batch so far. */
-function roomFor(bytes: number): Buffer {
-  if (bytes > KEPT_BYTES) {
-    return room(bytes);
-  }
-  if (bytes > keptData.length) {
-    keptData = room(bytes);
-  }
-  return keptData.subarray(0, bytes);
-}
-
-function roomForLengths(count: number): Uint32Array {
-  return count <= KEPT_LENGTHS ? keptLengths.subarray(0, count) : new Uint32Array(count);
-}
+const time = new BigInt64Array(1);
+const timeBytes = new Uint8Array(time.buffer);
 
 /**
  * Returns the events as a list. A single string is refused, because JavaScript would iterate over
@@ -74,137 +55,165 @@ export function listOf(events: Iterable<Data | NewEvent>): readonly (Data | NewE
   return list;
 }
 
+const writerOf = (property: keyof NewEvent): ColumnWriter =>
+  new ColumnWriter((index) => `events[${index}].${property}`);
+
+/** Validates and copies each event in one pass. */
+class Packer {
+  private events: readonly unknown[] = [];
+  private readonly data = new ColumnWriter(
+    (index) => `events[${index}]${typeof this.events[index] === 'string' ? '' : '.data'}`,
+  );
+  private readonly type = writerOf('type');
+  private readonly subject = writerOf('subject');
+  private readonly eventId = writerOf('eventId');
+  private readonly time = writerOf('time');
+  private readonly metadata = writerOf('metadataJson');
+  /** In the order of their columns. */
+  private readonly attributes = [
+    { bit: 1 << Attribute.Type, writer: this.type },
+    { bit: 1 << Attribute.Subject, writer: this.subject },
+    { bit: 1 << Attribute.EventId, writer: this.eventId },
+    { bit: 1 << Attribute.Time, writer: this.time },
+    { bit: 1 << Attribute.Metadata, writer: this.metadata },
+  ];
+  private readonly columns = 1 + this.attributes.length;
+  private readonly lengths = new Uint32Array(KEPT_EVENTS * this.columns);
+
+  pack(events: readonly unknown[]): Packed {
+    const count = events.length;
+    const all = count * this.columns;
+    const lengths = count <= KEPT_EVENTS ? this.lengths.fill(0, 0, all) : new Uint32Array(all);
+    this.data.begin(lengths, 0, count);
+    this.attributes.forEach(({ writer }, column) => {
+      writer.begin(lengths, (1 + column) * count, count);
+    });
+    this.events = events;
+    this.addAll(events, lengths, count);
+    const packed = this.join(lengths, count);
+    this.events = [];
+    return packed;
+  }
+
+  /** Each kind of event has its own loop, which V8 compiles for that kind alone. */
+  private addAll(events: readonly unknown[], lengths: Uint32Array, count: number): void {
+    for (let index = 0; index < count;) {
+      const event = events[index];
+      if (typeof event === 'string') {
+        this.data.addText(index++, event);
+      } else if (isBytes(event)) {
+        index = this.data.addByteRun(events, index);
+      } else if (isEventObject(event)) {
+        index = this.addObjectRun(events, index, lengths, count);
+      } else {
+        const wanted = 'a Uint8Array, such as a Buffer, a string, or an object with data';
+        throw wrongValue(index, '', wanted, event);
+      }
+    }
+  }
+
+  /**
+   * Adds consecutive event objects, and returns their end. Types and subjects are joined in local
+   * variables, which need no write barrier.
+   */
+  private addObjectRun(
+    events: readonly unknown[],
+    from: number,
+    lengths: Uint32Array,
+    count: number,
+  ): number {
+    const end = Math.min(count, from + RUN_EVENTS);
+    let types = '';
+    let subjects = '';
+    let type = '';
+    let typeFrom = from;
+    let index = from;
+    for (; index < end; index += 1) {
+      const event = events[index];
+      if (!isEventObject(event)) {
+        break;
+      }
+      checkProperties(event, index);
+      this.addData(index, event.data);
+      const nextType = textOf(event.type, index, '.type');
+      if (nextType !== type) {
+        types += type.repeat(index - typeFrom);
+        type = nextType;
+        typeFrom = index;
+      }
+      const subject = textOf(event.subject, index, '.subject');
+      subjects += subject;
+      lengths[count + index] = type.length;
+      lengths[2 * count + index] = subject.length;
+      if (
+        isGiven(event.eventId ?? event.timeNs ?? event.time ?? event.metadataJson ?? event.metadata)
+      ) {
+        this.addRareAttributes(index, event);
+      }
+    }
+    this.type.addJoined(from, index, types + type.repeat(index - typeFrom));
+    this.subject.addJoined(from, index, subjects);
+    return index;
+  }
+
+  private addData(index: number, data: Data): void {
+    if (typeof data === 'string') {
+      this.data.addText(index, data);
+    } else if (isBytes(data)) {
+      this.data.addBytes(index, data);
+    } else {
+      throw wrongValue(index, '.data', 'a Uint8Array, such as a Buffer, or a string', data);
+    }
+  }
+
+  private addRareAttributes(index: number, event: NewEvent): void {
+    this.eventId.addText(index, textOf(event.eventId, index, '.eventId'));
+    const timeNs = timeOf(event, index);
+    if (timeNs !== undefined) {
+      time[0] = timeNs;
+      this.time.addBytes(index, timeBytes);
+    }
+    this.metadata.addText(index, metadataOf(event, index));
+  }
+
+  /** Moves the attributes that some event has after the data, and clears all columns. */
+  private join(lengths: Uint32Array, count: number): Packed {
+    let attributes = 0;
+    let from = count;
+    let to = count;
+    for (const { bit, writer } of this.attributes) {
+      if (!writer.isEmpty) {
+        this.data.write(count, writer.finish());
+        if (to !== from) {
+          lengths.copyWithin(to, from, from + count);
+        }
+        attributes |= bit;
+        to += count;
+      }
+      writer.clear();
+      from += count;
+    }
+    const data = this.data.finish();
+    this.data.clear();
+    return { data, lengths: lengths.subarray(0, to), attributes };
+  }
+}
+
+/** Absent while it is in use, because an event's getters may append too. An error discards it. */
+let idle: Packer | undefined;
+const oneLength = new Uint32Array(1);
+
 /** Packs events; the result is valid until the next call. @internal */
 export function pack(events: Iterable<Data | NewEvent>): Packed {
   const list = listOf(events);
   const only = list[0];
   if (list.length === 1 && only instanceof Uint8Array) {
-    return { data: only, lengths: roomForLengths(1).fill(only.length), attributes: 0 };
+    oneLength[0] = only.length;
+    return { data: only, lengths: oneLength, attributes: 0 };
   }
-  // This runs the caller's getters, which may append too, so it precedes any use of the buffers.
-  const { attributes, count, columns } = columnsOf(list);
-  const lengths = roomForLengths(count * columns.length);
-  const measured = columns.map((column, index) => measure(column, lengths, index * count));
-  const data = roomFor(measured.reduce((sum, { bytes }) => sum + bytes, 0));
-  let offset = 0;
-  for (const { content, bytes } of measured) {
-    if (typeof content === 'string') {
-      writeRepeated(content, data, offset, bytes);
-    } else {
-      writeEach(content, data, offset);
-    }
-    offset += bytes;
-  }
-  return { data, lengths, attributes };
-}
-
-type Values = readonly ColumnValue[];
-
-interface MeasuredColumn {
-  /** The values, or a string that fills the column when it is written once or repeatedly. */
-  readonly content: Values | string;
-  readonly bytes: number;
-}
-
-/**
- * Validates a column's strings, and stores the lengths of its values from index `first` on. The two
- * common kinds of column have their own loops, which V8 compiles for a single type of value.
- */
-function measure(column: EventColumn, lengths: Uint32Array, first: number): MeasuredColumn {
-  const uniform = typeof column.values[0] === 'string' ? measureAscii : measureBytes;
-  return uniform(column.values, lengths, first) ?? measureAny(column, lengths, first);
-}
-
-function measureBytes(
-  values: Values,
-  lengths: Uint32Array,
-  first: number,
-): MeasuredColumn | undefined {
-  let bytes = 0;
-  for (let index = 0; index < values.length; index += 1) {
-    const value = values[index];
-    if (typeof value !== 'object') {
-      return undefined;
-    }
-    // The same as byteLength, which is ten times slower in Node 20.
-    bytes += lengths[first + index] = value.length;
-  }
-  return { content: values, bytes };
-}
-
-function measureAscii(
-  values: Values,
-  lengths: Uint32Array,
-  first: number,
-): MeasuredColumn | undefined {
-  const sample = values[0] as string;
-  let bytes = 0;
-  let isConstant = true;
-  for (let index = 0; index < values.length; index += 1) {
-    const value = values[index];
-    if (typeof value !== 'string') {
-      return undefined;
-    }
-    isConstant &&= value === sample;
-    bytes += lengths[first + index] = value.length;
-  }
-  if (bytes > JOINED_BYTES * values.length) {
-    return undefined;
-  }
-  const content = isConstant ? sample : concatenated(values as readonly string[]);
-  // Only ASCII has one byte for each character, and it is always valid.
-  return utf8Length(content) === content.length ? { content, bytes } : undefined;
-}
-
-/** V8 does this faster than `join` for short strings. */
-const concatenated = (values: readonly string[]): string =>
-  values.reduce((all, value) => all + value, '');
-
-function measureAny(
-  { values, path }: EventColumn,
-  lengths: Uint32Array,
-  first: number,
-): MeasuredColumn {
-  let bytes = 0;
-  values.forEach((value, index) => {
-    if (typeof value === 'string' && !hasUtf8(value)) {
-      text(value, `events[${index}]${path}`);
-    }
-    bytes += lengths[first + index] = bytesOf(value);
-  });
-  const joins =
-    bytes <= JOINED_BYTES * values.length && values.every((value) => typeof value === 'string');
-  return { content: joins ? values.join('') : values, bytes };
-}
-
-function bytesOf(value: ColumnValue): number {
-  if (typeof value === 'string') {
-    return value === '' ? 0 : utf8Length(value);
-  }
-  return typeof value === 'bigint' ? TIME_BYTES : value.length;
-}
-
-function writeRepeated(value: string, data: Buffer, start: number, bytes: number): void {
-  for (let done = data.write(value, start); done < bytes; done *= 2) {
-    data.copyWithin(start + done, start, start + Math.min(done, bytes - done));
-  }
-}
-
-function writeEach(values: Values, data: Buffer, start: number): void {
-  let offset = start;
-  let times: DataView | undefined;
-  // eslint-disable-next-line @typescript-eslint/prefer-for-of -- an iterator is measurably slower
-  for (let index = 0; index < values.length; index += 1) {
-    const value = values[index] ?? '';
-    if (typeof value === 'string') {
-      offset += data.write(value, offset);
-    } else if (typeof value === 'bigint') {
-      times ??= new DataView(data.buffer, data.byteOffset, data.length);
-      times.setBigInt64(offset, value, true);
-      offset += TIME_BYTES;
-    } else {
-      copyBytes.call(data, value, offset);
-      offset += value.length;
-    }
-  }
+  const packer = idle ?? new Packer();
+  idle = undefined;
+  const packed = packer.pack(list);
+  idle = packer;
+  return packed;
 }

@@ -220,3 +220,41 @@ withStream(
     await assert.rejects(client.append(stream, ['\ud834', '\udd1e']), { code: 'INVALID_UTF8' });
   },
 );
+
+withStream('batches of every mixture and size arrive intact', async (client, stream) => {
+  let seed = 1;
+  const below = (end: number): number => (seed = (seed * 48_271) % 2_147_483_647) % end;
+  // Most texts are ASCII, so that other characters fall on the edges of joined strings.
+  const text = (most: number): string =>
+    below(4) === 0 ? '' : `${['é', '€', '𝄞'][below(60)] ?? ''}${seed}`.padEnd(below(most), '.');
+  for (const [length, dataUnits] of [
+    [3, 9],
+    [5_000, 20],
+    [1_100, 4_000],
+    [2, 9],
+    [300, 200],
+  ] as const) {
+    let [kind, type] = [0, ''];
+    const given = Array.from({ length }, (): string | Buffer | NewEvent => {
+      kind = below(10) === 0 ? below(3) : kind;
+      type = below(3) === 0 ? text(20) : type;
+      const data = below(2) === 0 ? text(dataUnits) : Buffer.from(text(dataUnits));
+      return [data, { data, eventId: text(40) }, { data, type, subject: text(200) }][kind] ?? '';
+    });
+    // A rejected batch must leave nothing behind.
+    await assert.rejects(client.append(stream, [...given, { data: '', eventId: '\uD800' }]), {
+      message: new RegExp(`events\\[${length}\\]\\.eventId`),
+    });
+    await client.append(stream, [FULL, FULL]);
+    const fromOffset = await client.append(stream, given);
+    const fields = (event: string | Buffer | NewEvent): string[] =>
+      typeof event === 'string' || Buffer.isBuffer(event)
+        ? [String(event), '', '', '']
+        : [String(event.data), event.type ?? '', event.subject ?? '', event.eventId ?? ''];
+    const read: string[][] = [];
+    for await (const event of client.events(stream, { fromOffset })) {
+      read.push(fields(event));
+    }
+    assert.deepEqual(read, given.map(fields));
+  }
+});

@@ -92,7 +92,8 @@ export function utf8Length(text: string): number {
 /** Whether a value is a Uint8Array, from any realm. @internal */
 export function isBytes(value: unknown): value is Uint8Array {
   return (
-    ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === '[object Uint8Array]'
+    ArrayBuffer.isView(value) &&
+    (value as Uint8Array | DataView)[Symbol.toStringTag] === 'Uint8Array'
   );
 }
 
