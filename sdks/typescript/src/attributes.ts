@@ -2,6 +2,7 @@
 
 import { Attribute } from './abi.js';
 import type { Buffer } from './platform.js';
+import { TextReader } from './texts.js';
 import { millisecondsOf } from './times.js';
 import type { EventAttributes, NewEvent } from './types.js';
 
@@ -37,91 +38,85 @@ export function columnCount(attributes: number): number {
 }
 
 /** The attributes of a page, as `KmbAttributes` of the C ABI describes them. @internal */
-export class AttributeColumns {
-  readonly #attributes: number;
-  readonly #ends: Uint32Array;
-  readonly #values: Buffer;
-
-  constructor(attributes: number, ends: Uint32Array, values: Buffer) {
-    this.#attributes = attributes;
-    this.#ends = ends;
-    this.#values = values;
-  }
-
-  /** Gives each of the page's events the attributes that it has, and no other properties. */
-  addTo(events: readonly Writable[]): void {
-    this.#texts(Attribute.Type, events, (event, text) => {
-      event.type = text;
-    });
-    this.#texts(Attribute.Subject, events, (event, text) => {
-      event.subject = text;
-    });
-    this.#texts(Attribute.EventId, events, (event, text) => {
-      event.eventId = text;
-    });
-    const { buffer, byteOffset, byteLength } = this.#values;
-    const values = new DataView(buffer, byteOffset, byteLength);
-    this.#each(Attribute.Time, events, (event, start) => {
-      const timeNs = values.getBigInt64(start, true);
-      event.time = new Date(millisecondsOf(timeNs));
-      event.timeNs = timeNs;
-    });
-    this.#texts(Attribute.Metadata, events, (event, text) => {
-      event.metadataJson = text;
-      Object.defineProperty(event, 'metadata', LAZY_METADATA);
-    });
-  }
-
-  /** Visits the events that have an attribute, with the place of its value. */
-  #each(
-    attribute: Attribute,
-    events: readonly Writable[],
-    visit: (event: Writable, start: number, end: number) => void,
-  ): void {
-    const bit = 1 << attribute;
-    if ((this.#attributes & bit) === 0) {
-      return;
-    }
-    let at = columnCount(this.#attributes & (bit - 1)) * events.length;
-    let start = at === 0 ? 0 : (this.#ends[at - 1] ?? 0);
-    for (const event of events) {
-      const end = this.#ends[at] ?? start;
-      if (end > start) {
-        visit(event, start, end);
-      }
-      start = end;
-      at += 1;
-    }
-  }
-
-  /**
-   * Each text is decoded by itself, because a slice of the column's text would keep all of it
-   * alive. Neighbours with the same value share one string.
-   */
-  #texts(
-    attribute: Attribute,
-    events: readonly Writable[],
-    set: (event: Writable, text: string) => void,
-  ): void {
-    const values = this.#values;
-    let [text, textStart, textBytes] = ['', 0, 0];
-    this.#each(attribute, events, (event, start, end) => {
-      if (end - start !== textBytes || !isRepeated(values, textStart, start, textBytes)) {
-        text = values.toString('utf8', start, end);
-        textStart = start;
-        textBytes = end - start;
-      }
-      set(event, text);
-    });
-  }
+export interface AttributeColumns {
+  readonly attributes: number;
+  readonly ends: Uint32Array;
+  readonly values: Buffer;
 }
 
-/** Compares two ranges from their ends, where ids and subjects usually differ. */
-function isRepeated(values: Uint8Array, first: number, second: number, bytes: number): boolean {
-  for (let index = bytes - 1; index >= 0; index -= 1) {
-    if (values[first + index] !== values[second + index]) {
-      return false;
+/** Returns the index of an attribute's first end, or undefined if no event has the attribute. */
+function firstOf(
+  columns: AttributeColumns,
+  attribute: Attribute,
+  count: number,
+): number | undefined {
+  const bit = 1 << attribute;
+  return columns.attributes & bit ? columnCount(columns.attributes & (bit - 1)) * count : undefined;
+}
+
+function textsOf(
+  columns: AttributeColumns,
+  attribute: Attribute,
+  count: number,
+): TextReader | undefined {
+  const first = firstOf(columns, attribute, count);
+  return first === undefined ? undefined : new TextReader(columns.values, columns.ends, first);
+}
+
+type TimeReader = (index: number) => bigint | undefined;
+
+function timesOf(columns: AttributeColumns, count: number): TimeReader | undefined {
+  const first = firstOf(columns, Attribute.Time, count);
+  if (first === undefined) {
+    return undefined;
+  }
+  const { ends, values } = columns;
+  const times = new DataView(values.buffer, values.byteOffset, values.length);
+  return (index) => {
+    const start = ends[first + index - 1] ?? 0;
+    return ends[first + index] === start ? undefined : times.getBigInt64(start, true);
+  };
+}
+
+/** Decodes the attributes of `count` events, in ascending order. @internal */
+export class AttributeDecoder {
+  private readonly types: TextReader | undefined;
+  private readonly subjects: TextReader | undefined;
+  private readonly ids: TextReader | undefined;
+  private readonly times: TimeReader | undefined;
+  private readonly metadata: TextReader | undefined;
+
+  constructor(columns: AttributeColumns, count: number) {
+    this.types = textsOf(columns, Attribute.Type, count);
+    this.subjects = textsOf(columns, Attribute.Subject, count);
+    this.ids = textsOf(columns, Attribute.EventId, count);
+    this.times = timesOf(columns, count);
+    this.metadata = textsOf(columns, Attribute.Metadata, count);
+  }
+
+  /** Gives an event the attributes that it has, and no other properties. */
+  addTo(event: Writable, index: number): void {
+    const type = this.types?.at(index);
+    if (type !== undefined) {
+      event.type = type;
+    }
+    const subject = this.subjects?.at(index);
+    if (subject !== undefined) {
+      event.subject = subject;
+    }
+    const eventId = this.ids?.at(index);
+    if (eventId !== undefined) {
+      event.eventId = eventId;
+    }
+    const timeNs = this.times?.(index);
+    if (timeNs !== undefined) {
+      event.time = new Date(millisecondsOf(timeNs));
+      event.timeNs = timeNs;
+    }
+    const metadataJson = this.metadata?.at(index);
+    if (metadataJson !== undefined) {
+      event.metadataJson = metadataJson;
+      Object.defineProperty(event, 'metadata', LAZY_METADATA);
     }
   }
-  return true;
 }

@@ -3,6 +3,7 @@
 import { addon } from './addon.js';
 import { pack } from './append.js';
 import { text, u64, wrongType } from './arguments.js';
+import { AttributeDecoder } from './attributes.js';
 import type { StreamEvent } from './events.js';
 import { checked } from './failures.js';
 import { partsOf } from './page.js';
@@ -25,13 +26,14 @@ export function fromCloudEvents(json: Data): ParsedEvent[] {
   const bytes = typeof json === 'string' ? encoder.encode(text(json, 'json')) : json;
   const page = checked(addon.fromCloudEvents(bytes));
   const { data, lengths, attributes } = partsOf(page);
+  const decoder = attributes && new AttributeDecoder(attributes, lengths.length);
   let end = 0;
-  const events = Array.from(lengths, (length): ParsedEvent => {
+  return Array.from(lengths, (length, index): ParsedEvent => {
     end += length;
-    return { data: data.subarray(end - length, end) };
+    const event: ParsedEvent = { data: data.subarray(end - length, end) };
+    decoder?.addTo(event, index);
+    return event;
   });
-  attributes?.addTo(events);
-  return events;
 }
 
 /**

@@ -1,8 +1,10 @@
 /** Decodes where the events of a filter or a follower are, and who wrote them. @internal */
 
 import type { StreamEvent } from './events.js';
+import { halvesOf, numberAt } from './halves.js';
 import type { StreamId } from './ids.js';
 import type { Buffer } from './platform.js';
+import { TextReader } from './texts.js';
 
 type Writable = { -readonly [Name in keyof StreamEvent]: StreamEvent[Name] };
 
@@ -19,40 +21,55 @@ export interface OriginColumns {
   readonly text: Buffer;
 }
 
-/** Returns the texts of all sources; each is empty if it is not known. */
-function textsOf({ textEnds, text }: OriginColumns): string[] {
-  const texts: string[] = [];
-  let start = 0;
-  for (const end of textEnds) {
-    texts.push(text.toString('utf8', start, end));
-    start = end;
+/** Returns the texts of all sources; each is undefined if it is not known. */
+function textsOf({ textEnds, text }: OriginColumns): (string | undefined)[] {
+  const texts = new Array<string | undefined>(textEnds.length);
+  for (let kind = 0; kind < SOURCE_TEXTS; kind += 1) {
+    const reader = new TextReader(text, textEnds, 0);
+    for (let at = kind; at < texts.length; at += SOURCE_TEXTS) {
+      texts[at] = reader.at(at);
+    }
   }
   return texts;
 }
 
-/** Gives each of a page's events its offset, and what is known of its origin. @internal */
-export function addOrigins(events: readonly Writable[], columns: OriginColumns): void {
-  const { offsets, positions, streamIds, sources } = columns;
-  const texts = textsOf(columns);
-  events.forEach((event, index) => {
-    const source = sources[index] ?? 0;
-    const offset = Number(offsets[index]);
-    const position = Number(positions[index]);
-    const streamId = Number(streamIds[source]) as StreamId;
+/** @internal */
+export class OriginDecoder {
+  readonly positions: Uint32Array;
+  private readonly offsets: Uint32Array;
+  private readonly streamIds: Uint32Array;
+  private readonly sources: Uint32Array;
+  private readonly texts: readonly (string | undefined)[];
+
+  constructor(columns: OriginColumns) {
+    this.positions = halvesOf(columns.positions);
+    this.offsets = halvesOf(columns.offsets);
+    this.streamIds = halvesOf(columns.streamIds);
+    this.sources = columns.sources;
+    this.texts = textsOf(columns);
+  }
+
+  /** Gives an event its offset, and what is known of its origin. */
+  addTo(event: Writable, index: number): void {
+    const { texts } = this;
+    const source = this.sources[index] ?? 0;
+    const offset = numberAt(this.offsets, index);
+    const position = numberAt(this.positions, index);
+    const streamId = numberAt(this.streamIds, source) as StreamId;
     const at = SOURCE_TEXTS * source;
     event.offset = offset;
     event.streamId = streamId;
-    event.stream = texts[at];
+    event.stream = texts[at] ?? '';
     event.position = position;
     event.nextPlace = { position, streamId, offset: offset + 1 };
-    if (texts[at + 1] !== '') {
+    if (texts[at + 1] !== undefined) {
       event.writtenBy = texts[at + 1];
     }
-    if (texts[at + 2] !== '') {
+    if (texts[at + 2] !== undefined) {
       event.actingFor = texts[at + 2];
     }
-    if (texts[at + 3] !== '') {
+    if (texts[at + 3] !== undefined) {
       event.purpose = texts[at + 3];
     }
-  });
+  }
 }

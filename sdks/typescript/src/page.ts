@@ -1,18 +1,11 @@
-import { AttributeColumns, columnCount } from './attributes.js';
-import { StreamEvent } from './events.js';
+import { type AttributeColumns, columnCount } from './attributes.js';
+import { EventDecoder, type PageParts } from './event-decoder.js';
+import type { StreamEvent } from './events.js';
 import type { Offset, Position } from './ids.js';
 import type { PackedPage } from './native.js';
-import { type OriginColumns, SOURCE_TEXTS, addOrigins } from './origins.js';
+import { type OriginColumns, SOURCE_TEXTS } from './origins.js';
 import { type Buffer, view } from './platform.js';
 import type { Answer } from './queue.js';
-
-/**
- * Converts the 32-bit halves of a time to milliseconds: exactly, and without a `bigint` for each
- * event.
- */
-const millisecondsOf = (low: number, high: number): number =>
-  // 2^32 ns are 4,294 ms and 967,296 ns.
-  high * 4_294 + Math.floor((high * 967_296 + low) / 1_000_000);
 
 /**
  * Events that were read together, in order. Its columns need no copies; the event objects are
@@ -46,6 +39,19 @@ export class Page implements Iterable<StreamEvent> {
     page.#origins = parts.origins;
     page.#resumeOffset = resumeOffset;
     return page;
+  }
+
+  /** @internal */
+  decoder(): EventDecoder {
+    const { data, lengths, timestampsNs: timestamps } = this;
+    const parts = {
+      data,
+      lengths,
+      timestamps,
+      attributes: this.#attributes,
+      origins: this.#origins,
+    };
+    return new EventDecoder(parts, this.firstOffset);
   }
 
   /** The number of events. */
@@ -87,34 +93,8 @@ export class Page implements Iterable<StreamEvent> {
 
   /** The events, in a new array. */
   toArray(): StreamEvent[] {
-    const { data, firstOffset, lengths, timestampsNs } = this;
     // The memory of a borrowed page cannot even be viewed after its loop's body.
-    if (lengths.length === 0) {
-      return [];
-    }
-    const halves = new Uint32Array(
-      timestampsNs.buffer,
-      timestampsNs.byteOffset,
-      2 * lengths.length,
-    );
-    const events = new Array<StreamEvent>(lengths.length);
-    let start = 0;
-    for (let index = 0; index < events.length; index += 1) {
-      const end = start + (lengths[index] ?? 0);
-      const milliseconds = millisecondsOf(halves[2 * index] ?? 0, halves[2 * index + 1] ?? 0);
-      events[index] = new StreamEvent(
-        firstOffset + index,
-        data.subarray(start, end),
-        timestampsNs[index] ?? 0n,
-        new Date(milliseconds),
-      );
-      start = end;
-    }
-    this.#attributes?.addTo(events);
-    if (this.#origins !== undefined) {
-      addOrigins(events, this.#origins);
-    }
-    return events;
+    return this.length === 0 ? [] : this.decoder().take(this.length);
   }
 
   /** Returns the events, for `JSON.stringify`. */
@@ -126,15 +106,6 @@ export class Page implements Iterable<StreamEvent> {
   [Symbol.iterator](): Iterator<StreamEvent> {
     return this.events[Symbol.iterator]();
   }
-}
-
-/** @internal */
-interface PageParts {
-  readonly timestamps: BigUint64Array;
-  readonly lengths: Uint32Array;
-  readonly data: Buffer;
-  readonly attributes: AttributeColumns | undefined;
-  readonly origins: OriginColumns | undefined;
 }
 
 /** @internal */
@@ -194,11 +165,14 @@ export function partsOf(page: PackedPage, sources = 0): PageParts {
   const ends = attributes === 0 ? undefined : next.narrow(count * columnCount(attributes));
   let origins: OriginColumns | undefined;
   if (places !== undefined) {
-    const numbers = { sources: next.narrow(count), textEnds: next.narrow(SOURCE_TEXTS * sources) };
-    origins = { ...places, ...numbers, text: next.bytes(numbers.textEnds.at(-1) ?? 0) };
+    const { offsets, positions, streamIds } = places;
+    const indexes = next.narrow(count);
+    const textEnds = next.narrow(SOURCE_TEXTS * sources);
+    const text = next.bytes(textEnds.at(-1) ?? 0);
+    origins = { offsets, positions, streamIds, sources: indexes, textEnds, text };
   }
   const data = next.bytes(dataBytes);
-  const columns = ends && new AttributeColumns(attributes, ends, next.bytes(ends.at(-1) ?? 0));
+  const columns = ends && { attributes, ends, values: next.bytes(ends.at(-1) ?? 0) };
   return { timestamps, lengths, data, attributes: columns, origins };
 }
 

@@ -9,10 +9,17 @@ export type { Buffer } from 'node:buffer';
 /** Allocates uninitialised memory. @internal */
 export const room = (bytes: number): Buffer => Buffer.allocUnsafeSlow(bytes);
 
+type ViewConstructor = new (memory: ArrayBuffer, start: number, bytes: number) => Buffer;
+
+/** Node's species of Buffer is twice as fast as `Buffer.from`. `new Buffer` itself is deprecated. */
+const species: unknown = Reflect.get(Buffer, Symbol.species);
+const BufferView = species === Buffer ? undefined : (species as ViewConstructor | undefined);
+
 /** Returns a view of a part of an ArrayBuffer. @internal */
-export function view(memory: ArrayBuffer, start: number, bytes: number): Buffer {
-  return Buffer.from(memory, start, bytes);
-}
+export const view: (memory: ArrayBuffer, start: number, bytes: number) => Buffer =
+  BufferView?.prototype === Buffer.prototype && BufferView !== undefined
+    ? (memory, start, bytes) => new BufferView(memory, start, bytes)
+    : (memory, start, bytes) => Buffer.from(memory, start, bytes);
 
 /** Returns the length of a text in UTF-8. @internal */
 export const utf8Length = (text: string): number => Buffer.byteLength(text);

@@ -5,6 +5,7 @@ import { addon } from './addon.js';
 import { deadline, flag, u64 } from './arguments.js';
 import { BatchFeed, type BatchSource } from './batch-feed.js';
 import type { Caller } from './caller.js';
+import type { EventDecoder } from './event-decoder.js';
 import type { StreamEvent } from './events.js';
 import { checked } from './failures.js';
 import { eventFilterOf } from './filters.js';
@@ -34,7 +35,7 @@ export function readOf(options: RangeOptions, events: U64): NativeRead {
 }
 
 /** Reads a stream's pages. The library's reader is opened by the first fetch. */
-class PageSource<T> implements BatchSource<T> {
+class PageSource implements BatchSource<Page> {
   #reader: U64 | undefined;
   /** The memory of a borrowed page, which the next fetch releases. */
   #borrowed: PageMemory = [];
@@ -43,7 +44,6 @@ class PageSource<T> implements BatchSource<T> {
     private readonly caller: Caller,
     private readonly streamId: StreamId,
     private readonly options: PageOptions,
-    private readonly itemsOf: (page: Page) => readonly T[],
     private readonly canBorrow: boolean,
   ) {}
 
@@ -57,7 +57,7 @@ class PageSource<T> implements BatchSource<T> {
     );
   }
 
-  fetch(signal: AbortSignal | undefined): Promise<readonly T[] | undefined> {
+  fetch(signal: AbortSignal | undefined): Promise<readonly Page[] | undefined> {
     const reader = (this.#reader ??= this.#open());
     const zeroCopy = flag(this.options.zeroCopy, 'zeroCopy');
     const borrows = flag(this.options.borrow, 'borrow') && this.canBorrow;
@@ -67,10 +67,10 @@ class PageSource<T> implements BatchSource<T> {
         addon.detach(part.buffer as ArrayBuffer);
       }
     }
-    const decode = (answer: Answer): readonly T[] | undefined => {
+    const decode = (answer: Answer): readonly Page[] | undefined => {
       const memory = answer.payload as PageMemory | undefined;
       this.#borrowed = borrows ? (memory ?? []) : [];
-      return memory && this.itemsOf(pageOf(answer));
+      return memory && [pageOf(answer)];
     };
     const start = (tag: number): Started => queue.readerNext(reader, zeroCopy, tag);
     return this.caller.client.run('read', this.streamId, this, start, decode, signal);
@@ -83,9 +83,29 @@ class PageSource<T> implements BatchSource<T> {
   }
 }
 
-function iteration<T>(itemsOf: (page: Page) => readonly T[], canBorrow: boolean) {
+/** Few enough to be garbage before the next collection. */
+const DECODED_EVENTS = 256;
+
+function eventSource(pages: PageSource): BatchSource<StreamEvent> {
+  let events: EventDecoder | undefined;
+  return {
+    async fetch(signal) {
+      if (events === undefined || events.remaining === 0) {
+        const page = (await pages.fetch(signal))?.[0];
+        events = page?.decoder();
+      }
+      return events?.take(DECODED_EVENTS);
+    },
+    close() {
+      events = undefined;
+      pages.close();
+    },
+  };
+}
+
+function iteration<T>(sourceOf: (pages: PageSource) => BatchSource<T>, canBorrow: boolean) {
   return (caller: Caller, streamId: StreamId, options: PageOptions): FeedIterator<T> => {
-    const source = new PageSource(caller, streamId, options, itemsOf, canBorrow);
+    const source = sourceOf(new PageSource(caller, streamId, options, canBorrow));
     const feed = new BatchFeed(caller.client, source);
     // Invalid options, including null, are reported by the first `next`.
     return new FeedIterator(feed, (options as PageOptions | null)?.signal, () => {
@@ -95,7 +115,7 @@ function iteration<T>(itemsOf: (page: Page) => readonly T[], canBorrow: boolean)
 }
 
 /** Iterates over a stream's pages. @internal */
-export const pagesOf = iteration((page) => [page], true);
+export const pagesOf = iteration((pages) => pages, true);
 
 /** Iterates over a stream's events, which remain valid after the loop. @internal */
-export const eventsOf = iteration((page): StreamEvent[] => page.toArray(), false);
+export const eventsOf = iteration(eventSource, false);

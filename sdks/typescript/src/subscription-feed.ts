@@ -2,6 +2,7 @@
 
 import { DeliveryAction, FOREVER } from './abi.js';
 import type { ClientHandle } from './caller.js';
+import type { EventDecoder } from './event-decoder.js';
 import type { StreamEvent } from './events.js';
 import { checked, errorOf } from './failures.js';
 import { placeOf } from './filters.js';
@@ -12,7 +13,7 @@ import { pageOf } from './page.js';
 import { PendingCalls } from './pending-calls.js';
 import { nowMs, soon } from './platform.js';
 import { queue, run } from './queue.js';
-import { markTransactionEnds } from './transaction-ends.js';
+import { markTransactionEnd } from './transaction-ends.js';
 import type { Place, StateOptions } from './types.js';
 
 /** After this time without waiting, a consumer lets the event loop run before it polls again. */
@@ -27,8 +28,10 @@ const forgotten = new FinalizationRegistry((handle: U64) => {
 export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
   readonly calls = new PendingCalls();
   readonly #onState: StateOptions['onState'];
-  #events: readonly E[] = [];
-  #index = 0;
+  /** The undelivered events, if there are any. */
+  #events: EventDecoder | undefined;
+  /** The last event that was delivered, if the buffer has further events. */
+  #last: E | undefined;
   /** Until when buffered events may be delivered without confirming a named reader's lease. */
   #validUntilMs = 0;
   #yieldAtMs = 0;
@@ -53,12 +56,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
   }
 
   get #hasEvents(): boolean {
-    return this.#index < this.#events.length;
-  }
-
-  /** The last event that was delivered, if the buffer has further events. */
-  get #last(): E | undefined {
-    return this.#hasEvents ? this.#events[this.#index - 1] : undefined;
+    return this.#events !== undefined;
   }
 
   get state(): SubscriptionState {
@@ -81,22 +79,26 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
   }
 
   take(): E {
-    const event: unknown = this.#events[this.#index++];
-    if (!this.#hasEvents) {
-      this.#empty();
+    const events = this.#events;
+    if (events === undefined) {
+      throw new RangeError('the subscription has no buffered event');
     }
-    return event as E;
+    const event = events.next() as E;
+    markTransactionEnd(event, events.atTransactionEnd);
+    this.#last = event;
+    if (events.remaining === 0) {
+      this.#events = this.#last = undefined;
+      this.#state = this.#pageState;
+    }
+    return event;
   }
 
   takeRest(): readonly E[] {
-    const rest = this.#events.slice(this.#index);
-    this.#empty();
+    const rest: E[] = [];
+    while (this.#hasEvents) {
+      rest.push(this.take());
+    }
     return rest;
-  }
-
-  #empty(): void {
-    this.#events = [];
-    this.#state = this.#pageState;
   }
 
   /** Returns undefined if no event arrives within the timeout. */
@@ -157,9 +159,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
     this.#validUntilMs = validMs === FOREVER ? Infinity : startMs + Number(validMs);
     if (delivery.action === DeliveryAction.Page) {
       const page = pageOf({ number: (index) => Number(numbers[index]), payload: bytes });
-      this.#events = page.toArray() as E[];
-      markTransactionEnds(this.#events);
-      this.#index = 0;
+      this.#events = page.decoder();
       this.#pageState = delivery.state;
     }
     if (wasEmpty) {

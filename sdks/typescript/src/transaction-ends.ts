@@ -28,11 +28,7 @@ class Marked extends Existing {
   }
 }
 
-/** Marks the events of a page that does not end inside a transaction. @internal */
-export function markTransactionEnds(events: readonly StreamEvent[]): void {
-  events.forEach((event, index) => {
-    const next = events[index + 1];
-    const isEnd = (event.position ?? event.timestampNs) !== (next?.position ?? next?.timestampNs);
-    new Marked(event, isEnd);
-  });
+/** @internal */
+export function markTransactionEnd(event: StreamEvent, isEnd: boolean): void {
+  new Marked(event, isEnd);
 }
