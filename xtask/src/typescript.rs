@@ -147,6 +147,7 @@ fn mcp_example(root: &Path) -> Result<PathBuf, String> {
 fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
     compile(root)?;
     node.env("KIMBERLITE_NODE_ADDON", build_addon(root, PROFILE)?);
+    node.env("KIMBERLITE_SERVER", native::build_server(root)?);
     let tests = files::inside(&package(root).join("build"), ".test.mjs")?;
     run(node.args(["--expose-gc", "--test"]).args(tests).current_dir(package(root)))
 }

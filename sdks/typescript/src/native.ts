@@ -225,11 +225,20 @@ export interface NativeQueue {
   subscriptionClose(subscription: U64): void;
 }
 
+/**
+ * Takes completions. `more` requests a call of `resume` in the event loop's next iteration.
+ * `isLast` promises that no further delivery precedes that iteration, unless a call is started.
+ *
+ * @internal
+ */
+export type Deliver = (count: number, payloads: readonly unknown[], more: boolean, isLast?: boolean) => void;
+
 /** @internal */
 export interface Addon {
   readonly Queue: new (
     records: BigUint64Array,
-    deliver: (count: number, payloads: readonly unknown[], more: boolean) => void,
+    deliver: Deliver,
+    hasLibuv: boolean,
   ) => NativeQueue;
   /**
    * The maximum number of completions delivered at once, and the number of words in each record.

@@ -37,6 +37,9 @@ export const isBytes = (value: unknown): value is Uint8Array =>
  */
 export const soon = setImmediate;
 
+/** Other runtimes only imitate or embed Node's event loop, and Bun aborts in libuv's functions. @internal */
+export const hasLibuv = !['bun', 'deno', 'electron', 'nw'].some((name) => name in process.versions);
+
 /** Monotonic milliseconds, which fake timers do not affect. @internal */
 export const nowMs = (): number => process.uptime() * 1000;
 

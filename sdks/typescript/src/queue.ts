@@ -3,7 +3,7 @@
 import { addon } from './addon.js';
 import { errorOf } from './failures.js';
 import type { Failure, NativeQueue, Started } from './native.js';
-import { soon } from './platform.js';
+import { hasLibuv, soon } from './platform.js';
 import { abortHandlers, checkSignal } from './signals.js';
 
 const WORDS = addon.RECORD_WORDS;
@@ -96,11 +96,11 @@ let starting = false;
  * continues. So that timers and sockets are not starved, further results wait for the next
  * iteration.
  */
-function settle(out: () => void): void {
+function settle({ resolve }: Pending, value: unknown): void {
   if (starting || !answered) {
-    out();
+    resolve(value);
   } else {
-    late.push(out);
+    late.push(resolve.bind(undefined, value));
   }
 }
 
@@ -117,24 +117,14 @@ function turn(): void {
 }
 
 function end(operation: Pending): void {
-  if (answer.failed()) {
-    const failed = new Failed(answer.payload as Failure);
-    settle(() => {
-      operation.resolve(failed);
-    });
-    return;
-  }
   try {
-    const value = operation.decode(answer);
-    settle(() => {
-      operation.resolve(value);
-    });
+    settle(operation, answer.failed() ? new Failed(answer.payload as Failure) : operation.decode(answer));
   } catch (error) {
     operation.reject(error);
   }
 }
 
-function deliver(count: number, payloads: readonly unknown[], more: boolean): void {
+function deliver(count: number, payloads: readonly unknown[], more: boolean, isLast = false): void {
   for (let index = 0; index < count; index += 1) {
     answer.moveTo(index, payloads[index]);
     const tag = answer.tag();
@@ -145,7 +135,7 @@ function deliver(count: number, payloads: readonly unknown[], more: boolean): vo
     }
   }
   answer.payload = undefined;
-  if (!starting && !answered) {
+  if (!starting && !answered && !isLast) {
     answered = true;
     soon(turn);
   }
@@ -155,7 +145,7 @@ function deliver(count: number, payloads: readonly unknown[], more: boolean): vo
 }
 
 /** The completion queue of this thread. @internal */
-export const queue: NativeQueue = new addon.Queue(records, deliver);
+export const queue: NativeQueue = new addon.Queue(records, deliver, hasLibuv);
 
 function resume(): void {
   queue.resume();

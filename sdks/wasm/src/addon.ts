@@ -40,6 +40,7 @@ import {
 import type {
   Addon,
   Connection,
+  Deliver,
   Delivery,
   Failure,
   NativeParam,
@@ -59,7 +60,6 @@ import type { Bytes } from './platform.js';
 const BATCH = 64;
 const RECORD_WORDS = 10;
 
-type Deliver = (count: number, payloads: readonly unknown[], more: boolean) => void;
 type Decode = (answer: Answer) => unknown;
 
 const nothing = (): undefined => undefined;

@@ -123,6 +123,9 @@ const { setImmediate } = globalThis as { setImmediate?: Later };
 /** Runs a function in a later iteration of the event loop. @internal */
 export const soon: Later = isWorker ? queueMicrotask : (setImmediate ?? byMessages());
 
+/** @internal */
+export const hasLibuv = false;
+
 /** Monotonic milliseconds. @internal */
 export const nowMs = (): number => performance.now();
 

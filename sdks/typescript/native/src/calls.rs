@@ -128,8 +128,13 @@ impl Queue {
     /// Makes the queue of this thread. Completions are written to `records`, and `deliver` is
     /// called with their number and an array of their payloads.
     #[napi(constructor)]
-    pub fn new(env: &Env, records: Object<'_>, deliver: Function<'_, (), ()>) -> Result<Queue> {
-        Ok(Queue { thread: JsThread::new(env, &records, &deliver)? })
+    pub fn new(
+        env: &Env,
+        records: Object<'_>,
+        deliver: Function<'_, (), ()>,
+        has_libuv: bool,
+    ) -> Result<Queue> {
+        Ok(Queue { thread: JsThread::new(env, &records, &deliver, has_libuv)? })
     }
 
     /// Delivers the completions that were left to the event loop's next turn.

@@ -72,6 +72,12 @@ impl Failure {
     }
 }
 
+impl From<Failure> for napi::Error {
+    fn from(failure: Failure) -> napi::Error {
+        napi::Error::from_reason(failure.detail)
+    }
+}
+
 /// Calls a function of the library and reads its detail if it fails.
 pub fn call(function: impl FnOnce(*mut *mut KmbDetail) -> KmbError) -> Result<(), Failure> {
     let mut detail = std::ptr::null_mut();

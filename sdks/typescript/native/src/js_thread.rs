@@ -1,18 +1,15 @@
-//! Delivers completions to one JavaScript thread: a completion queue, and one function that wakes
-//! the thread's event loop, however many operations are pending.
+//! Delivers the completions of one JavaScript thread's queue.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
-use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::ptr::null_mut;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use kimberlite_ffi::{
     KMB_CLOSE_TIMEOUT_MS, KMB_COMPLETION_CONNECT, KMB_OK, KmbClient, KmbCompletion, KmbDetail,
-    KmbError, KmbQueue, kmb_client_close, kmb_completion_free, kmb_queue_close, kmb_queue_new,
-    kmb_queue_poll, kmb_submit_callback,
+    KmbError, KmbQueue, kmb_client_close, kmb_completion_free, kmb_queue_poll,
 };
 use napi::bindgen_prelude::{Either, FromNapiValue, Function, JsValue, Object, ToNapiValue};
 use napi::{Env, Result, check_status, sys};
@@ -20,6 +17,7 @@ use napi_derive::napi;
 
 use crate::failure::{Failure, call};
 use crate::results::{RECORD_WORDS, success, undeliverable};
+use crate::wakeup::{self, Wakeup};
 
 /// Completions that JavaScript gets at once; `records` has room for them.
 #[napi]
@@ -34,12 +32,11 @@ const IMMEDIATE_TIME_A_TURN: Duration = Duration::from_millis(1);
 /// The id of an operation that was started, or why it was not.
 pub type Started = Either<f64, Failure>;
 
-/// The state of one JavaScript thread. Only that thread touches it; the library's threads only call
-/// the wake function.
+/// The state of one JavaScript thread. Only that thread touches it.
 pub struct JsThread {
     env: sys::napi_env,
     pub queue: *mut KmbQueue,
-    wake: sys::napi_threadsafe_function,
+    wakeup: Rc<dyn Wakeup>,
     /// A BigUint64Array to which completions are written.
     records: sys::napi_ref,
     /// The function that takes them.
@@ -55,36 +52,12 @@ pub struct JsThread {
     clients: RefCell<HashSet<*mut KmbClient>>,
 }
 
-/// Wakes the event loop; runs on a thread of the library.
-unsafe extern "C" fn wake(function: *mut c_void) {
-    // SAFETY: the function lives until `JsThread::end`, which waits for this call. If the loop has
-    // ended already, nobody waits for completions.
-    unsafe {
-        let mode = sys::ThreadsafeFunctionCallMode::nonblocking;
-        sys::napi_call_threadsafe_function(function.cast(), null_mut(), mode);
-    }
-}
-
-/// Takes completions; runs on the JavaScript thread.
-unsafe extern "C" fn woken(
-    env: sys::napi_env,
-    _function: sys::napi_value,
-    thread: *mut c_void,
-    _data: *mut c_void,
-) {
-    // A loop that ends calls once more, without an environment.
-    if !env.is_null() {
-        // SAFETY: the thread outlives its wake function; see `JsThread::new`.
-        let thread = unsafe { &*thread.cast::<JsThread>() };
-        thread.next_turn();
-    }
-}
-
 impl JsThread {
     pub fn new(
         env: &Env,
         records: &Object<'_>,
         deliver: &Function<'_, (), ()>,
+        has_libuv: bool,
     ) -> Result<Rc<JsThread>> {
         let env = env.raw();
         let (mut kept_records, mut kept_deliver) = (null_mut(), null_mut());
@@ -94,14 +67,18 @@ impl JsThread {
             check_status!(sys::napi_create_reference(env, records, 1, &mut kept_records))?;
             check_status!(sys::napi_create_reference(env, deliver, 1, &mut kept_deliver))?;
         }
-        let mut queue = null_mut();
-        // SAFETY: there is room for the queue.
-        call(|detail| unsafe { kmb_queue_new(false, &mut queue, detail) })
-            .map_err(|failure| napi::Error::from_reason(failure.detail))?;
-        let mut thread = Rc::new(JsThread {
+        let owner = Rc::new(RefCell::new(Weak::<JsThread>::new()));
+        let woken = Rc::clone(&owner);
+        let on_wake = move || {
+            if let Some(thread) = woken.borrow().upgrade() {
+                thread.next_turn();
+            }
+        };
+        let (queue, wakeup) = wakeup::open(env, has_libuv, Box::new(on_wake))?;
+        let thread = Rc::new(JsThread {
             env,
             queue,
-            wake: null_mut(),
+            wakeup,
             records: kept_records,
             deliver: kept_deliver,
             pending: Cell::new(0),
@@ -109,13 +86,8 @@ impl JsThread {
             immediate_time: Cell::new(Duration::ZERO),
             clients: RefCell::default(),
         });
-        let context = Rc::as_ptr(&thread).cast_mut().cast();
-        let function = wake_function(env, context)?;
-        if let Some(thread) = Rc::get_mut(&mut thread) {
-            thread.wake = function;
-        }
-        thread.call_back(true);
-        // Hooks run in reverse order, so this one runs before the wake function is released.
+        owner.replace(Rc::downgrade(&thread));
+        // Hooks run in reverse order, so this one runs before the wakeup is released.
         Env::from_raw(env).add_env_cleanup_hook(Rc::clone(&thread), |thread| thread.end())?;
         Ok(thread)
     }
@@ -124,23 +96,15 @@ impl JsThread {
     /// They share one timeout, so that the process ends in time however many there are.
     fn end(&self) {
         let began = Instant::now();
-        // SAFETY: the queue is this thread's; closing a handle is harmless at any time.
+        self.wakeup.close();
+        // SAFETY: closing a handle is harmless at any time.
         unsafe {
-            kmb_queue_close(self.queue, null_mut());
             for client in self.clients.take() {
                 let taken = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let left = KMB_CLOSE_TIMEOUT_MS.saturating_sub(taken);
                 kmb_client_close(client, left, null_mut());
             }
         }
-    }
-
-    /// Whether the library wakes the event loop for completions.
-    fn call_back(&self, wanted: bool) {
-        let callback = if wanted { Some(wake as unsafe extern "C" fn(*mut c_void)) } else { None };
-        // SAFETY: the wake function lives until the queue is closed. The call fails only then,
-        // when nobody waits for completions any more.
-        unsafe { kmb_submit_callback(self.queue, callback, self.wake.cast(), null_mut()) };
     }
 
     /// Starts an operation.
@@ -151,8 +115,7 @@ impl JsThread {
     pub fn start(&self, submit: impl FnOnce(*mut u64, *mut *mut KmbDetail) -> KmbError) -> Started {
         let began = (self.immediate_time.get() < IMMEDIATE_TIME_A_TURN).then(Instant::now);
         if began.is_some() {
-            // With a callback the library would post even these from a thread of its own.
-            self.call_back(false);
+            self.wakeup.set_quiet(true);
         }
         let mut operation = 0;
         let started = call(|detail| submit(&mut operation, detail));
@@ -161,7 +124,7 @@ impl JsThread {
         }
         if let Some(began) = began {
             self.drain();
-            self.call_back(true);
+            self.wakeup.set_quiet(false);
             self.immediate_time.set(self.immediate_time.get() + began.elapsed());
         }
         self.keep_alive();
@@ -216,14 +179,7 @@ impl JsThread {
     fn keep_alive(&self) {
         let wanted = self.pending.get() > 0;
         if self.kept_alive.replace(wanted) != wanted {
-            // SAFETY: the wake function lives as long as the environment.
-            unsafe {
-                if wanted {
-                    sys::napi_ref_threadsafe_function(self.env, self.wake);
-                } else {
-                    sys::napi_unref_threadsafe_function(self.env, self.wake);
-                }
-            }
+            self.wakeup.keep_alive(wanted);
         }
     }
 
@@ -233,7 +189,8 @@ impl JsThread {
         let env = self.env;
         let (mut records, mut deliver) = (null_mut(), null_mut());
         let (mut payloads, mut receiver) = (null_mut(), null_mut());
-        let (mut count, mut again) = (null_mut(), null_mut());
+        let (mut count, mut again, mut last) = (null_mut(), null_mut(), null_mut());
+        let is_last = batch.len() < BATCH as usize && self.wakeup.is_once_per_turn();
         // SAFETY: both references are this thread's, and every output is valid.
         unsafe {
             check_status!(sys::napi_get_reference_value(env, self.records, &mut records))?;
@@ -242,6 +199,7 @@ impl JsThread {
             check_status!(sys::napi_create_array(env, &mut payloads))?;
             check_status!(sys::napi_create_uint32(env, batch.len() as u32, &mut count))?;
             check_status!(sys::napi_get_boolean(env, more, &mut again))?;
+            check_status!(sys::napi_get_boolean(env, is_last, &mut last))?;
         }
         // SAFETY: nobody else looks at the array until `deliver` is called.
         let words = unsafe { <&mut [u64]>::from_napi_value(env, records) }?;
@@ -254,10 +212,10 @@ impl JsThread {
                 unsafe { sys::napi_set_element(env, payloads, index, payload) };
             }
         }
-        let arguments = [count, payloads, again];
+        let arguments = [count, payloads, again, last];
         // SAFETY: every value was made above.
         check_status!(unsafe {
-            sys::napi_call_function(env, receiver, deliver, 3, arguments.as_ptr(), null_mut())
+            sys::napi_call_function(env, receiver, deliver, 4, arguments.as_ptr(), null_mut())
         })
     }
 
@@ -286,31 +244,4 @@ impl JsThread {
         unsafe { kmb_completion_free(completion) };
         payload
     }
-}
-
-/// Makes the function that wakes the event loop. It keeps the loop alive only while operations are
-/// pending.
-fn wake_function(env: sys::napi_env, thread: *mut c_void) -> Result<sys::napi_threadsafe_function> {
-    let (mut name, mut function) = (null_mut(), null_mut());
-    let text = c"kimberlite";
-    // SAFETY: the environment is live, and `thread` outlives the function: it is freed by a hook of
-    // the environment's end.
-    unsafe {
-        check_status!(sys::napi_create_string_utf8(env, text.as_ptr(), 10, &mut name))?;
-        check_status!(sys::napi_create_threadsafe_function(
-            env,
-            null_mut(),
-            null_mut(),
-            name,
-            0,
-            1,
-            null_mut(),
-            None,
-            thread,
-            Some(woken),
-            &mut function,
-        ))?;
-        check_status!(sys::napi_unref_threadsafe_function(env, function))?;
-    }
-    Ok(function)
 }

@@ -1,9 +1,9 @@
 //! The native addon of @kimberlite/client: the part of calling the C ABI that JavaScript cannot do.
 //!
-//! Operations are submitted to a completion queue, one for each JavaScript thread. When something
-//! completes, the library wakes that thread, which takes all completions at once and passes them to
-//! one function of `src/queue.ts`. Names, types and errors are made in TypeScript, everything else
-//! in the core.
+//! Operations are submitted to a completion queue, one for each JavaScript thread. When the queue
+//! needs attention, `wakeup` calls that thread, which takes all completions at once and passes
+//! them to one function of `src/queue.ts`. Names, types and errors are made in TypeScript,
+//! everything else in the core.
 // Functions take numbers one by one: making an object would take JavaScript longer than the call.
 #![allow(clippy::too_many_arguments)]
 // In a build for tests napi exports nothing to Node, so nothing here is called.
@@ -25,6 +25,7 @@ mod query_rows;
 mod reads;
 mod results;
 mod subscriptions;
+mod wakeup;
 mod writes;
 
 use std::ffi::CStr;

@@ -11,10 +11,6 @@ use crate::buffers::buffer;
 use crate::failure::{Failure, call};
 use crate::numbers::U64;
 
-fn napi_error(failure: Failure) -> napi::Error {
-    napi::Error::from_reason(failure.detail)
-}
-
 /// The rows, columns and position as numbers; the cells, and the columns where wanted, as payload.
 ///
 /// # Safety
@@ -29,10 +25,8 @@ pub unsafe fn rows(
     let mut position = 0;
     // SAFETY: the caller's promise, and every output is valid.
     let cells = unsafe {
-        call(|detail| kmb_query_result_cells(result, cells.as_mut_ptr(), detail))
-            .map_err(napi_error)?;
-        call(|detail| kmb_query_result_position(result, &mut position, detail))
-            .map_err(napi_error)?;
+        call(|detail| kmb_query_result_cells(result, cells.as_mut_ptr(), detail))?;
+        call(|detail| kmb_query_result_position(result, &mut position, detail))?;
         cells.assume_init()
     };
     numbers[..3].copy_from_slice(&[cells.row_count as u64, cells.column_count as u64, position]);
@@ -42,7 +36,7 @@ pub unsafe fn rows(
         if !with_columns {
             return Ok(Some(packed));
         }
-        let columns = columns(result, cells.column_count).map_err(napi_error)?;
+        let columns = columns(result, cells.column_count)?;
         let columns = Vec::to_napi_value(env, columns)?;
         pair(env, packed, columns).map(Some)
     }
