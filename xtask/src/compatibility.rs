@@ -252,7 +252,8 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     let excluded = Json::from(suite.excluded.clone()).to_string();
     files::write(&tests.join("filter.mjs"), &FILTERED_TEST.replace("EXCLUDED", &excluded))?;
     let programs = named(".test.mjs");
-    for program in &programs {
+    let harness = Some(tests.join("harness.mjs")).filter(|harness| harness.exists());
+    for program in programs.iter().chain(&harness) {
         files::write(program, &files::read(program)?.replace("'node:test'", "'./filter.mjs'"))?;
     }
     run_within(node(words!("--expose-gc --test --test-reporter=spec {programs...}")), LIMIT)

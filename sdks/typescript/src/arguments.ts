@@ -100,6 +100,28 @@ export function text(value: string, name: string): string {
   return value;
 }
 
+/** Checks a stream's name or id. @internal */
+export function nameOrId(stream: string | U64): string | U64 {
+  if (typeof stream === 'string') {
+    return text(stream, 'stream');
+  }
+  if (typeof stream !== 'number' && typeof stream !== 'bigint') {
+    throw wrongType('stream', 'a name or a streamId', stream);
+  }
+  return u64(stream, 'streamId');
+}
+
+/**
+ * Checks the stream of a read or an append. An id from a URL or JSON often arrives as a string,
+ * and must not select another stream with that name. @internal
+ */
+export function targetStream(stream: string | U64): string | U64 {
+  if (typeof stream === 'string' && /^\d+$/.test(stream)) {
+    throw new TypeError('a string of digits is ambiguous; pass the streamId as a number');
+  }
+  return nameOrId(stream);
+}
+
 /** Checks that a data class is a number below `end`. @internal */
 export function dataClassOf(value: DataClass, name: string, end: number): DataClass {
   if (!Number.isInteger(value)) {

@@ -5,6 +5,8 @@ import {
   dataClassOf,
   expectedOffsetOf,
   flag,
+  nameOrId,
+  targetStream,
   parameters,
   storedU64,
   text,
@@ -285,10 +287,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
     return await this.#run(
       'stream_info',
       stream,
-      (client, timeoutMs, tag) => {
-        const which = typeof stream === 'string' ? text(stream, 'stream') : u64(stream, 'stream');
-        return queue.streamInfo(client, which, timeoutMs, tag);
-      },
+      (client, timeoutMs, tag) => queue.streamInfo(client, nameOrId(stream), timeoutMs, tag),
       (answer) => {
         const [record] = answer.payload as [StreamRecord];
         return infoOf(record);
@@ -334,7 +333,8 @@ export class Client extends AdminMethods implements AsyncDisposable {
 
   /**
    * Appends events, all or none, and returns the first offset once they are durable. Each is
-   * its data alone, or a {@link NewEvent} with attributes.
+   * its data alone, or a {@link NewEvent} with attributes. `stream` is an id, or the name of an
+   * existing stream.
    *
    * An event can have up to 8 MiB, and a batch up to 65,536 events and 16 MiB. If a connection is
    * lost, the library may send a batch again; it is still appended only once. If the outcome
@@ -342,34 +342,34 @@ export class Client extends AdminMethods implements AsyncDisposable {
    * has an `appendKey`: retry with it as `key`. An `idempotent` append can always be retried.
    */
   async append(
-    streamId: StreamId,
+    stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<Offset> {
-    return await this.#append(streamId, events, options, (answer) => answer.number(0));
+    return await this.#append(stream, events, options, (answer) => answer.number(0));
   }
 
   /** Appends like {@link Client.append}, and also returns the commit time and the position. */
   override async appendResult(
-    streamId: StreamId,
+    stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
     const list = listOf(events);
-    return await this.#append(streamId, list, options, appendedOf(list.length));
+    return await this.#append(stream, list, options, appendedOf(list.length));
   }
 
   #append<T>(
-    streamId: StreamId,
+    stream: StreamId | string,
     events: Iterable<Data | NewEvent>,
     options: AppendOptions,
     decode: (answer: Answer) => T,
   ): Promise<T> {
     return this.#run(
       'append',
-      streamId,
+      stream,
       (client, timeoutMs, tag, inject) => {
-        const stream = u64(streamId, 'streamId');
+        const target = targetStream(stream);
         const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
         const more = writeOptionsOf(options);
         // The call must follow the packing directly, because the next batch reuses the same buffer.
@@ -377,7 +377,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
         const { data, lengths, attributes } = inject?.(packed, options.key) ?? packed;
         return queue.append(
           client,
-          stream,
+          target,
           expected,
           more,
           data,
@@ -444,6 +444,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
 
   /**
    * Reads events in order, or with `backwards` newest first; returns none at the end of the stream.
+   * `stream` is an id or a name.
    *
    * Returns at most `maxEvents` (1,000) events and about `maxBytes` bytes, but at least one event.
    * To read more, use {@link Client.events}; for columns instead of objects, use
@@ -451,19 +452,19 @@ export class Client extends AdminMethods implements AsyncDisposable {
    * end. A read sees every append that was acknowledged before it began. With `types` or `subjects`
    * it returns only the events that have them, and none only if none follows.
    */
-  async read(streamId: StreamId, options: ReadOptions = {}): Promise<StreamEvent[]> {
-    return (await this.readPage(streamId, options)).toArray();
+  async read(stream: StreamId | string, options: ReadOptions = {}): Promise<StreamEvent[]> {
+    return (await this.readPage(stream, options)).toArray();
   }
 
   /** Reads like {@link Client.read}, but returns a page, whose columns need no copies. */
-  async readPage(streamId: StreamId, options: ReadOptions = {}): Promise<Page> {
+  async readPage(stream: StreamId | string, options: ReadOptions = {}): Promise<Page> {
     return await this.#run(
       'read',
-      streamId,
+      stream,
       (client, timeoutMs, tag) => {
         const read = readOf(options, u64(options.maxEvents ?? READ_EVENTS, 'maxEvents'));
         const zeroCopy = flag(options.zeroCopy, 'zeroCopy');
-        return queue.read(client, u64(streamId, 'streamId'), zeroCopy, timeoutMs, tag, ...read);
+        return queue.read(client, targetStream(stream), zeroCopy, timeoutMs, tag, ...read);
       },
       pageOf,
       options,
@@ -479,15 +480,15 @@ export class Client extends AdminMethods implements AsyncDisposable {
    * ```
    */
   events(
-    streamId: StreamId,
+    stream: StreamId | string,
     options: IterationOptions = {},
   ): AsyncIterableIterator<StreamEvent, undefined> {
-    return eventsOf(this.#caller, streamId, options);
+    return eventsOf(this.#caller, stream, options);
   }
 
   /** Iterates over the pages from an offset to the end of the stream. */
-  pages(streamId: StreamId, options: PageOptions = {}): AsyncGenerator<Page, undefined> {
-    return pagesOf(this.#caller, streamId, options);
+  pages(stream: StreamId | string, options: PageOptions = {}): AsyncGenerator<Page, undefined> {
+    return pagesOf(this.#caller, stream, options);
   }
 
   /**

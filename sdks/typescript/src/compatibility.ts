@@ -28,7 +28,7 @@ function withKey<Options extends WriteOptions>(options: Options, key: AppendKey)
 export abstract class CompatibilityMethods {
   /** See {@link Client.appendResult}. */
   abstract appendResult(
-    streamId: StreamId,
+    stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
     options?: AppendOptions,
   ): Promise<AppendResult>;
@@ -42,11 +42,11 @@ export abstract class CompatibilityMethods {
   /** The same as {@link Client.appendResult} with the `key` option. */
   async appendWithKey(
     key: AppendKey,
-    streamId: StreamId,
+    stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
-    return await this.appendResult(streamId, events, withKey(options, key));
+    return await this.appendResult(stream, events, withKey(options, key));
   }
 
   /** The same as {@link Client.transact} with the `key` option. */

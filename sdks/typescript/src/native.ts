@@ -161,7 +161,7 @@ export interface NativeQueue {
   ): Started;
   append(
     client: U64,
-    streamId: U64,
+    stream: string | U64,
     expectedOffset: U64,
     options: NativeWrite | undefined,
     data: Uint8Array,
@@ -184,7 +184,7 @@ export interface NativeQueue {
   openProducer(client: U64, timeoutMs: U64, tag: number): Started;
   read(
     client: U64,
-    streamId: U64,
+    stream: string | U64,
     zeroCopy: boolean,
     timeoutMs: U64,
     tag: number,
@@ -212,7 +212,7 @@ export interface NativeQueue {
   cursorSchema(cursor: U64): Schema | Failure;
   cursorNext(cursor: U64, tag: number): Started;
   cursorClose(cursor: U64): void;
-  reader(client: U64, streamId: U64, timeoutMs: U64, ...read: NativeRead): U64 | Failure;
+  reader(client: U64, stream: string | U64, timeoutMs: U64, ...read: NativeRead): U64 | Failure;
   readerNext(reader: U64, zeroCopy: boolean, tag: number): Started;
   readerClose(reader: U64): void;
   subscribe(client: U64, options: NativeSubscription, timeoutMs: U64, tag: number): Started;
@@ -231,15 +231,16 @@ export interface NativeQueue {
  *
  * @internal
  */
-export type Deliver = (count: number, payloads: readonly unknown[], more: boolean, isLast?: boolean) => void;
+export type Deliver = (
+  count: number,
+  payloads: readonly unknown[],
+  more: boolean,
+  isLast?: boolean,
+) => void;
 
 /** @internal */
 export interface Addon {
-  readonly Queue: new (
-    records: BigUint64Array,
-    deliver: Deliver,
-    hasLibuv: boolean,
-  ) => NativeQueue;
+  readonly Queue: new (records: BigUint64Array, deliver: Deliver, hasLibuv: boolean) => NativeQueue;
   /**
    * The maximum number of completions delivered at once, and the number of words in each record.
    */

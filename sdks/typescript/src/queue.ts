@@ -118,7 +118,10 @@ function turn(): void {
 
 function end(operation: Pending): void {
   try {
-    settle(operation, answer.failed() ? new Failed(answer.payload as Failure) : operation.decode(answer));
+    settle(
+      operation,
+      answer.failed() ? new Failed(answer.payload as Failure) : operation.decode(answer),
+    );
   } catch (error) {
     operation.reject(error);
   }

@@ -2,7 +2,7 @@
 
 import { PAGE_EVENTS } from './abi.js';
 import { addon } from './addon.js';
-import { deadline, flag, u64 } from './arguments.js';
+import { deadline, flag, targetStream, u64 } from './arguments.js';
 import { BatchFeed, type BatchSource } from './batch-feed.js';
 import type { Caller } from './caller.js';
 import type { EventDecoder } from './event-decoder.js';
@@ -42,7 +42,7 @@ class PageSource implements BatchSource<Page> {
 
   constructor(
     private readonly caller: Caller,
-    private readonly streamId: StreamId,
+    private readonly stream: StreamId | string,
     private readonly options: PageOptions,
     private readonly canBorrow: boolean,
   ) {}
@@ -51,7 +51,7 @@ class PageSource implements BatchSource<Page> {
     const { options } = this;
     checkOptions(options, OPTIONS.pages);
     const read = readOf(options, u64(options.pageEvents ?? PAGE_EVENTS, 'pageEvents'));
-    const [stream, timeoutMs] = [u64(this.streamId, 'streamId'), deadline(options.timeoutMs)];
+    const [stream, timeoutMs] = [targetStream(this.stream), deadline(options.timeoutMs)];
     return checked(
       this.caller.withHandle((client) => queue.reader(client, stream, timeoutMs, ...read)),
     );
@@ -73,7 +73,7 @@ class PageSource implements BatchSource<Page> {
       return memory && [pageOf(answer)];
     };
     const start = (tag: number): Started => queue.readerNext(reader, zeroCopy, tag);
-    return this.caller.client.run('read', this.streamId, this, start, decode, signal);
+    return this.caller.client.run('read', this.stream, this, start, decode, signal);
   }
 
   close(): void {
@@ -104,8 +104,8 @@ function eventSource(pages: PageSource): BatchSource<StreamEvent> {
 }
 
 function iteration<T>(sourceOf: (pages: PageSource) => BatchSource<T>, canBorrow: boolean) {
-  return (caller: Caller, streamId: StreamId, options: PageOptions): FeedIterator<T> => {
-    const source = sourceOf(new PageSource(caller, streamId, options, canBorrow));
+  return (caller: Caller, stream: StreamId | string, options: PageOptions): FeedIterator<T> => {
+    const source = sourceOf(new PageSource(caller, stream, options, canBorrow));
     const feed = new BatchFeed(caller.client, source);
     // Invalid options, including null, are reported by the first `next`.
     return new FeedIterator(feed, (options as PageOptions | null)?.signal, () => {

@@ -336,3 +336,29 @@ for (const seed of range(process.env['KIMBERLITE_LONG'] === '1' ? 20 : 2)) {
     await released(client, setup);
   });
 }
+
+test('reads and appends take a name in place of an id', async (client, s, { sdk }) => {
+  const event = { data: 'a', subject: 'é' };
+  const appends = ['s', s, 'S'].map((stream) => client.append(stream, [event]));
+  assert.deepEqual(await Promise.all(appends), range(3));
+  const conditions = [{ subject: 'é', sinceOffset: 2 }];
+  await assert.rejects(client.append('s', [event], { conditions }), { streamId: s });
+  assert.equal((await client.appendResult('s', ['b'], { expectedOffset: 3 })).firstOffset, 3);
+  assert.deepEqual(await client.read('s'), await client.read(s));
+  assert.deepEqual(offsets((await client.readPage('s', { subjects: ['é'] })).events), range(3));
+  assert.equal((await client.pages('s', { pageEvents: 3 }).next()).value?.length, 3);
+  assert.equal((await client.events('s', { backwards: true }).next()).value?.offset, 3);
+  assert.equal((await client.streamInfo(BigInt(s) as never)).name, 's');
+
+  for (const [stream, error] of [
+    [String(s), TypeError],
+    ['missing', sdk.StreamNotFoundError],
+    ['', sdk.KimberliteError],
+    ['\uD800', sdk.InvalidUtf8Error],
+    [{} as never, /stream must be a name or a streamId/],
+  ] as const) {
+    await assert.rejects(client.append(stream, ['x']), error);
+    await assert.rejects(client.read(stream), error);
+    await assert.rejects(client.events(stream).next(), error);
+  }
+});

@@ -24,6 +24,7 @@ import {
   placeNumbers,
   readMessage,
   readersOf,
+  streamMessage,
   streamsOf,
   writeMessage,
 } from './encoding.js';
@@ -335,7 +336,7 @@ class Queue implements NativeQueue {
 
   append(
     client: U64,
-    streamId: U64,
+    stream: string | U64,
     expectedOffset: U64,
     options: NativeWrite | undefined,
     data: Uint8Array,
@@ -345,8 +346,10 @@ class Queue implements NativeQueue {
     tag: number,
   ): Started {
     const [start, subjects] = writeMessage(client, timeoutMs, options);
-    const numbers = [...start, streamId, expectedOffset, attributes];
-    return this.#call(CompletionKind.Append, tag, numbers, [...subjects, bytesOf(lengths), data]);
+    const [id, name] = streamMessage(stream);
+    const numbers = [...start, ...id, expectedOffset, attributes];
+    const pieces = [...subjects, ...name, bytesOf(lengths), data];
+    return this.#call(CompletionKind.Append, tag, numbers, pieces);
   }
 
   transact(
@@ -378,13 +381,13 @@ class Queue implements NativeQueue {
   /** Pages are always copied, because views of the module's memory end when it grows. */
   read(
     client: U64,
-    streamId: U64,
+    stream: string | U64,
     _zeroCopy: boolean,
     timeoutMs: U64,
     tag: number,
     ...read: NativeRead
   ): Started {
-    const message = readMessage(client, streamId, timeoutMs, read);
+    const message = readMessage(client, stream, timeoutMs, read);
     return this.#call(CompletionKind.ReadPage, tag, ...message, pageOf);
   }
 
@@ -398,10 +401,9 @@ class Queue implements NativeQueue {
   }
 
   streamInfo(client: U64, stream: string | U64, timeoutMs: U64, tag: number): Started {
-    const options = [client, timeoutMs, 0, 0];
-    return typeof stream === 'string'
-      ? this.#call(CompletionKind.StreamInfo, tag, [...options, 1], [stream], streamsOf)
-      : this.#call(CompletionKind.StreamInfo, tag, [...options, 0, stream], [], streamsOf);
+    const [id, name] = streamMessage(stream);
+    const numbers = [client, timeoutMs, 0, 0, ...id];
+    return this.#call(CompletionKind.StreamInfo, tag, numbers, name, streamsOf);
   }
 
   createTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started {
@@ -463,8 +465,8 @@ class Queue implements NativeQueue {
     this.#letGo(cursor);
   }
 
-  reader(client: U64, streamId: U64, timeoutMs: U64, ...read: NativeRead): U64 | Failure {
-    return this.#ask('reader', ...readMessage(client, streamId, timeoutMs, read), handleOf);
+  reader(client: U64, stream: string | U64, timeoutMs: U64, ...read: NativeRead): U64 | Failure {
+    return this.#ask('reader', ...readMessage(client, stream, timeoutMs, read), handleOf);
   }
 
   readerNext(reader: U64, _zeroCopy: boolean, tag: number): Started {

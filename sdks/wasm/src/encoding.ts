@@ -152,13 +152,26 @@ export function writeMessage(client: U64, timeoutMs: U64, options?: NativeWrite)
 }
 
 /** Encodes a read or a reader. @internal */
-export function readMessage(client: U64, stream: U64, timeoutMs: U64, read: NativeRead): Encoded {
+export function readMessage(
+  client: U64,
+  stream: string | U64,
+  timeoutMs: U64,
+  read: NativeRead,
+): Encoded {
   const [from, backwards, before, maxEvents, maxBytes, filter, minPosition, stale, skip] = read;
   const call = [client, timeoutMs, minPosition, Number(stale)];
   const flags = [Number(backwards), Number(skip)];
-  const range = [stream, from, ...flags, ...(before === undefined ? [0] : [1, before])];
-  return [[...call, ...range, maxEvents, maxBytes, ...filterNumbers(filter)], filterPieces(filter)];
+  const [id, name] = streamMessage(stream);
+  const range = [...id, from, ...flags, ...(before === undefined ? [0] : [1, before])];
+  return [
+    [...call, ...range, maxEvents, maxBytes, ...filterNumbers(filter)],
+    [...name, ...filterPieces(filter)],
+  ];
 }
+
+/** @internal */
+export const streamMessage = (stream: string | U64): Encoded =>
+  typeof stream === 'string' ? [[1], [stream]] : [[0, stream], []];
 
 /** @internal */
 export function deliveryOf(answer: Answer): Delivery {

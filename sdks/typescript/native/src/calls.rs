@@ -20,6 +20,7 @@ use napi_derive::napi;
 use crate::failure::{Failure, call};
 use crate::js_thread::{JsThread, Started};
 use crate::numbers::U64;
+use crate::stream::Stream;
 
 /// The queue of one JavaScript thread.
 #[napi]
@@ -258,20 +259,14 @@ impl Queue {
 
     /// Describes a stream, by its name or its id.
     #[napi]
-    pub fn stream_info(
-        &self,
-        client: U64,
-        stream: Either<String, U64>,
-        timeout_ms: U64,
-        tag: u32,
-    ) -> Started {
+    pub fn stream_info(&self, client: U64, stream: Stream, timeout_ms: U64, tag: u32) -> Started {
         let call = deadline(timeout_ms);
-        match stream {
-            Either::A(name) => {
+        match stream.name {
+            Some(name) => {
                 let (text, length) = (name.as_ptr().cast(), name.len());
                 start!(self, kmb_submit_stream_by_name(client, text, length), call, tag)
             }
-            Either::B(id) => start!(self, kmb_submit_stream_info(client, id.0), call, tag),
+            None => start!(self, kmb_submit_stream_info(client, stream.id), call, tag),
         }
     }
 

@@ -24,6 +24,7 @@ mod queries;
 mod query_rows;
 mod reads;
 mod results;
+mod stream;
 mod subscriptions;
 mod wakeup;
 mod writes;

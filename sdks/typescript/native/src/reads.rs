@@ -13,8 +13,11 @@ use crate::filters::{Filter, with_filter};
 use crate::js_thread::Started;
 use crate::numbers::U64;
 use crate::pages::page_tag;
+use crate::stream::Stream;
 
+/// The result points into `stream`.
 fn range(
+    stream: &Stream,
     from: U64,
     backwards: bool,
     before: Option<U64>,
@@ -22,6 +25,7 @@ fn range(
     bytes: U64,
     skip_expired: bool,
 ) -> KmbReadOptions {
+    let (stream_name, stream_name_len) = stream.raw_name();
     KmbReadOptions {
         size: size_of::<KmbReadOptions>() as u32,
         flags: flag(backwards, KMB_READ_BACKWARDS)
@@ -32,8 +36,8 @@ fn range(
         max_events: events.0,
         max_bytes: bytes.0,
         filter: std::ptr::null(),
-        stream_name: std::ptr::null(),
-        stream_name_len: 0,
+        stream_name,
+        stream_name_len,
     }
 }
 
@@ -44,7 +48,7 @@ impl Queue {
     pub fn read(
         &self,
         client: U64,
-        stream_id: U64,
+        stream: Stream,
         zero_copy: bool,
         timeout_ms: U64,
         tag: u32,
@@ -58,12 +62,19 @@ impl Queue {
         stale: bool,
         skip_expired: bool,
     ) -> Started {
-        let range =
-            range(from_offset, backwards, before_offset, max_events, max_bytes, skip_expired);
+        let range = range(
+            &stream,
+            from_offset,
+            backwards,
+            before_offset,
+            max_events,
+            max_bytes,
+            skip_expired,
+        );
         let (call, tag) = (reading(timeout_ms, min_position, stale), page_tag(tag, zero_copy));
         with_filter(filter, |filter| {
             let options = KmbReadOptions { filter, ..range };
-            start!(self, kmb_submit_stream_read(client, stream_id.0, &options), call, tag)
+            start!(self, kmb_submit_stream_read(client, stream.id, &options), call, tag)
         })
     }
 
@@ -72,7 +83,7 @@ impl Queue {
     pub fn reader(
         &self,
         client: U64,
-        stream_id: U64,
+        stream: Stream,
         timeout_ms: U64,
         from_offset: U64,
         backwards: bool,
@@ -84,14 +95,21 @@ impl Queue {
         stale: bool,
         skip_expired: bool,
     ) -> Either<U64, Failure> {
-        let range =
-            range(from_offset, backwards, before_offset, max_events, max_bytes, skip_expired);
+        let range = range(
+            &stream,
+            from_offset,
+            backwards,
+            before_offset,
+            max_events,
+            max_bytes,
+            skip_expired,
+        );
         let (each, mut reader) = (reading(timeout_ms, min_position, stale), std::ptr::null_mut());
         let opened = with_filter(filter, |filter| {
             let options = KmbReadOptions { filter, ..range };
             // SAFETY: handles are looked up and never followed, and the options outlive the call.
             call(|detail| unsafe {
-                kmb_reader_open(handle(client), stream_id.0, &options, &each, &mut reader, detail)
+                kmb_reader_open(handle(client), stream.id, &options, &each, &mut reader, detail)
             })
         });
         opened.map_or_else(Either::B, |()| Either::A(U64(reader.addr() as u64)))

@@ -10,6 +10,7 @@ use napi_derive::napi;
 use crate::calls::{Queue, deadline, flag, handle, start};
 use crate::js_thread::Started;
 use crate::numbers::U64;
+use crate::stream::Stream;
 
 /// The rarer options of an append or transaction.
 #[derive(Default)]
@@ -27,6 +28,7 @@ impl WriteOptions {
     /// Passes the options to `work` as a C struct, whose pointers are valid until it returns.
     fn with_raw<T>(
         &self,
+        stream: &Stream,
         expected_offset: Option<u64>,
         attributes: u32,
         work: impl FnOnce(&KmbAppendOptions) -> T,
@@ -38,6 +40,7 @@ impl WriteOptions {
             subject_len: subject.len(),
         };
         let conditions: Vec<_> = self.conditions.iter().map(condition).collect();
+        let (stream_name, stream_name_len) = stream.raw_name();
         work(&KmbAppendOptions {
             size: size_of::<KmbAppendOptions>() as u32,
             flags: flag(expected_offset.is_some(), KMB_APPEND_EXPECT_OFFSET)
@@ -50,8 +53,8 @@ impl WriteOptions {
             condition_count: conditions.len(),
             attributes,
             reserved: 0,
-            stream_name: std::ptr::null(),
-            stream_name_len: 0,
+            stream_name,
+            stream_name_len,
         })
     }
 }
@@ -68,7 +71,7 @@ impl Queue {
     pub fn append(
         &self,
         client: U64,
-        stream_id: U64,
+        stream: Stream,
         expected_offset: U64,
         options: Option<WriteOptions>,
         data: &[u8],
@@ -78,12 +81,12 @@ impl Queue {
         tag: u32,
     ) -> Started {
         let expected = Some(expected_offset.0).filter(|offset| *offset != KMB_ANY_OFFSET);
-        options.unwrap_or_default().with_raw(expected, attributes, |options| {
+        options.unwrap_or_default().with_raw(&stream, expected, attributes, |options| {
             start!(
                 self,
                 kmb_submit_stream_append(
                     client,
-                    stream_id.0,
+                    stream.id,
                     data.as_ptr(),
                     data.len(),
                     lengths.as_ptr(),
@@ -115,7 +118,7 @@ impl Queue {
             |(U64(stream_id), U64(offset), U64(count))| KmbStreamPart { stream_id, offset, count };
         let parts: Vec<KmbStreamPart> = parts.into_iter().map(part).collect();
         let append_count = parts.len().min(append_count as usize);
-        options.unwrap_or_default().with_raw(None, attributes, |options| {
+        options.unwrap_or_default().with_raw(&Stream::default(), None, attributes, |options| {
             start!(
                 self,
                 kmb_submit_transact_with(

@@ -16,8 +16,8 @@ use crate::response::{CallResponse, CallResult};
 use crate::results::{of_page, of_readers, of_rows, of_streams, of_verification, with_columns};
 use crate::tasks;
 use crate::values::{
-    at, batch, data_class, filter, options, parameters, place, read_options, transaction,
-    write_options,
+    Stream, at, batch, data_class, filter, options, parameters, place, read_options, stream,
+    transaction, write_options,
 };
 
 /// Starts an operation.
@@ -85,8 +85,11 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
         }
         CompletionKind::OpenProducer => numbers(&[client.open_producer(&options).await?]),
         CompletionKind::ReadPage => {
-            let (stream, read) = (StreamId(a.number()), read_options(a)?);
-            Ok(of_page(&client.read_with(stream, &read, &options).await?))
+            let (stream, read) = (stream(a)?, read_options(a)?);
+            Ok(of_page(&match stream {
+                Stream::Id(id) => client.read_with(id, &read, &options).await?,
+                Stream::Name(name) => client.read_named(&name, &read, &options).await?,
+            }))
         }
         CompletionKind::Query => {
             let (at, sql) = (at(a)?, a.text()?);
@@ -109,14 +112,10 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
             }))
         }
         CompletionKind::ListStreams => Ok(of_streams(&client.list_streams(&options).await?)),
-        CompletionKind::StreamInfo => {
-            let by_name = a.flag();
-            Ok(of_streams(&[if by_name {
-                client.stream_by_name(&a.text()?, &options).await?
-            } else {
-                client.stream_info(StreamId(a.number()), &options).await?
-            }]))
-        }
+        CompletionKind::StreamInfo => Ok(of_streams(&[match stream(a)? {
+            Stream::Id(id) => client.stream_info(id, &options).await?,
+            Stream::Name(name) => client.stream_by_name(&name, &options).await?,
+        }])),
         CompletionKind::ListReaders => Ok(of_readers(&client.list_readers(&options).await?)),
         CompletionKind::DeleteReader => {
             client.delete_reader(&a.text()?, &options).await?;
@@ -186,9 +185,13 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
         let numbers = [done.position, done.timestamp_ns];
         return Ok(CallResponse::of(&numbers, write(&done.first_offsets, &[])));
     }
-    let stream = StreamId(a.number());
+    let stream = stream(&mut a)?;
     checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
-    let done = client.append_with(&stop, stream, batch(&mut a)?, &checks, &options).await?;
+    let events = batch(&mut a)?;
+    let done = match stream {
+        Stream::Id(id) => client.append_with(&stop, id, events, &checks, &options).await?,
+        Stream::Name(name) => client.append_named(&stop, &name, events, &checks, &options).await?,
+    };
     Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns], Vec::new()))
 }
 
@@ -205,7 +208,12 @@ fn of_record(record: &[u8]) -> CallResponse {
 pub fn reader(a: &mut Arguments) -> CallResult {
     let client = handles::client(a.number())?;
     let options = options(a);
-    let pages = client.pages_with(StreamId(a.number()), read_options(a)?).with_options(options);
+    let (stream, read) = (stream(a)?, read_options(a)?);
+    let pages = match stream {
+        Stream::Id(id) => client.pages_with(id, read),
+        Stream::Name(name) => client.pages_named(&name, read),
+    };
+    let pages = pages.with_options(options);
     Ok(CallResponse::of(&[handles::add(Handle::Pages(Exclusive::new(pages).into()))], Vec::new()))
 }
 

@@ -2,12 +2,22 @@
 
 use kimberlite_client::{
     AppendKey, AppendOptions, At, CallOptions, DataClass, Error, ErrorCode, EventBatch,
-    EventFilter, Place, ReadOptions, StreamAppend, StreamOffset, SubjectCondition, Transaction,
-    Value, bind_params, constant,
+    EventFilter, Place, ReadOptions, StreamAppend, StreamId, StreamOffset, SubjectCondition,
+    Transaction, Value, bind_params, constant,
 };
 use kimberlite_wire::{AtKind, TransactRequest, ValueType};
 
 use crate::message::Arguments;
+
+/// How a call selects its stream.
+pub enum Stream {
+    Id(StreamId),
+    Name(String),
+}
+
+pub fn stream(a: &mut Arguments) -> Result<Stream, Error> {
+    Ok(if a.flag() { Stream::Name(a.text()?) } else { Stream::Id(StreamId(a.number())) })
+}
 
 /// The options of a call, which precede the operation's own arguments.
 pub fn options(a: &mut Arguments) -> CallOptions {
