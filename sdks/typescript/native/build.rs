@@ -1,6 +1,10 @@
-//! Link arguments of the addon.
+//! Link arguments and hidden symbols of the addon.
 
-fn main() {
+use std::error::Error;
+
+const HEADER: &str = include_str!("../../../crates/kimberlite-ffi/kimberlite-ffi.h");
+
+fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=build.rs");
     napi_build::setup();
     let os = std::env::var("CARGO_CFG_TARGET_OS").unwrap_or_default();
@@ -14,4 +18,13 @@ fn main() {
         // Or it asks for libraries of which it calls nothing.
         println!("cargo:rustc-cdylib-link-arg=-Wl,-dead_strip_dylibs");
     }
+    let hidden: String = functions().map(|name| format!(".hidden {name}\n")).collect();
+    Ok(std::fs::write(std::env::var("OUT_DIR")? + "/hidden.s", hidden)?)
+}
+
+/// The names of the C ABI's functions, whose declarations are not indented.
+fn functions() -> impl Iterator<Item = &'static str> {
+    let declarations = HEADER.lines().filter(|line| line.starts_with(char::is_alphabetic));
+    let names = declarations.filter_map(|line| line.split_once('(')?.0.rsplit([' ', '*']).next());
+    names.filter(|name| name.starts_with("kmb_"))
 }

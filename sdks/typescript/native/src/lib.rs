@@ -33,6 +33,11 @@ use std::ffi::CStr;
 
 use napi_derive::napi;
 
+// Rust exports the C functions of every dependency. Hiding them lets the linker remove those that
+// the addon does not call, and keeps another copy of the library from replacing the rest.
+#[cfg(all(target_os = "linux", not(test)))]
+std::arch::global_asm!(include_str!(concat!(env!("OUT_DIR"), "/hidden.s")));
+
 /// The library's version.
 #[napi]
 pub fn version() -> String {
