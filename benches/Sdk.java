@@ -20,6 +20,8 @@ import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.LongAdder;
 import java.util.stream.Stream;
 
@@ -47,7 +49,7 @@ final class Sdk {
 
     private static final Set<String> compiled = new HashSet<>();
 
-    private final List<NewEvent> typedEvents = new ArrayList<>();
+    private static final List<NewEvent> typedEvents = new ArrayList<>();
     private final List<Page> held = new ArrayList<>();
 
     private Sdk(KimberliteClient client, String address, String name, boolean async) {
@@ -161,15 +163,13 @@ final class Sdk {
         if (words[0].equals("hold")) {
             return String.valueOf(hold());
         }
-        while (words[0].equals("typed") && typedEvents.size() < EVENTS.size()) {
+        while (Arrays.asList(words).contains("typed") && typedEvents.size() < EVENTS.size()) {
             String subject = "patient/" + typedEvents.size();
             typedEvents.add(NewEvent.of(ONE).withType("visit.recorded").withSubject(subject));
         }
         if (compiled.add(words[0] + " " + address)) {
-            // Appends use their own stream, so that the measured one stays as long as Rust's.
-            StreamId other = client.createStream("warm_up", DataClass.NON_PHI);
             for (long start = System.nanoTime(); System.nanoTime() - start < WARM_UP_NS; ) {
-                work(words, other);
+                warmUp(words);
             }
         }
         long start = System.nanoTime();
@@ -177,8 +177,30 @@ final class Sdk {
         return String.valueOf(done / ((System.nanoTime() - start) / 1e9));
     }
 
+    /** Keeps the measured stream, and a database in memory, as large as the Rust program's. */
+    private void warmUp(String[] words) {
+        if (address.equals("memory:") && List.of("append", "typed").contains(words[0])) {
+            try (KimberliteClient scratch = KimberliteClient.connect(address)) {
+                Sdk other = new Sdk(scratch, address, "warm_up", async);
+                other.work(words, other.stream);
+            }
+        } else {
+            work(words, client.createStream("warm_up", DataClass.NON_PHI));
+        }
+    }
+
+    private long fourCallers(String[] words, StreamId appendTo) {
+        Executor ownThread = task -> new Thread(task).start();
+        List<CompletableFuture<Long>> callers = new ArrayList<>();
+        while (callers.size() < 4) {
+            callers.add(CompletableFuture.supplyAsync(() -> work(words, appendTo), ownThread));
+        }
+        return callers.stream().mapToLong(CompletableFuture::join).sum();
+    }
+
     private long work(String[] words, StreamId appendTo) {
         return switch (words[0]) {
+            case "four" -> fourCallers(Arrays.copyOfRange(words, 1, words.length), appendTo);
             case "append" -> append(appendTo, Integer.parseInt(words[1]));
             case "typed" -> typed(appendTo, Integer.parseInt(words[1]));
             case "pages" -> pages();

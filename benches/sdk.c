@@ -1,5 +1,6 @@
 /* The C ABI's benchmark program; it has the commands of src/bin/throughput.rs. */
 
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +23,6 @@ typedef struct {
     uint64_t stream;
     char name[64];
     Event events[BATCH];
-    uint32_t lens[3 * BATCH];
 } Work;
 
 static Work work;
@@ -70,7 +70,7 @@ static void append_some(size_t count, int typed) {
     KmbAppendOptions options = {.size = sizeof options};
     KmbAppended appended;
     uint8_t *packed = malloc(count * sizeof(Event)), *end = packed;
-    uint32_t *len = work.lens;
+    uint32_t lens[3 * BATCH], *len = lens;
     if (packed == NULL) exit(1);
     for (size_t i = 0; i < count; i++, end += EVENT_BYTES) {
         memcpy(end, work.events[i].data, EVENT_BYTES);
@@ -81,7 +81,7 @@ static void append_some(size_t count, int typed) {
         for (size_t i = 0; i < count; i++) end = pack_text(end, work.events[i].type, len++);
         for (size_t i = 0; i < count; i++) end = pack_text(end, work.events[i].subject, len++);
     }
-    require(kmb_stream_append(work.client, work.stream, packed, (size_t)(end - packed), work.lens,
+    require(kmb_stream_append(work.client, work.stream, packed, (size_t)(end - packed), lens,
                               count, &options, NULL, &appended, NULL));
     free(packed);
 }
@@ -164,6 +164,33 @@ static void latency(const char *what, int count) {
     printf("%.3f %.3f\n", micros[(count - 1) / 2], micros[(count - 1) * 99L / 100]);
 }
 
+/* Returns the number of events that a command has appended or read. */
+static size_t transfer(const char *line) {
+    size_t batches;
+    if (sscanf(line, "append %zu", &batches) == 1) return append_batches(batches, 0);
+    if (sscanf(line, "typed %zu", &batches) == 1) return append_batches(batches, 1);
+    if (strcmp(line, "pages\n") == 0 || strcmp(line, "zero\n") == 0) return pages(0);
+    if (strcmp(line, "query\n") == 0) return query();
+    fprintf(stderr, "unknown command: %s", line);
+    exit(2);
+}
+
+static void *caller(void *line) { return (void *)(uintptr_t)transfer(line); }
+
+static size_t four_callers(char *line) {
+    pthread_t threads[4];
+    size_t done = 0;
+    for (int i = 0; i < 4; i++) {
+        if (pthread_create(&threads[i], NULL, caller, line) != 0) exit(1);
+    }
+    for (int i = 0; i < 4; i++) {
+        void *events;
+        if (pthread_join(threads[i], &events) != 0) exit(1);
+        done += (uintptr_t)events;
+    }
+    return done;
+}
+
 int main(void) {
     char line[512], what[64], address[128], token[128], stream[64];
     int count;
@@ -177,17 +204,10 @@ int main(void) {
             printf("%zu\n", pages(1));
         } else if (sscanf(line, "latency %63s %d", what, &count) == 2) {
             latency(what, count);
-        } else if (sscanf(line, "append %d", &count) == 1) {
-            done = append_batches((size_t)count, 0);
-        } else if (sscanf(line, "typed %d", &count) == 1) {
-            done = append_batches((size_t)count, 1);
-        } else if (strcmp(line, "pages\n") == 0 || strcmp(line, "zero\n") == 0) {
-            done = pages(0);
-        } else if (strcmp(line, "query\n") == 0) {
-            done = query();
+        } else if (strncmp(line, "four ", 5) == 0) {
+            done = four_callers(line + 5);
         } else {
-            fprintf(stderr, "unknown command: %s", line);
-            return 2;
+            done = transfer(line);
         }
         if (done > 0) printf("%f\n", (double)done / (seconds_now() - start));
         fflush(stdout);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <functional>
+#include <future>
 #include <iostream>
 #include <optional>
 #include <sstream>
@@ -107,10 +109,21 @@ class Work {
   std::vector<std::string> events_ = std::vector<std::string>(1000, std::string(event_bytes, '\0'));
 };
 
+std::size_t four_callers(const std::function<std::size_t()> &transfer) {
+  std::future<std::size_t> callers[4];
+  for (auto &caller : callers) caller = std::async(std::launch::async, transfer);
+  std::size_t done = 0;
+  for (auto &caller : callers) done += caller.get();
+  return done;
+}
+
 std::string answer(std::optional<Work> &work, const std::string &line) {
   std::istringstream words(line);
   std::string what, first, second, third;
-  words >> what >> first >> second >> third;
+  words >> what;
+  const bool is_concurrent = what == "four";
+  if (is_concurrent) words >> what;
+  words >> first >> second >> third;
   if (what == "open") {
     work.emplace(first, second == "-" ? "" : second, third);
     return "0";
@@ -121,10 +134,13 @@ std::string answer(std::optional<Work> &work, const std::string &line) {
   if (what == "typed") work->prepare_typed();
   const auto start = Clock::now();
   // Pages are never copied, so `pages` and `zero` are the same.
-  const std::size_t done = what == "append"  ? work->append(std::stoul(first))
-                           : what == "typed" ? work->typed(std::stoul(first))
-                           : what == "query" ? work->query()
-                                             : work->pages();
+  const auto transfer = [&] {
+    return what == "append"  ? work->append(std::stoul(first))
+           : what == "typed" ? work->typed(std::stoul(first))
+           : what == "query" ? work->query()
+                             : work->pages();
+  };
+  const std::size_t done = is_concurrent ? four_callers(transfer) : transfer();
   const std::chrono::duration<double> taken = Clock::now() - start;
   return std::to_string(static_cast<double>(done) / taken.count());
 }

@@ -94,6 +94,16 @@ class Work:
         gc.collect()
         return sum(map(len, self.held))
 
+    def transfer(self, words: list[str]) -> int:
+        if words[0] == "four":
+            # Imported here so that it does not count toward the cold start.
+            from concurrent.futures import ThreadPoolExecutor
+
+            with ThreadPoolExecutor(4) as callers:
+                return sum(callers.map(self.transfer, [words[1:]] * 4))
+        task: Callable[..., int] = getattr(self, words[0])
+        return task(*map(int, words[1:]))
+
     # A page's columns are always views.
     zero = pages
 
@@ -152,6 +162,12 @@ class AsyncWork:
         gc.collect()
         return sum(map(len, self.held))
 
+    async def transfer(self, words: list[str]) -> int:
+        if words[0] == "four":
+            return sum(await asyncio.gather(*map(self.transfer, [words[1:]] * 4)))
+        task: Callable[..., Awaitable[int]] = getattr(self, words[0])
+        return await task(*map(int, words[1:]))
+
     zero = pages
 
 
@@ -177,8 +193,7 @@ def sync() -> None:
             print(work.latency(words[1], int(words[2])), flush=True)
             continue
         start = time.perf_counter()
-        task: Callable[..., int] = getattr(work, words[0])
-        done = task(*map(int, words[1:]))
+        done = work.transfer(words)
         print(done / (time.perf_counter() - start), flush=True)
     if work:
         work.client.close()
@@ -208,8 +223,7 @@ async def asynchronous() -> None:
             print(await work.latency(words[1], int(words[2])), flush=True)
             continue
         start = time.perf_counter()
-        task: Callable[..., Awaitable[int]] = getattr(work, words[0])
-        done = await task(*map(int, words[1:]))
+        done = await work.transfer(words)
         print(done / (time.perf_counter() - start), flush=True)
     if work:
         await work.client.close()

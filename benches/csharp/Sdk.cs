@@ -47,14 +47,17 @@ internal sealed class Sdk
         return appended;
     }
 
-    /// <summary>Appends use their own stream, so that the measured one stays as long as the Rust
+    /// <summary>Keeps the measured stream, and a database in memory, as large as the Rust
     /// program's.</summary>
     private async Task WarmUpAsync(string[] words)
     {
-        bool appends = words[0] == "append" || words[0] == "typed";
-        Sdk target = appends ? await StartAsync(client, address, "warm_up") : this;
+        bool appends = words.Contains("append") || words.Contains("typed");
         for (var clock = Stopwatch.StartNew(); clock.Elapsed < WarmUpTime;)
         {
+            await using KimberliteClient? scratch = appends && address == "memory:"
+                ? await KimberliteClient.ConnectAsync(address)
+                : null;
+            Sdk target = appends ? await StartAsync(scratch ?? client, address, "warm_up") : this;
             await target.WorkAsync(words);
         }
     }
@@ -134,8 +137,15 @@ internal sealed class Sdk
 
     private static string Format(double number) => number.ToString(CultureInfo.InvariantCulture);
 
+    private async Task<long> FourCallersAsync(string[] words)
+    {
+        var callers = Enumerable.Range(0, 4).Select(_ => Task.Run(() => WorkAsync(words)));
+        return (await Task.WhenAll(callers)).Sum();
+    }
+
     private Task<long> WorkAsync(string[] words) => words[0] switch
     {
+        "four" => FourCallersAsync(words[1..]),
         "append" => AppendAsync(int.Parse(words[1]), Batches.Plain),
         "typed" => AppendAsync(int.Parse(words[1]), Batches.Typed),
         "pages" => PagesAsync(),

@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/kimberlitedb/kimberlite-go"
@@ -79,26 +81,46 @@ func (w *work) answer(words []string) (string, error) {
 	if words[0] == "latency" {
 		return w.latency(words[1], words[2])
 	}
-	start := time.Now()
-	done, err := 0, error(nil)
-	switch words[0] {
-	case "append":
-		done, err = w.append(words[1])
-	case "typed":
-		done, err = w.appendTyped(words[1])
-	case "hold":
-		done, err = w.hold()
+	if words[0] == "hold" {
+		done, err := w.hold()
 		return strconv.Itoa(done), err
-	case "pages", "zero":
-		done, err = w.pages(kimberlite.ReadParams{Borrow: words[0] == "zero"})
-	case "events":
-		done, err = w.events()
-	case "query":
-		done, err = w.query()
-	default:
-		err = fmt.Errorf("unknown command %v", words)
 	}
+	start := time.Now()
+	done, err := w.transfer(words)
 	return fmt.Sprint(float64(done) / time.Since(start).Seconds()), err
+}
+
+// transfer returns the number of events that a command has appended or read.
+func (w *work) transfer(words []string) (int, error) {
+	switch words[0] {
+	case "four":
+		return w.fourCallers(words[1:])
+	case "append":
+		return w.append(words[1])
+	case "typed":
+		return w.appendTyped(words[1])
+	case "pages", "zero":
+		return w.pages(kimberlite.ReadParams{Borrow: words[0] == "zero"})
+	case "events":
+		return w.events()
+	case "query":
+		return w.query()
+	}
+	return 0, fmt.Errorf("unknown command %v", words)
+}
+
+func (w *work) fourCallers(words []string) (int, error) {
+	var done atomic.Int64
+	errs := make(chan error)
+	for range 4 {
+		go func() {
+			events, err := w.transfer(words)
+			done.Add(int64(events))
+			errs <- err
+		}()
+	}
+	err := errors.Join(<-errs, <-errs, <-errs, <-errs)
+	return int(done.Load()), err
 }
 
 func (w *work) append(count string) (int, error) {

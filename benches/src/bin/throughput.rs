@@ -9,15 +9,16 @@
 //! | `pages` | reads the stream in pages of 10,000 | events/s |
 //! | `zero` | the same without copying, in SDKs that copy by default | events/s |
 //! | `query` | reads the stream with SQL | rows/s |
+//! | `four COMMAND` | `append`, `typed` or `zero` by four callers on one client | total events/s |
 //! | `hold` | reads the stream and keeps all its pages | events |
 //! | `latency append COUNT`, `latency read COUNT` | calls with one event | p50 and p99 in µs |
 //!
 //! The time until the response to the first `open` is the cold start.
 
-use std::cell::OnceCell;
 use std::error::Error;
 use std::hint::black_box;
 use std::io::{BufRead, Write};
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use kimberlite_client::blocking::Client;
@@ -26,9 +27,11 @@ use kimberlite_client::{
     ValueRef,
 };
 
+type Failure = Box<dyn Error + Send + Sync>;
+
 const DEFAULTS: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale: false };
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<(), Failure> {
     let mut work = None;
     for line in std::io::stdin().lock().lines() {
         let line = line?;
@@ -54,29 +57,32 @@ struct Work {
     stream: StreamId,
     name: String,
     events: Vec<Vec<u8>>,
-    typed: OnceCell<Vec<NewEvent>>,
+    typed: OnceLock<Vec<NewEvent>>,
     held: Vec<Page>,
 }
 
 impl Work {
-    fn new(config: Config, name: &str) -> Result<Work, Box<dyn Error>> {
+    fn new(config: Config, name: &str) -> Result<Work, Failure> {
         let client = Client::connect(config)?;
         let stream = client.create_stream(name, DataClass::NonPhi, &DEFAULTS)?;
         let (name, events) = (name.into(), vec![vec![0u8; 100]; 1000]);
-        Ok(Work { client, stream, name, events, typed: OnceCell::new(), held: Vec::new() })
+        Ok(Work { client, stream, name, events, typed: OnceLock::new(), held: Vec::new() })
     }
 
-    fn run(&mut self, words: &[&str]) -> Result<String, Box<dyn Error>> {
+    fn run(&mut self, words: &[&str]) -> Result<String, Failure> {
         let start = Instant::now();
         let done = match *words {
-            ["append", batches] => self.append(batches.parse()?)?,
-            ["typed", batches] => self.append_typed(batches.parse()?)?,
+            ["four", ref command @ ..] => std::thread::scope(|scope| {
+                let callers = [(); 4].map(|()| scope.spawn(|| self.transfer(command)));
+                callers
+                    .into_iter()
+                    .map(|caller| caller.join().map_err(|_| "a caller panicked")?)
+                    .sum::<Result<usize, Failure>>()
+            })?,
             ["hold"] => {
                 self.held = self.client.pages(self.stream, 0, 10_000).collect::<Result<_, _>>()?;
                 return Ok(self.held.iter().map(Page::count).sum::<usize>().to_string());
             }
-            ["pages" | "zero"] => self.pages()?,
-            ["query"] => self.query()?,
             ["latency", "append", count] => {
                 return latency(count.parse()?, || {
                     let (any, one) = (ExpectedOffset::Any, EventBatch::from_events([[b'x'; 100]])?);
@@ -88,13 +94,24 @@ impl Work {
                     self.client.read(self.stream, 0, 1, 0, &DEFAULTS).map(drop)
                 });
             }
-            _ => return Err(format!("unknown command {words:?}").into()),
+            _ => self.transfer(words)?,
         };
         Ok((done as f64 / start.elapsed().as_secs_f64()).to_string())
     }
 
+    /// Returns the number of events that a command has appended or read.
+    fn transfer(&self, words: &[&str]) -> Result<usize, Failure> {
+        match *words {
+            ["append", batches] => self.append(batches.parse()?),
+            ["typed", batches] => self.append_typed(batches.parse()?),
+            ["pages" | "zero"] => self.pages(),
+            ["query"] => self.query(),
+            _ => Err(format!("unknown command {words:?}").into()),
+        }
+    }
+
     /// Packs and appends one batch after the other.
-    fn append(&self, batches: usize) -> Result<usize, Box<dyn Error>> {
+    fn append(&self, batches: usize) -> Result<usize, Failure> {
         for _ in 0..batches {
             let batch = EventBatch::from_events(&self.events)?;
             self.client.append(self.stream, ExpectedOffset::Any, batch, &DEFAULTS)?;
@@ -102,7 +119,7 @@ impl Work {
         Ok(batches * self.events.len())
     }
 
-    fn append_typed(&self, batches: usize) -> Result<usize, Box<dyn Error>> {
+    fn append_typed(&self, batches: usize) -> Result<usize, Failure> {
         let events = self.typed.get_or_init(|| {
             let event = NewEvent::new([0; 100]).event_type("visit.recorded");
             (0..1000).map(|index| event.clone().subject(format!("patient/{index}"))).collect()
@@ -115,7 +132,7 @@ impl Work {
     }
 
     /// Reads the stream in pages of 10,000.
-    fn pages(&self) -> Result<usize, Box<dyn Error>> {
+    fn pages(&self) -> Result<usize, Failure> {
         let mut events = 0;
         for page in self.client.pages(self.stream, 0, 10_000) {
             events += black_box(page?.data()).len() / 100;
@@ -124,7 +141,7 @@ impl Work {
     }
 
     /// Reads the stream by SQL and visits every cell.
-    fn query(&self) -> Result<usize, Box<dyn Error>> {
+    fn query(&self) -> Result<usize, Failure> {
         let sql = format!("SELECT id, timestamp, data FROM {}", self.name);
         let mut cursor = self.client.query_cursor(&sql, &[], At::Now, &DEFAULTS)?;
         let mut rows = 0;
@@ -146,7 +163,7 @@ impl Work {
 fn latency(
     count: usize,
     mut call: impl FnMut() -> Result<(), kimberlite_client::Error>,
-) -> Result<String, Box<dyn Error>> {
+) -> Result<String, Failure> {
     for _ in 0..count / 10 {
         call()?;
     }

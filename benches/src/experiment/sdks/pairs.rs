@@ -46,20 +46,32 @@ pub fn measure(
     results: &mut Results,
 ) -> Result<(), Failure> {
     let properties = results.program.sdk;
-    let rust = Coprocess::start(&rust.command)?;
-    let sdk = Coprocess::start(&results.program.command)?;
+    let commands = [rust.command.clone(), results.program.command.clone()];
+    let start =
+        || Ok::<_, Failure>((Coprocess::start(&commands[0])?, Coprocess::start(&commands[1])?));
+    let (rust, sdk) = start()?;
     let mut pair = Pair { context, rust, sdk, server: None, results };
     // `memory:` comes first because it warms up a JIT compiler in the least time.
     for server in properties.is_native.then_some(None).into_iter().chain([Some(server)]) {
         pair.server = server;
         if !properties.latency_only {
             pair.batches_and_pages("append", "")?;
+            if server.is_none() {
+                // Some allocators keep a closed database's memory, which would spare only one of the
+                // programs its page faults.
+                (pair.rust, pair.sdk) = start()?;
+            }
             pair.batches_and_pages("typed", ", with type and subject")?;
             if server.is_some() {
                 pair.other_reads()?;
             }
         }
         pair.latencies()?;
+    }
+    // These come last, so that their threads and memory do not affect the sequential calls.
+    if properties.is_native && !properties.latency_only {
+        pair.concurrent("append", "")?;
+        pair.concurrent("typed", ", with type and subject")?;
     }
     Ok(())
 }
@@ -76,6 +88,17 @@ impl Pair<'_> {
         // Appends come last, so that reads always see a stream of the same length.
         let append = format!("{append} {}", self.context.amount(25, 2));
         self.rate(&format!("batch appends{suffix}"), Metric::RequiredRate, &append, &append)
+    }
+
+    fn concurrent(&mut self, append: &str, suffix: &str) -> Result<(), Failure> {
+        self.fill(&format!("concurrent_{append}"), append)?;
+        let append = format!("{append} {}", self.context.amount(12, 2));
+        for (title, command) in [("page reads", "zero"), ("batch appends", &append)] {
+            let (title, command) =
+                (format!("{title}{suffix}, 4 in flight"), format!("four {command}"));
+            self.rate(&title, Metric::ConcurrentRate, &command, &command)?;
+        }
+        Ok(())
     }
 
     fn other_reads(&mut self) -> Result<(), Failure> {
@@ -115,7 +138,11 @@ impl Pair<'_> {
     }
 
     fn rate(&mut self, title: &str, metric: Metric, rust: &str, sdk: &str) -> Result<(), Failure> {
-        let time = Duration::from_millis(if metric == Metric::RequiredRate { 800 } else { 300 });
+        let time = Duration::from_millis(match metric {
+            Metric::RequiredRate => 800,
+            Metric::ConcurrentRate => 500,
+            _ => 300,
+        });
         let turns = self.turns::<1>(rust, sdk, time)?;
         let rate = median(turns.iter().map(|turn| turn.sdk[0]));
         let percent = median(turns.iter().map(|turn| 100.0 * turn.sdk[0] / turn.rust[0]));

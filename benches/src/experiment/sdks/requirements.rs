@@ -46,6 +46,7 @@ pub const THROUGHPUT: Requirement = Requirement {
     // The noise of a shared machine is as large as the margin.
     is_checked: |_| false,
 };
+const CONCURRENT_THROUGHPUT: Requirement = Requirement { title: "with 4 in flight", ..THROUGHPUT };
 const MEMORY_THROUGHPUT: Requirement = Requirement { title: "throughput, `memory:`", ..THROUGHPUT };
 const LIBRARY: Requirement = Requirement {
     title: "library",
@@ -64,8 +65,8 @@ pub const COLD_START: Requirement = Requirement {
     is_checked: |sdk| !["java", "csharp", "wasm"].contains(&sdk),
 };
 
-const COLUMNS: [Requirement; 6] =
-    [LATENCY, MEMORY, THROUGHPUT, MEMORY_THROUGHPUT, LIBRARY, COLD_START];
+const COLUMNS: [Requirement; 7] =
+    [LATENCY, MEMORY, THROUGHPUT, CONCURRENT_THROUGHPUT, MEMORY_THROUGHPUT, LIBRARY, COLD_START];
 
 impl Requirement {
     fn is_met(&self, figure: f64) -> bool {
@@ -101,7 +102,7 @@ pub fn marked(text: String, is_met: bool) -> String {
 }
 
 /// An SDK's worst figure for each of the [`COLUMNS`], if it was measured.
-fn worst(rust: &Results, sdk: &Results) -> [Option<f64>; 6] {
+fn worst(rust: &Results, sdk: &Results) -> [Option<f64>; 7] {
     let p99s = [Backend::Server, Backend::Memory].map(|backend| sdk.medians(Metric::P99, backend));
     let slowest = |backend| sdk.medians(Metric::RequiredRate, backend).reduce(f64::min);
     let measured = |figure: f64| (!sdk.program.sdk.latency_only).then_some(figure);
@@ -109,6 +110,7 @@ fn worst(rust: &Results, sdk: &Results) -> [Option<f64>; 6] {
         p99s.into_iter().flatten().reduce(f64::max).map(|micros| micros / 1e3),
         measured(sdk.footprint.holding_mb.median() / rust.footprint.holding_mb.median()),
         slowest(Backend::Server),
+        sdk.medians(Metric::ConcurrentRate, Backend::Server).reduce(f64::min),
         slowest(Backend::Memory),
         measured(sdk.program.library_bytes / 1e6),
         measured(sdk.footprint.cold_start_ms.median()),
@@ -171,11 +173,13 @@ mod tests {
         c.footprint.cold_start_ms.push(4.0);
         c.add("appends", Metric::RequiredRate, Backend::Server, 1.0, 97.0);
         c.add("reads", Metric::RequiredRate, Backend::Server, 1.0, 80.0);
+        c.add("four", Metric::ConcurrentRate, Backend::Server, 1.0, 95.0);
         c.add("rows", Metric::OtherRate, Backend::Server, 1.0, 20.0);
         c.add("call", Metric::P99, Backend::Server, 1.0, 10.0);
         c.add("call", Metric::P99, Backend::Memory, 1.0, 250.0);
         let sdks = [c];
-        let row = "| C | 0.25 ms | **1.10 ×, missed** | **80 %, missed** | n/a | 5.0 MB | 4 ms |";
+        let row =
+            "| C | 0.25 ms | **1.10 ×, missed** | **80 %, missed** | 95 % | n/a | 5.0 MB | 4 ms |";
         assert_eq!(table(&rust, &sdks).lines().last(), Some(row));
         assert_eq!(exceeded(&rust, &sdks), ["c: memory is 1.100, but must be ≤ 1.05 ×"]);
     }

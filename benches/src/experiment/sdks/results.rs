@@ -15,6 +15,8 @@ pub enum Backend {
 pub enum Metric {
     /// A rate to which the throughput requirement applies.
     RequiredRate,
+    /// The same with four calls in flight.
+    ConcurrentRate,
     OtherRate,
     P50,
     P99,

@@ -40,7 +40,9 @@ pub fn comparisons(results: &Results) -> String {
         sdk.title
     );
     let rows = |metric| results.rows.iter().filter(move |row| row.metric == metric);
-    for row in rows(Metric::RequiredRate).chain(rows(Metric::OtherRate)) {
+    for row in
+        [Metric::RequiredRate, Metric::ConcurrentRate, Metric::OtherRate].into_iter().flat_map(rows)
+    {
         let [server, memory] = [Backend::Server, Backend::Memory].map(|b| rate_cells(row, b));
         text += &line(&row.title, server, memory);
     }
@@ -60,7 +62,7 @@ fn line(title: &str, server: Option<[String; 2]>, memory: Option<[String; 2]>) -
 fn rate_cells(row: &Row, backend: Backend) -> Option<[String; 2]> {
     let Comparison { own, versus_rust } = row.cells[backend as usize].as_ref()?;
     let percent = match row.metric {
-        Metric::RequiredRate => THROUGHPUT.cell(versus_rust.median()),
+        Metric::RequiredRate | Metric::ConcurrentRate => THROUGHPUT.cell(versus_rust.median()),
         _ => format!("{:.0} %", versus_rust.median()),
     };
     Some([format!("{}/s", short(own.median())), format!("{percent} ({})", range(versus_rust))])

@@ -132,7 +132,7 @@ class Work {
     return this.held.reduce((count, page) => count + page.length, 0);
   }
 
-  async rate(what: string, batches: number): Promise<number> {
+  async rate(what: string, batches: number, callers = 1): Promise<number> {
     const start = performance.now();
     const work: Record<string, () => Promise<number>> = {
       append: () => this.append(plainEvents(), batches),
@@ -143,8 +143,9 @@ class Work {
       pages: () => this.pages({}),
       query: () => this.query(),
     };
-    const done = await work[what]?.();
-    return (done ?? Number.NaN) / ((performance.now() - start) / 1000);
+    const transfer = async (): Promise<number> => (await work[what]?.()) ?? Number.NaN;
+    const done = await Promise.all(Array.from({ length: callers }, transfer));
+    return done.reduce((sum, events) => sum + events) / ((performance.now() - start) / 1000);
   }
 }
 
@@ -159,6 +160,9 @@ await answerLines(async ([what = '', first = '', second, third]) => {
   work ??= await Work.open('memory:');
   if (what === 'hold') {
     return work.hold();
+  }
+  if (what === 'four') {
+    return work.rate(first, Number(second), 4);
   }
   if (what === 'lag') {
     return work.lag(Number(first));
