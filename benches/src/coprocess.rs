@@ -57,9 +57,14 @@ impl Coprocess {
         }
     }
 
+    /// Its process id.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Its resident memory in MB.
     pub fn resident_mb(&self) -> Result<f64, Failure> {
-        Ok(stats::resident_bytes(self.child.id())? / 1e6)
+        Ok(stats::resident_bytes(self.pid())? / 1e6)
     }
 }
 

@@ -69,6 +69,9 @@ struct Arguments {
     /// program on the same runtime that does not use the SDK.
     #[arg(long, value_names = ["NAME", "PROGRAM", "EMPTY", "LIBRARY_BYTES", "RUNTIME"])]
     sdk: Vec<String>,
+    /// A language's programs for `everyday`. Rust's first one is `kimberlite-bench service`.
+    #[arg(long, value_names = ["LANGUAGE", "KIMBERLITE", "POSTGRES"])]
+    service: Vec<String>,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames
     /// of a web page.
     #[arg(long)]
@@ -82,6 +85,20 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
+    match run() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run() -> Result<(), Failure> {
+    #[cfg(target_os = "linux")]
+    if std::env::args_os().skip(1).eq(["service"]) {
+        return experiment::everyday::client::serve();
+    }
     let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;
     if matches!(experiment, experiment::Experiment::Join | experiment::Experiment::Removal) {
@@ -89,14 +106,5 @@ fn main() -> ExitCode {
         arguments.rounds = 1;
     }
     let context = BenchContext::new(arguments);
-    match experiment
-        .run(&context)
-        .and_then(|report| report.finish(&context, &experiment.to_string()))
-    {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {experiment}: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    experiment.run(&context)?.finish(&context, &experiment.to_string())
 }

@@ -5,6 +5,7 @@ mod peers;
 mod programs;
 
 use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -24,6 +25,8 @@ const LIMIT: Duration = Duration::from_secs(40 * 60);
 /// What can be measured, in the order in which it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Experiment {
+    /// An event-sourced service's commands and catch-up, versus PostgreSQL.
+    Everyday,
     /// Device, server and embedded database at the usual pieces of work.
     Base,
     /// Latencies against load, in an open loop.
@@ -69,9 +72,9 @@ impl Experiment {
 pub struct Options {
     /// What to measure; everything by default.
     experiments: Vec<Experiment>,
-    /// How many rounds to run; tables show their median.
-    #[arg(long, default_value_t = 3)]
-    rounds: usize,
+    /// How many rounds to run; tables show their median. The default is 3, or 5 for `everyday`.
+    #[arg(long)]
+    rounds: Option<NonZeroUsize>,
     /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
     /// README.md quotes into it.
     #[arg(long)]
@@ -92,7 +95,7 @@ pub struct Options {
     /// the experiments.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["write", "experiments", "check"])]
     baseline: Option<PathBuf>,
-    /// Limits `sdks` to these SDKs, separated by commas.
+    /// Limits `sdks` and `everyday` to these SDKs, separated by commas.
     #[arg(long, value_delimiter = ',')]
     sdk: Vec<Sdk>,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
@@ -101,12 +104,35 @@ pub struct Options {
     /// Measures the existing output of `cargo xtask package` instead of building packages.
     #[arg(long, value_name = "DIRECTORY")]
     packages: Option<PathBuf>,
+    /// Takes the server and kimberlite-bench's programs from here instead of building them. They
+    /// must have been built with --profile.
+    #[arg(long, value_name = "DIRECTORY")]
+    programs: Option<PathBuf>,
+}
+
+impl Options {
+    fn includes(&self, experiment: Experiment) -> bool {
+        let named = if self.check { &[Experiment::Sdks] } else { or_all(&self.experiments) };
+        named.contains(&experiment) || named.contains(&Experiment::All)
+    }
+
+    /// The SDKs that an experiment measures.
+    fn sdks(&self, experiment: &str) -> Vec<Sdk> {
+        let is_measured = |sdk: &Sdk| match experiment {
+            "sdks" => *sdk == Sdk::Rust || or_all(&self.sdk).contains(sdk),
+            "everyday" => programs::SERVICES.contains(sdk) && or_all(&self.sdk).contains(sdk),
+            _ => false,
+        };
+        Sdk::value_variants().iter().copied().filter(is_measured).collect()
+    }
 }
 
 /// Builds, measures and prints; with `--write` also writes the pages. An experiment that fails does
 /// not stop the others; the error at the end names it.
 pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
-    build(root, &options.profile)?;
+    if options.programs.is_none() {
+        build(root, options)?;
+    }
     let own = |folder: &PathBuf| folder.join("kimberlite-bench");
     let folder = options.folder.as_ref().map_or_else(|| target(root).join("bench"), own);
     // The folder is this command's own. Databases of earlier runs would slow the servers' start.
@@ -120,9 +146,9 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
         failed.push(format!("peers: {error}"));
         None
     });
-    let named = if options.check { &[Experiment::Sdks] } else { or_all(&options.experiments) };
-    let is_chosen = |one: &Experiment| named.contains(one) || named.contains(&Experiment::All);
-    for experiment in Experiment::each().filter(is_chosen).map(|one| name_of(&one)) {
+    for experiment in
+        Experiment::each().filter(|one| options.includes(*one)).map(|one| name_of(&one))
+    {
         if let Err(error) = measure(root, options, &experiment, &folder, peers.as_deref()) {
             eprintln!("error: {experiment}: {error}");
             failed.push(format!("{experiment}: {error}"));
@@ -135,23 +161,30 @@ fn absolute(path: &Path) -> Result<PathBuf, String> {
     std::path::absolute(path).map_err(files::named(path))
 }
 
-fn build(root: &Path, profile: &str) -> Result<(), String> {
+/// Builds the programs that the run needs, each of which takes long to link. The packages are always
+/// the same, so that their dependencies keep their features.
+fn build(root: &Path, options: &Options) -> Result<(), String> {
+    let (profile, mut programs) = (&options.profile, vec!["kimberlite-bench"]);
+    programs.extend::<&[&str]>(match options.baseline {
+        Some(_) => &["throughput"],
+        None if options.includes(Experiment::Sdks) => &["kimberlite-server", "throughput", "empty"],
+        None => &["kimberlite-server"],
+    });
     println!("building with the {profile} profile (the first time takes minutes)");
-    if profile == native::PROFILE {
-        let programs = ["kimberlite-server", "kimberlite-bench", "throughput", "empty"];
-        return run(native::build(root).args(programs.iter().flat_map(|name| ["--bin", name])));
-    }
     let packages = words!("--package kimberlite-server --package kimberlite-bench");
-    run(cargo(root, words!("build --profile {profile} {packages...}")))
+    let mut build = match profile == native::PROFILE {
+        true => native::build(root),
+        false => cargo(root, words!("build --profile {profile} {packages...}")),
+    };
+    run(build.args(programs.iter().flat_map(|name| ["--bin", name])))
 }
 
 /// Builds the selected SDKs' packages unless `--packages` has them; returns their directory.
-fn packages(root: &Path, options: &Options) -> Result<PathBuf, String> {
+fn packages(root: &Path, options: &Options, sdks: &[Sdk]) -> Result<PathBuf, String> {
     if let Some(directory) = &options.packages {
         return absolute(directory);
     }
-    let names: BTreeSet<String> =
-        or_all(&options.sdk).iter().copied().filter_map(programs::package_of).collect();
+    let names: BTreeSet<String> = sdks.iter().copied().filter_map(programs::package_of).collect();
     if !names.is_empty() {
         let (program, profile) =
             (native::build_program(root, "xtask-packaging")?, &options.profile);
@@ -171,16 +204,23 @@ fn measure(
 ) -> Result<(), String> {
     println!("--- {experiment}");
     let profile = &options.profile;
-    let (built, out) = (target(root).join(cross::profile_folder(profile)), folder.join("out"));
+    let built = target(root).join(cross::profile_folder(profile));
+    let built = absolute(options.programs.as_ref().unwrap_or(&built))?;
+    let (out, sdks, is_everyday) =
+        (folder.join("out"), options.sdks(experiment), experiment == "everyday");
+    if is_everyday && sdks.is_empty() {
+        return Err("--sdk must include rust, python or typescript".into());
+    }
     let baseline = options.baseline.as_deref().map(absolute).transpose()?;
     let mut arguments = baseline.as_ref().map_or(experiment, |_| "--baseline PROGRAM").to_string();
     arguments.extend(peers.map(|_| " --peers"));
     arguments.extend((profile != "release").then(|| format!(" --profile {profile}")));
-    if experiment == "sdks" && !options.sdk.is_empty() {
+    if !sdks.is_empty() && !options.sdk.is_empty() {
         let names: Vec<String> = options.sdk.iter().map(name_of).collect();
         arguments += &format!(" --sdk {}", names.join(","));
     }
-    let (made_by, rounds) = (made_by(root, &arguments), options.rounds.to_string());
+    let rounds = options.rounds.map_or(if is_everyday { 5 } else { 3 }, NonZeroUsize::get);
+    let (made_by, rounds) = (made_by(root, &arguments), rounds.to_string());
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
@@ -190,14 +230,11 @@ fn measure(
     if let Some(program) = peers {
         bench.arg("--peers").arg(program).env("PATH", path_with(&[peers::tools(root)], &[])?);
     }
-    if experiment == "sdks" {
-        let packages = &packages(root, options)?;
-        let mut installer = Installer { root, packages, profile, built: &built, bench: &mut bench };
-        for sdk in Sdk::value_variants() {
-            if *sdk == Sdk::Rust || or_all(&options.sdk).contains(sdk) {
-                installer.add(*sdk, &folder.join("installed"))?;
-            }
-        }
+    let packages = &packages(root, options, &sdks)?;
+    let mut installer = Installer { root, packages, profile, built: &built, bench: &mut bench };
+    let add = if is_everyday { Installer::add_service } else { Installer::add };
+    for sdk in sdks {
+        add(&mut installer, sdk, &folder.join("installed"))?;
     }
     let succeeded = lines(&mut bench, LIMIT, |line| println!("{line}"))?;
     let text = files::read(&out.join(format!("{experiment}.md"))).unwrap_or_default();

@@ -6,6 +6,8 @@ mod clients;
 mod cluster;
 mod compare;
 mod encryption;
+#[cfg(target_os = "linux")]
+pub mod everyday;
 mod follow;
 mod grants;
 mod index;
@@ -27,6 +29,8 @@ use crate::report::Report;
 /// An experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Experiment {
+    /// An event-sourced service's commands and catch-up, versus PostgreSQL.
+    Everyday,
     /// The usual work on the hardware, the server and the embedded database, compared with other
     /// databases.
     Base,
@@ -72,6 +76,10 @@ impl Experiment {
     /// Runs the experiment.
     pub fn run(self, context: &BenchContext) -> Result<Report, Failure> {
         match self {
+            #[cfg(target_os = "linux")]
+            Experiment::Everyday => everyday::run(context),
+            #[cfg(not(target_os = "linux"))]
+            Experiment::Everyday => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
             Experiment::Load => load::run(context),
             Experiment::Clients => clients::run(context),

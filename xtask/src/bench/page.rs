@@ -58,12 +58,21 @@ fn replace(
     Ok(format!("{head}{begin}\n{}\n\n{end}{tail}", body(old.trim())?))
 }
 
-/// Updates the hardware and the rows of a quoted region. Commit and load averages are left out.
+/// Updates the hardware and the rows of a quoted region. A region that names no rows gets the run's
+/// first table. Commit and load averages are left out.
 fn quote(old: &str, text: &str) -> Result<String, String> {
+    let hardware = || {
+        let hardware = hardware_of(text).ok_or("the run does not name its hardware")?;
+        Ok::<_, String>(format!("{HARDWARE}{hardware}."))
+    };
+    if !old.contains("<!-- ")
+        && let Some(table) = text.split("\n\n").find(|part| part.starts_with('|'))
+    {
+        return Ok(format!("{}\n\n{table}", hardware()?));
+    }
     let renewed = old.lines().map(|line| {
         if line.starts_with(HARDWARE) {
-            let hardware = hardware_of(text).ok_or("the run does not name its hardware")?;
-            return Ok(format!("{HARDWARE}{hardware}."));
+            return hardware();
         }
         quote_row(line, text)
     });
@@ -120,6 +129,13 @@ mod tests {
         let new = quote(old, TEXT).unwrap();
         let expected = "Words.\nMeasured on 2 cores.\n| work |\n| B <!-- b --> | 4 | 3 to 5 |";
         assert_eq!(new, expected);
+    }
+
+    /// Without named rows, the first table replaces the region.
+    #[test]
+    fn quotes_the_first_table() {
+        let new = quote("| old |", &format!("{TEXT}\n\n| second |")).unwrap();
+        assert_eq!(new, "Measured on 2 cores.\n\n| a | 3 | 2 to 4 | 9 |\n| b | 4 | 3 to 5 | 9 |");
     }
 
     /// A row that the run did not measure must not keep an old figure among new ones.

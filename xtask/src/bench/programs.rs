@@ -4,13 +4,19 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::install::{self, GoProject};
-use crate::process::{again, cmd, quiet, run, words};
+use crate::process::{again, cargo, cmd, quiet, run, target, words};
 use crate::scenario::runners::Sdk;
 use crate::server::Certificate;
 use crate::targets::{self, Target};
 use crate::{csharp, files, java, native, typescript, wasm};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The SDKs that `everyday` measures.
+pub const SERVICES: [Sdk; 3] = [Sdk::Rust, Sdk::Python, Sdk::Typescript];
+/// PostgreSQL's drivers. Rust's is pinned in benches/postgres.
+const PSYCOPG: &str = "psycopg[binary]==3.3.11";
+const PG: &str = "pg@8.23.1";
 
 /// Variables that would replace an installed package or its library.
 const OVERRIDES: [&str; 3] = ["KIMBERLITE_LIBRARY", "KIMBERLITE_NODE_ADDON", "PYTHONPATH"];
@@ -52,8 +58,7 @@ impl Installer<'_> {
     /// Installs an SDK in a new directory under `folder`.
     pub fn add(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
         let (name, here, built) = (sdk.name(), targets::here()?, self.built);
-        println!("installing {name}");
-        let project = files::fresh(folder.join(&name))?;
+        let project = self.new_project(sdk, folder)?;
         let Installed { program, empty, library, runtime } = match sdk {
             Sdk::Rust => Installed {
                 program: line(cmd!("{built}/throughput")),
@@ -65,7 +70,7 @@ impl Installer<'_> {
             Sdk::Python => self.python(&project, &here, None)?,
             Sdk::PythonAsyncio => self.python(&project, &here, Some("--asyncio"))?,
             Sdk::Go => self.go(&project, &here)?,
-            Sdk::Typescript => self.typescript(&project, &here)?,
+            Sdk::Typescript => self.typescript(&project, &here, None)?,
             Sdk::Java => self.java(&project, &here, None)?,
             Sdk::JavaAsync => self.java(&project, &here, Some("--async"))?,
             Sdk::Csharp => self.csharp(&project, &here)?,
@@ -73,10 +78,45 @@ impl Installer<'_> {
         };
         let bytes = files::size(&library)?.to_string();
         self.bench.args(words!("--sdk {name} {program} {empty} {bytes} {runtime}"));
+        Ok(())
+    }
+
+    /// Installs one of the [`SERVICES`] and PostgreSQL's driver for its language.
+    pub fn add_service(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
+        let (root, built, project) = (self.root, self.built, self.new_project(sdk, folder)?);
+        let both = |program: Command| {
+            let ours = line(program);
+            [ours.clone(), ours + " --postgres"]
+        };
+        let (language, programs) = match sdk {
+            Sdk::Rust => {
+                let output = target(root).join("tools/postgres");
+                let mut build =
+                    cargo(root, words!("build --release --locked --target-dir {output}"));
+                run(build.args(["--manifest-path", "benches/postgres/Cargo.toml"]))?;
+                let theirs = cmd!("{output}/release/everyday-postgres");
+                ("Rust", [cmd!("{built}/kimberlite-bench service"), theirs].map(line))
+            }
+            Sdk::Python => {
+                let python = self.install_wheel(&project, Some(PSYCOPG))?;
+                ("Python", both(cmd!("{python} -I {root}/benches/everyday.py")))
+            }
+            Sdk::Typescript => {
+                self.typescript(&project, &targets::here()?, Some(PG))?;
+                ("TypeScript", both(cmd!("node {project}/everyday.mjs")))
+            }
+            _ => return Err(format!("{} has no program for `everyday`", sdk.name())),
+        };
+        self.bench.args(["--service", language]).args(programs);
+        Ok(())
+    }
+
+    fn new_project(&mut self, sdk: Sdk, folder: &Path) -> Result<PathBuf, String> {
+        println!("installing {}", sdk.name());
         for variable in OVERRIDES {
             self.bench.env_remove(variable);
         }
-        Ok(())
+        files::fresh(folder.join(sdk.name()))
     }
 
     /// A package's path. A package of another profile than the Rust client's is an error, because
@@ -99,6 +139,7 @@ impl Installer<'_> {
         let mut compiler = cmd!("c++ -std=c++17 -O2 -pthread -I {project}/include");
         if sdk == Sdk::C {
             compiler = c11();
+            compiler.arg("-pthread");
             run(c11().args(words!("{root}/benches/cold_start.c -o {project}/cold_start -ldl")))?;
             let program = line(cmd!("{project}/cold_start {library}"));
             let Certificate { certificate_file, key_file } = Certificate::create(project)?;
@@ -116,12 +157,8 @@ impl Installer<'_> {
         })
     }
 
-    fn python(
-        &self,
-        project: &Path,
-        here: &Target,
-        flag: Option<&str>,
-    ) -> Result<Installed, String> {
+    /// Creates an environment with the SDK and another package; returns its interpreter.
+    fn install_wheel(&self, project: &Path, other: Option<&str>) -> Result<PathBuf, String> {
         let (root, packages) = (self.root, self.packages);
         let python = install::python_environment(root, project)?;
         let pip =
@@ -132,11 +169,21 @@ impl Installer<'_> {
         let wheel = find(project, ".whl")?;
         let wheel = self.package(&wheel.file_name().unwrap_or_default().to_string_lossy())?;
         pip(words!("install --no-index {wheel}"))?;
-        if flag.is_none() {
+        if let Some(other) = other {
             let versions = root.join("sdks/python/requirements-test.txt");
-            pip(words!("install --no-compile pyarrow --constraint {versions}"))?;
+            pip(words!("install --no-compile {other} --constraint {versions}"))?;
         }
-        let python = python.get_program();
+        Ok(python.get_program().into())
+    }
+
+    fn python(
+        &self,
+        project: &Path,
+        here: &Target,
+        flag: Option<&str>,
+    ) -> Result<Installed, String> {
+        let (root, python) =
+            (self.root, self.install_wheel(project, flag.is_none().then_some("pyarrow"))?);
         Ok(Installed {
             program: line(cmd!("{python} -I {root}/benches/sdk.py {flag...}")),
             empty: line(cmd!("{python} -I {root}/benches/runtime.py {flag...}")),
@@ -163,10 +210,16 @@ impl Installer<'_> {
         })
     }
 
-    fn typescript(&self, project: &Path, here: &Target) -> Result<Installed, String> {
+    fn typescript(
+        &self,
+        project: &Path,
+        here: &Target,
+        other: Option<&str>,
+    ) -> Result<Installed, String> {
         let main = self.package(&format!("kimberlite-client-{VERSION}.tgz"))?;
         let addon = self.package(&format!("kimberlite-client-{}-{VERSION}.tgz", here.node))?;
-        install::npm_project(project.into(), &[main, addon])?;
+        let packages = Vec::from_iter([main, addon].into_iter().chain(other.map(PathBuf::from)));
+        install::npm_project(project.into(), &packages)?;
         self.node_programs(Path::new("node"), project, "kimberlite.node")
     }
 
@@ -188,7 +241,7 @@ impl Installer<'_> {
         library: &str,
     ) -> Result<Installed, String> {
         typescript::compile(self.root)?;
-        for name in ["sdk.mjs", "empty.mjs"] {
+        for name in ["sdk.mjs", "empty.mjs", "everyday.mjs"] {
             let compiled = self.root.join("sdks/typescript/build/benches").join(name);
             files::copy(&compiled, &project.join(name))?;
         }

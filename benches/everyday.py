@@ -1,0 +1,117 @@
+"""The service of ``cargo xtask bench everyday`` in Python; with ``--postgres``, on psycopg.
+
+src/experiment/everyday/service.rs describes its input and output.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
+
+import psycopg
+
+from kimberlite import Client, NewEvent, SubjectCondition
+
+MAX_CALLERS = 32
+PAGE_ROWS = 10_000
+EVENT_TYPE = "deposited"
+TABLES = {"id": "accounts", "name": "accounts", "subject": "shared", "phi": "phi"}
+AUDIT = "WITH a AS (INSERT INTO audit(who, stream) VALUES ('admin', $1)) "
+SCAN = "SELECT * FROM accounts WHERE position > $1 ORDER BY position LIMIT $2"
+
+
+def body(aggregate: int, version: int) -> bytes:
+    amount = (31 * aggregate + 7 * version) % 1000
+    reference = f"{aggregate * 1000 + version:016x}"
+    return json.dumps({"amount": amount, "currency": "EUR", "reference": reference}).encode()
+
+
+class Kimberlite:
+    """All callers share one client. The methods return the amounts that they have read."""
+
+    def __init__(self, address: str, token: str) -> None:
+        self.client = Client.connect([address], 1, auth_token=token)
+        self.ids = {stream.name: stream.stream_id for stream in self.client.streams()}
+
+    def command(self, _caller: int, kind: str, aggregate: int) -> list[int]:
+        subject, by_subject = f"account/{aggregate}", kind in ("subject", "phi")
+        name = TABLES[kind] if by_subject else f"account-{aggregate}"
+        stream = name if kind == "name" else self.ids[name]
+        page = self.client.read(stream, subjects=subject if by_subject else None)
+        amounts = [json.loads(e.data)["amount"] for e in page if e.type == EVENT_TYPE]
+        events = [NewEvent(body(aggregate, len(page)), type=EVENT_TYPE, subject=subject)]
+        if by_subject:
+            unchanged = SubjectCondition(subject, page.resume_offset)
+            self.client.append(stream, events, conditions=[unchanged])
+        else:
+            self.client.append(stream, events, expected_offset=page.resume_offset)
+        return amounts
+
+    def catch_up(self, count: int) -> list[int]:
+        with self.client.follow(0, prefix="account-") as subscription:
+            events = islice(subscription, count)
+            return [json.loads(e.data)["amount"] for e in events if e.type == EVENT_TYPE]
+
+
+class Postgres:
+    """Each caller has a connection and a cursor. Statements are prepared, and results binary."""
+
+    def __init__(self, url: str) -> None:
+        self.cursors = [
+            psycopg.RawCursor(psycopg.connect(url, autocommit=True, prepare_threshold=0))
+            for _ in range(MAX_CALLERS)
+        ]
+        self.statements = {
+            kind: (
+                (AUDIT if kind == "phi" else "")
+                + f"SELECT type, data FROM {table} WHERE stream = $1 ORDER BY version",
+                f"INSERT INTO {table} VALUES (DEFAULT, $1, $2, '{EVENT_TYPE}', $3)",
+            )
+            for kind, table in TABLES.items()
+        }
+
+    def command(self, caller: int, kind: str, aggregate: int) -> list[int]:
+        cursor, stream = self.cursors[caller], f"account/{aggregate}"
+        select, insert = self.statements[kind]
+        rows = cursor.execute(select, (stream,), binary=True).fetchall()
+        amounts = [json.loads(data)["amount"] for type_, data in rows if type_ == EVENT_TYPE]
+        cursor.execute(insert, (stream, len(rows), body(aggregate, len(rows))))
+        return amounts
+
+    def catch_up(self, count: int) -> list[int]:
+        amounts: list[int] = []
+        for start in range(0, count, PAGE_ROWS):
+            bounds = start, min(PAGE_ROWS, count - start)
+            rows = self.cursors[0].execute(SCAN, bounds, binary=True).fetchall()
+            amounts += [json.loads(row[4])["amount"] for row in rows if row[3] == EVENT_TYPE]
+        return amounts
+
+
+def respond(service: Kimberlite | Postgres, pool: ThreadPoolExecutor, line: str) -> list[list[int]]:
+    kind, *words = line.split()
+    if kind == "catch-up":
+        return [service.catch_up(int(words[0]))]
+    callers, *aggregates = map(int, words)
+
+    def work(caller: int) -> list[int]:
+        amounts: list[int] = []
+        for aggregate in aggregates[caller::callers]:
+            amounts += service.command(caller, kind, aggregate)
+        return amounts
+
+    return [work(0)] if callers == 1 else list(pool.map(work, range(callers)))
+
+
+def main() -> None:
+    _, address, token = input().split()
+    service = Postgres(address) if "--postgres" in sys.argv else Kimberlite(address, token)
+    print(0, flush=True)
+    with ThreadPoolExecutor(MAX_CALLERS) as pool:
+        for line in sys.stdin:
+            amounts = respond(service, pool, line)
+            print(sum(map(len, amounts)), sum(map(sum, amounts)), flush=True)
+
+
+main()

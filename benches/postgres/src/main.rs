@@ -1,0 +1,91 @@
+//! The service of `cargo xtask bench everyday` in Rust on PostgreSQL.
+
+#[path = "../../src/experiment/everyday/service.rs"]
+mod service;
+
+use tokio::runtime::{Builder, Runtime};
+use tokio_postgres::{Client, NoTls, Statement};
+
+use service::{EVENT_TYPE, Kind, MAX_CALLERS, Service, Totals, body};
+
+type Failure = Box<dyn std::error::Error>;
+
+const AUDIT: &str = "WITH a AS (INSERT INTO audit(who, stream) VALUES ('admin', $1))";
+const SCAN: &str = "SELECT * FROM accounts WHERE position > $1 ORDER BY position LIMIT $2";
+const PAGE_ROWS: usize = 10_000;
+
+/// One caller's connection.
+struct Connection {
+    client: Client,
+    /// The SELECT and the INSERT for each kind of command.
+    statements: Vec<[Statement; 2]>,
+    scan: Statement,
+}
+
+impl Connection {
+    async fn open(url: &str) -> Result<Connection, Failure> {
+        let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
+        tokio::spawn(connection);
+        let mut statements = Vec::new();
+        for kind in Kind::ALL {
+            let (table, audit) = (kind.table(), if matches!(kind, Kind::Phi) { AUDIT } else { "" });
+            let select = format!(
+                "{audit} SELECT type, data FROM {table} WHERE stream = $1 ORDER BY version"
+            );
+            let insert =
+                format!("INSERT INTO {table} VALUES (DEFAULT, $1, $2, '{EVENT_TYPE}', $3)");
+            statements.push([client.prepare(&select).await?, client.prepare(&insert).await?]);
+        }
+        Ok(Connection { scan: client.prepare(SCAN).await?, client, statements })
+    }
+}
+
+struct Postgres {
+    connections: Vec<Connection>,
+    runtime: Runtime,
+}
+
+impl Service for Postgres {
+    fn open(url: &str, _token: &str) -> Result<Postgres, Failure> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let connections = (0..MAX_CALLERS).map(|_| runtime.block_on(Connection::open(url)));
+        Ok(Postgres { connections: connections.collect::<Result<_, _>>()?, runtime })
+    }
+
+    fn block_on<T>(&self, _callers: usize, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
+    }
+
+    async fn command(
+        &self,
+        caller: usize,
+        kind: Kind,
+        aggregate: usize,
+    ) -> Result<Totals, Failure> {
+        let Connection { client, statements, .. } = &self.connections[caller];
+        let [select, insert] = &statements[kind as usize];
+        let (stream, mut totals) = (format!("account/{aggregate}"), Totals::default());
+        for row in client.query(select, &[&stream]).await? {
+            totals.add(row.try_get(0)?, row.try_get(1)?)?;
+        }
+        let (version, data) = (totals.events as i32, body(aggregate, totals.events)?);
+        client.execute(insert, &[&stream, &version, &data]).await?;
+        Ok(totals)
+    }
+
+    async fn catch_up(&self, events: usize) -> Result<Totals, Failure> {
+        let Connection { client, scan, .. } = &self.connections[0];
+        let mut totals = Totals::default();
+        for start in (0..events).step_by(PAGE_ROWS) {
+            let limit = PAGE_ROWS.min(events - start) as i64;
+            for row in client.query(scan, &[&(start as i64), &limit]).await? {
+                totals.add(row.try_get(3)?, row.try_get(4)?)?;
+            }
+        }
+        Ok(totals)
+    }
+}
+
+fn main() -> Result<(), Failure> {
+    service::serve::<Postgres>()
+}

@@ -1,0 +1,129 @@
+//! An event-sourced service's commands and catch-up, versus PostgreSQL through each language's
+//! usual driver. `service` describes the programs that do the work.
+
+pub mod client;
+mod cpu;
+mod dataset;
+mod postgres;
+mod service;
+mod tables;
+mod workload;
+
+use std::time::Instant;
+
+use self::cpu::CpuTimer;
+use self::dataset::{Dataset, Turn};
+use self::service::MAX_CALLERS;
+use self::tables::Row;
+use self::workload::{WORKLOADS, Workload};
+use crate::Failure;
+use crate::context::{BenchContext, remove};
+use crate::coprocess::Coprocess;
+use crate::report::Report;
+use crate::server::TOKEN;
+
+/// A language's program and the server that it is connected to.
+struct Side {
+    program: Coprocess,
+    server_pid: u32,
+}
+
+impl Side {
+    fn open(program: &str, address: &str, server_pid: u32) -> Result<Side, Failure> {
+        let mut program = Coprocess::start(program)?;
+        program.request(&format!("open {address} {TOKEN}"))?;
+        Ok(Side { program, server_pid })
+    }
+
+    /// Returns the elapsed time, client CPU time and server CPU time, in µs per command or event.
+    fn measure(&mut self, turn: &Turn) -> Result<[f64; 3], Failure> {
+        let server = CpuTimer::start(self.server_pid)?;
+        let client = CpuTimer::start(self.program.pid())?;
+        let start = Instant::now();
+        let found = self.program.figures(&turn.line)?;
+        let spent = [start.elapsed(), client.elapsed(), server.elapsed()];
+        let expected = [turn.expected.events as f64, turn.expected.amount as f64];
+        if found != expected {
+            return Err(format!("the events and their sum are {found:?}, not {expected:?}").into());
+        }
+        Ok(spent.map(|time| time.as_secs_f64() * 1e6 / turn.count as f64))
+    }
+}
+
+/// Loads each dataset once, and measures every language on it.
+pub fn run(context: &BenchContext) -> Result<Report, Failure> {
+    let (aggregates, rounds) = (context.amount(10_000, 100), context.arguments.rounds);
+    let (folder, mut report) = (context.path("everyday"), Report::default());
+    for (scale, is_encrypted) in [(1, false), (1, true), (10, false)] {
+        let suffix = if is_encrypted { ", Kimberlite encrypted" } else { "" };
+        let title =
+            format!("{} aggregates{suffix}", crate::figures::count((scale * aggregates) as f64));
+        eprintln!("  loading {title}");
+        remove(&folder)?;
+        let mut dataset = Dataset::load(context, &folder, scale * aggregates, is_encrypted)?;
+        let is_headline = scale == 1 && !is_encrypted;
+        let rounds = if is_headline { rounds } else { rounds.div_ceil(2) };
+        let mut rows = Vec::new();
+        for programs in context.arguments.service.as_chunks().0 {
+            let catch_ups = rounds.div_ceil(scale);
+            let measured = measure_language(context, &mut dataset, programs, rounds, catch_ups)?;
+            // A later failure then loses no figures.
+            eprintln!("{}", tables::details(&measured));
+            rows.extend(measured);
+        }
+        dataset.check_appends(context)?;
+        if is_headline {
+            report.text(&tables::summary(&rows));
+            report.text(&format!(
+                "Compared with PostgreSQL {}.",
+                dataset.postgres.sql("SHOW server_version")?
+            ));
+        }
+        report.text(&format!("## {title}\n\n{}", tables::details(&rows)));
+    }
+    remove(&folder)?;
+    Ok(report)
+}
+
+fn measure_language(
+    context: &BenchContext,
+    dataset: &mut Dataset,
+    [language, ours, theirs]: &[String; 3],
+    rounds: usize,
+    catch_ups: usize,
+) -> Result<Vec<Row>, Failure> {
+    let mut sides = [
+        Side::open(ours, &dataset.server.address, dataset.server.pid())?,
+        Side::open(theirs, &dataset.postgres.url, dataset.postgres.pid)?,
+    ];
+    let mut rows = Vec::new();
+    for (callers, commands) in
+        [(1, context.amount(300, 10)), (MAX_CALLERS, context.amount(640, 40))]
+    {
+        for workload @ Workload { kind, .. } in &WORKLOADS {
+            // A first turn of commands prepares statements and warms up JIT compilers.
+            let (warm_ups, rounds) = match kind {
+                Some(_) => (1, rounds),
+                None if callers == 1 => (0, catch_ups),
+                None => continue,
+            };
+            let mut row = Row::new(language, workload, callers);
+            for round in 0..warm_ups + rounds {
+                let turn = match kind {
+                    Some(kind) => dataset.commands(*kind, callers, commands),
+                    None => dataset.catch_up(),
+                };
+                for (index, name) in ["Kimberlite", "PostgreSQL"].into_iter().enumerate() {
+                    let spent = sides[index].measure(&turn);
+                    let spent = spent
+                        .map_err(|e| format!("{language}, {name}, {}: {e}", workload.title))?;
+                    if round >= warm_ups {
+                        row.add(index, spent);
+                    }
+                }
+            }
+            rows.push(row);
+        }
+    }
+    Ok(rows)
+}

@@ -1,0 +1,38 @@
+//! The CPU time of other processes.
+
+use std::time::Duration;
+
+use crate::Failure;
+
+/// Measures a process and its current children, including threads that exit meanwhile.
+pub struct CpuTimer(Vec<(u32, Duration)>);
+
+impl CpuTimer {
+    pub fn start(pid: u32) -> Result<CpuTimer, Failure> {
+        let entries = std::fs::read_dir("/proc")?;
+        let all = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+        let children: Vec<u32> = all.filter(|other| parent(*other) == Some(pid)).collect();
+        let mut started = vec![(pid, cpu_time(pid).ok_or("a measured process has exited")?)];
+        started.extend(children.into_iter().filter_map(|child| Some((child, cpu_time(child)?))));
+        Ok(CpuTimer(started))
+    }
+
+    pub fn elapsed(&self) -> Duration {
+        self.0.iter().filter_map(|(pid, start)| cpu_time(*pid)?.checked_sub(*start)).sum()
+    }
+}
+
+fn parent(pid: u32) -> Option<u32> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+}
+
+fn cpu_time(pid: u32) -> Option<Duration> {
+    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: both pointers are valid for writing.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid.cast_signed(), &mut clock) == 0
+            && libc::clock_gettime(clock, &mut time) == 0
+    };
+    is_read.then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+}

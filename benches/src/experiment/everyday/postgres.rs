@@ -1,0 +1,109 @@
+//! Runs a PostgreSQL server of its own.
+
+use std::net::TcpListener;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+use crate::Failure;
+
+/// Durability keeps its defaults. The data fits in the buffers, and no maintenance, checkpoint or
+/// resulting full-page write counts against PostgreSQL.
+const SETTINGS: [&str; 6] = [
+    "--listen_addresses=127.0.0.1",
+    "--unix_socket_directories=",
+    "--shared_buffers=2GB",
+    "--autovacuum=off",
+    "--max_wal_size=16GB",
+    "--checkpoint_timeout=1h",
+];
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A running server; dropping it stops the server.
+pub struct Postgres {
+    child: Child,
+    pub pid: u32,
+    pub url: String,
+    programs: PathBuf,
+}
+
+impl Postgres {
+    /// Creates a database in a new directory, and waits until it accepts connections.
+    pub fn start(data: &Path) -> Result<Postgres, Failure> {
+        let (programs, owner) = (programs()?, owner()?);
+        std::fs::create_dir_all(data)?;
+        std::os::unix::fs::chown(data, owner, None)?;
+        let command = |name: &str| {
+            let mut command = Command::new(programs.join(name));
+            command.current_dir("/").arg("-D").arg(data);
+            if let Some(owner) = owner {
+                command.uid(owner);
+            }
+            command
+        };
+        let flags =
+            ["--auth=trust", "--username=bench", "--encoding=UTF8", "--no-locale", "--no-sync"];
+        output(command("initdb").args(flags)).map_err(|e| {
+            format!("{e}\nIf PostgreSQL cannot access the directory, use --folder.")
+        })?;
+        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        let (mut server, log) = (command("postgres"), data.with_extension("log"));
+        server.arg(format!("--port={port}")).args(SETTINGS).stderr(std::fs::File::create(&log)?);
+        let (child, started) = (server.spawn()?, Instant::now());
+        let url = format!("postgresql://bench@127.0.0.1:{port}/postgres");
+        let mut postgres = Postgres { pid: child.id(), child, url, programs };
+        while let Err(error) = postgres.sql("SELECT 1") {
+            if postgres.child.try_wait()?.is_some() || started.elapsed() > START_TIMEOUT {
+                let log = std::fs::read_to_string(log)?;
+                return Err(format!("PostgreSQL does not start: {error}\n{log}").into());
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Ok(postgres)
+    }
+
+    /// Runs statements, and returns their output.
+    pub fn sql(&self, sql: &str) -> Result<String, String> {
+        let flags = ["--no-psqlrc", "--tuples-only", "--command", sql, &self.url];
+        output(Command::new(self.programs.join("psql")).args(flags))
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        if let Ok(None) = self.child.try_wait() {
+            // Unlike SIGKILL, this also ends its children and frees the shared memory.
+            let pid = rustix::process::Pid::from_child(&self.child);
+            let _ = rustix::process::kill_process(pid, rustix::process::Signal::QUIT);
+            let _ = self.child.wait();
+        }
+    }
+}
+
+/// The directory of PostgreSQL's programs, which Debian leaves out of PATH.
+fn programs() -> Result<PathBuf, Failure> {
+    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let debian = versions.map(|version| version.path().join("bin")).max();
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let found = std::env::split_paths(&path).chain(debian).find(|bin| bin.join("initdb").is_file());
+    let found = found.ok_or("initdb was not found; install PostgreSQL")?;
+    // PATH may have links to only some of the programs.
+    Ok(found.join("initdb").canonicalize()?.with_file_name(""))
+}
+
+/// The user to switch to, because PostgreSQL does not run as root.
+fn owner() -> Result<Option<u32>, Failure> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(None);
+    }
+    Ok(Some(output(Command::new("id").args(["-u", "postgres"]))?.parse()?))
+}
+
+fn output(command: &mut Command) -> Result<String, String> {
+    let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim().into())
+}

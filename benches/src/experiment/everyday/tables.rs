@@ -1,0 +1,100 @@
+//! Formats the ratios to PostgreSQL.
+
+use super::workload::Workload;
+use crate::figures::{Figures, short};
+
+const TIME: usize = 0;
+const CLIENT_CPU: usize = 1;
+const SERVER_CPU: usize = 2;
+
+/// One workload in one language.
+pub struct Row {
+    language: String,
+    workload: &'static Workload,
+    callers: usize,
+    /// For each column, Kimberlite's and PostgreSQL's µs.
+    micros: [[Figures; 2]; 3],
+}
+
+impl Row {
+    pub fn new(language: &str, workload: &'static Workload, callers: usize) -> Row {
+        Row { language: language.into(), workload, callers, micros: Default::default() }
+    }
+
+    /// Records a round of Kimberlite, which is side 0, or of PostgreSQL.
+    pub fn add(&mut self, side: usize, micros: [f64; 3]) {
+        self.micros.iter_mut().zip(micros).for_each(|(column, figure)| column[side].push(figure));
+    }
+
+    fn label(&self) -> String {
+        format!("{} | {}", self.workload.title, self.callers)
+    }
+
+    fn ratio(&self, column: usize) -> String {
+        let [time, server_cpu] = self.workload.targets;
+        let has_client_target = self.language == "Python" && self.workload.kind.is_some();
+        let target =
+            [time, if has_client_target { 1.0 } else { f64::INFINITY }, server_cpu][column];
+        let [ours, theirs] = &self.micros[column];
+        // Rounding up keeps a miss from looking like the target.
+        let ratio = (100.0 * ours.median() / theirs.median()).ceil() / 100.0;
+        if ratio <= target { format!("{ratio:.2}") } else { format!("**{ratio:.2}, missed**") }
+    }
+
+    fn ratio_with_times(&self, column: usize) -> String {
+        let [ours, theirs] = self.micros[column].each_ref().map(|side| short(side.median()));
+        format!("{} ({ours} / {theirs} µs)", self.ratio(column))
+    }
+}
+
+/// The time and the server's CPU time, with a column for each language.
+pub fn summary(rows: &[Row]) -> String {
+    let languages: Vec<&[Row]> = rows.chunk_by(|a, b| a.language == b.language).collect();
+    let cells = |cell: &dyn Fn(&[Row]) -> String| {
+        languages.iter().map(|rows| cell(rows)).collect::<Vec<_>>().join(" | ")
+    };
+    let mut text = format!(
+        "| time / server CPU | callers | target | {} |\n| --- | --- | --- | {} |\n",
+        cells(&|rows| rows[0].language.clone()),
+        cells(&|_| "---".into())
+    );
+    for (index, row) in languages.first().copied().unwrap_or_default().iter().enumerate() {
+        let [time, server_cpu] = row.workload.targets;
+        let ratios = cells(&|rows| [TIME, SERVER_CPU].map(|c| rows[index].ratio(c)).join(" / "));
+        text += &format!("| {} | {time} / {server_cpu} | {ratios} |\n", row.label());
+    }
+    text
+}
+
+/// Every ratio, with the times that it comes from.
+pub fn details(rows: &[Row]) -> String {
+    let mut text = String::from(
+        "| language | workload | callers | time | client CPU | server CPU |\n\
+         | --- | --- | --- | --- | --- | --- |\n",
+    );
+    for row in rows {
+        let cells = [TIME, CLIENT_CPU, SERVER_CPU].map(|column| row.ratio_with_times(column));
+        text += &format!("| {} | {} | {} |\n", row.language, row.label(), cells.join(" | "));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::workload::WORKLOADS;
+    use super::*;
+
+    /// Each column has its own target, and the narrowest miss is marked.
+    #[test]
+    fn marks_missed_targets() {
+        let rows = ["Rust", "Python"].map(|language| {
+            let mut row = Row::new(language, &WORKLOADS[0], 1);
+            row.add(0, [800.0, 1500.0, 701.0]);
+            row.add(1, [1000.0; 3]);
+            row
+        });
+        let ratios = "| 0.80 / **0.71, missed** ".repeat(2);
+        assert!(summary(&rows).ends_with(&format!("| 1 | 0.8 / 0.7 {ratios}|\n")));
+        assert_eq!(details(&rows).matches("**1.50, missed** (1500 / 1000 µs)").count(), 1);
+    }
+}

@@ -1,0 +1,152 @@
+/**
+ * The service of `cargo xtask bench everyday` in TypeScript; with `--postgres`, on pg.
+ * benches/src/experiment/everyday/service.rs describes its input and output.
+ */
+
+import assert from 'node:assert/strict';
+import { createRequire } from 'node:module';
+import { Client } from '@kimberlite/client';
+import { answerLines } from './empty.mjs';
+
+const MAX_CALLERS = 32;
+const PAGE_ROWS = 10_000;
+const EVENT_TYPE = 'deposited';
+const AUDIT = "WITH a AS (INSERT INTO audit(who, stream) VALUES ('admin', $1))";
+const SCAN = 'SELECT * FROM accounts WHERE position > $1 ORDER BY position LIMIT $2';
+/** The tables and streams in which commands find their aggregates by subject. */
+const SHARED: Partial<Record<string, string>> = { subject: 'shared', phi: 'phi' };
+
+interface Stored {
+  readonly type?: string | undefined;
+  readonly data: Buffer;
+}
+
+class Totals {
+  events = 0;
+  amount = 0;
+
+  add(events: Iterable<Stored>): void {
+    for (const { type, data } of events) {
+      this.events += 1;
+      if (type === EVENT_TYPE) {
+        this.amount += (JSON.parse(data.toString()) as { amount: number }).amount;
+      }
+    }
+  }
+}
+
+interface Service {
+  command(totals: Totals, kind: string, aggregate: number, caller: number): Promise<void>;
+  catchUp(totals: Totals, count: number): Promise<void>;
+  close(): Promise<unknown>;
+}
+
+/** The part of pg's client that is used here. Only the benchmark installs the package. */
+interface Connection {
+  connect(): Promise<void>;
+  query(statement: { name: string; text: string; values: unknown[] }): Promise<{ rows: Stored[] }>;
+  end(): Promise<void>;
+}
+
+function body(aggregate: number, version: number): Buffer {
+  const amount = (31 * aggregate + 7 * version) % 1000;
+  const reference = (aggregate * 1000 + version).toString(16).padStart(16, '0');
+  return Buffer.from(JSON.stringify({ amount, currency: 'EUR', reference }));
+}
+
+/** All callers share one client. */
+async function kimberlite(address: string, authToken: string | undefined): Promise<Service> {
+  const client = await Client.connect({ addresses: [address], tenantId: 1, authToken });
+  const ids = new Map((await client.streams()).map(({ name, streamId }) => [name, streamId]));
+  return {
+    async command(totals, kind, aggregate) {
+      const subject = `account/${aggregate}`;
+      const bySubject = kind in SHARED;
+      const name = SHARED[kind] ?? `account-${aggregate}`;
+      const stream = kind === 'name' ? name : ids.get(name);
+      assert(stream !== undefined);
+      const page = await client.readPage(stream, bySubject ? { subjects: [subject] } : {});
+      totals.add(page);
+      const event = { data: body(aggregate, page.length), type: EVENT_TYPE, subject };
+      const unchanged = bySubject
+        ? { conditions: [{ subject, sinceOffset: page.resumeOffset }] }
+        : { expectedOffset: page.resumeOffset };
+      await client.append(stream, [event], unchanged);
+    },
+    async catchUp(totals, count) {
+      const subscription = await client.follow({ from: 0, prefix: 'account-' });
+      while (totals.events < count) {
+        const events = await subscription.nextEvents({ timeoutMs: 60_000 });
+        assert(events.length > 0, 'the subscription has too few events');
+        totals.add(events.slice(0, count - totals.events));
+      }
+      subscription.close();
+    },
+    close: () => client.disconnect(),
+  };
+}
+
+/** Each caller has a connection, on which pg prepares each named statement once. */
+async function postgres(url: string): Promise<Service> {
+  const pg = createRequire(import.meta.url)('pg') as { Client: new (url: string) => Connection };
+  const connections = Array.from({ length: MAX_CALLERS }, () => new pg.Client(url));
+  await Promise.all(connections.map((connection) => connection.connect()));
+  const query = (
+    caller: number,
+    name: string,
+    text: string,
+    values: unknown[],
+  ): Promise<{ rows: Stored[] }> =>
+    (connections[caller] ?? assert.fail('too many callers')).query({ name, text, values });
+  return {
+    async command(totals, kind, aggregate, caller) {
+      const stream = `account/${aggregate}`;
+      const table = SHARED[kind] ?? 'accounts';
+      const audit = kind === 'phi' ? AUDIT : '';
+      const select = `${audit} SELECT type, data FROM ${table} WHERE stream = $1 ORDER BY version`;
+      const { rows } = await query(caller, `load ${table}`, select, [stream]);
+      totals.add(rows);
+      const insert = `INSERT INTO ${table} VALUES (DEFAULT, $1, $2, '${EVENT_TYPE}', $3)`;
+      const values = [stream, rows.length, body(aggregate, rows.length)];
+      await query(caller, `append ${table}`, insert, values);
+    },
+    async catchUp(totals, count) {
+      for (let start = 0; start < count; start += PAGE_ROWS) {
+        const { rows } = await query(0, 'scan', SCAN, [start, Math.min(PAGE_ROWS, count - start)]);
+        totals.add(rows);
+      }
+    },
+    close: () => Promise.all(connections.map((connection) => connection.end())),
+  };
+}
+
+async function respond(
+  service: Service,
+  kind: string,
+  count: number,
+  aggregates: string[],
+): Promise<string> {
+  const totals = new Totals();
+  const work = async (_: unknown, caller: number): Promise<void> => {
+    for (let index = caller; index < aggregates.length; index += count) {
+      await service.command(totals, kind, Number(aggregates[index]), caller);
+    }
+  };
+  await (kind === 'catch-up'
+    ? service.catchUp(totals, count)
+    : Promise.all(Array.from({ length: count }, work)));
+  return `${totals.events} ${totals.amount}`;
+}
+
+let opened: Service | undefined;
+
+await answerLines(async ([kind = '', first = '', ...rest]) => {
+  if (opened !== undefined) {
+    return respond(opened, kind, Number(first), rest);
+  }
+  opened = await (process.argv.includes('--postgres')
+    ? postgres(first)
+    : kimberlite(first, rest[0]));
+  return 0;
+});
+await opened?.close();
