@@ -53,6 +53,9 @@ struct Suite {
     files: Vec<String>,
     #[serde(default)]
     excluded: Vec<String>,
+    /// In Python, imports of private names that only excluded tests use.
+    #[serde(default)]
+    private_imports: Vec<String>,
 }
 
 /// The repository, and the directory with one commit's programs.
@@ -199,6 +202,12 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
     // The tests of eb70ed3e and 792be703 have no variable for the server.
     files::copy(&server, &folder.join("target/fast/kimberlite-server"))?;
     quiet(cmd!("ln -s {built} {folder}/target/debug"))?;
+    for name in &suite.files {
+        let path = folder.join(format!("sdks/python/tests/test_{name}.py"));
+        for import in &suite.private_imports {
+            files::write(&path, &files::read(&path)?.replace(import, ""))?;
+        }
+    }
     let mut tests = python::command(tree.root)?;
     tests.args(["-m", "pytest", "--quiet"]).current_dir(tree.folder.join("sdks/python"));
     tests.args(suite.files.iter().map(|name| format!("tests/test_{name}.py")));

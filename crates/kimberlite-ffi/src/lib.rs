@@ -16,6 +16,7 @@
 //! 7. `client`, `streams`, `reads`, `query`, `arrow`, `cloud_events`, `admin`, `forced_panic`: the
 //!    operations.
 //! 8. `shutdown`: closes everything.
+//! 9. `python`: native versions of the Python SDK's hot functions, outside the C ABI.
 // An export's documentation says for each pointer what it must be; a section `Safety` would repeat
 // it.
 #![allow(clippy::missing_safety_doc)]
@@ -38,6 +39,9 @@ mod library;
 mod numbers;
 mod objects;
 mod owned;
+/// cbindgen:ignore
+#[cfg(feature = "python")]
+mod python;
 mod query;
 mod queue;
 mod reads;

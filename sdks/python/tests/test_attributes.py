@@ -27,7 +27,8 @@ from kimberlite import (
     from_cloud_events,
     to_cloud_event,
 )
-from kimberlite._attributes import BITS, AttributeColumns
+from kimberlite._attributes import BITS
+from kimberlite._columns import build_events
 
 VISIT = NewEvent(
     b'{"room": 7}',
@@ -103,10 +104,13 @@ def test_the_rest_of_a_subscriptions_page(client: Client, stream: StreamId) -> N
         assert contents(subscription.next_page()) == MIXED
 
 
-def test_unknown_columns_are_ignored() -> None:
+def test_unknown_columns_are_ignored(client: Client, stream: StreamId) -> None:
     """A later library may have further attributes."""
-    columns = AttributeColumns(BITS[1] | 1 << 20, 2, b"sxy", array("I", [0, 1, 2, 3]).tobytes())
-    assert list(columns) == [columns[0], columns[1]] == [(b"",) * 5, (b"", b"s", b"", b"", b"")]
+    client.append(stream, [b"a", b"b"])
+    columns = client.read(stream)._columns._replace(
+        attributes=BITS[1] | 1 << 20, values=b"sxy", value_ends=array("I", [0, 1, 2, 3]).tobytes()
+    )
+    assert contents(build_events(columns, 0, 2)) == [NewEvent(b"a"), NewEvent(b"b", subject="s")]
 
 
 @pytest.mark.parametrize(

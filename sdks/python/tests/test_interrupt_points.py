@@ -87,7 +87,7 @@ def test_no_write_is_repeated(client: Client, stream: StreamId, transaction: boo
         if (error := interrupted(point, write)) is None:
             break
         assert write(append_key_of(error)) == point
-    assert len(client.read(stream)) == point + 1 > 20
+    assert len(client.read(stream)) == point + 1 > 15
 
 
 def test_a_cancellation_after_the_commit() -> None:

@@ -114,6 +114,16 @@ def test_every_call_has_its_span(kind: Any) -> None:
     assert lines == CASES["spans"]
 
 
+def test_a_stream_name_is_not_recorded(client: Client, stream: StreamId) -> None:
+    """Calls by name still have spans, and propagate their context."""
+    recorder = Recorder(client)
+    client.append("events", [b"a"])
+    metadata = {"traceparent": recorder.traceparent()}
+    assert client.read("events")[0].metadata == next(client.events("events")).metadata == metadata
+    assert [span.name for span in recorder.spans] == ["append", "read", "read"]
+    assert not any("events" in span.attributes.values() for span in recorder.spans)
+
+
 def test_statements_and_addresses(client: Client) -> None:
     """Literals are masked, also where a statement is truncated; only servers have an address."""
     recorder = Recorder(client)

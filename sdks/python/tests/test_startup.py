@@ -7,7 +7,6 @@ import pytest
 from conftest import run_python
 from kimberlite import VersionMismatchError, _native
 from kimberlite._abi import PROTOTYPES
-from kimberlite._memory import unchecked
 
 PROGRAM = """
 import io, sys, time
@@ -43,13 +42,14 @@ def test_connecting_does_not_undo_turning_the_log_off() -> None:
     assert "FIRST" not in run_python(program)
 
 
-def test_every_function_can_be_declared() -> None:
+def test_every_function_can_be_declared(monkeypatch: pytest.MonkeyPatch) -> None:
     """Declarations are lazy, so the import does not reveal a missing function."""
     for name, result, arguments in PROTOTYPES:
         function = getattr(_native.quick, name)
         assert (function.restype, function.argtypes) == (result, arguments)
+    monkeypatch.setitem(vars(_native.quick)["_prototypes"], "kmb_newer", PROTOTYPES[0])
     with pytest.raises(VersionMismatchError, match="no function kmb_newer"):
-        unchecked(_native.quick, "kmb_newer")
+        _ = _native.quick.kmb_newer  # type: ignore[attr-defined]
 
 
 def test_the_import_compiles_no_annotation() -> None:

@@ -273,9 +273,8 @@ def test_an_error_leaves_nothing_behind(client: Client, stream: StreamId, tmp_pa
         client.import_events(stream, path)
     with pytest.raises(InvalidArgumentError, match="compressed file"):
         client.export_events(stream, tmp_path / "out.gz", resume=True)
-    named: Any = client.stream_info(stream).name
     with pytest.raises(TypeError):
-        client.export_events(named, tmp_path / "out")
+        client.export_events(stream, tmp_path / "out", page_events=True)
     assert not list(tmp_path.glob("out*"))
     phi = client.create_stream("phi", DataClass.PHI)
     client.append(phi, [b"x"])

@@ -20,6 +20,8 @@ pub fn check(abi: &Abi, folder: &Path) -> Result<(), String> {
         .map(|name| if cfg!(target_os = "macos") { name.trim_start_matches('_') } else { name })
         // Only builds with debug assertions have these.
         .filter(|name| !name.starts_with("kmb_test_"))
+        // These are private to the Python SDK.
+        .filter(|name| !name.starts_with("kmb_python_"))
         .collect();
     let declared: BTreeSet<&str> = abi.functions.iter().map(|f| f.name.as_str()).collect();
     let foreign: Vec<&str> = found.difference(&declared).copied().collect();

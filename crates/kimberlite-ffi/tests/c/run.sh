@@ -147,7 +147,8 @@ symbols() {
   echo "--- symbols"
   compile_tests abi-test "$cc"
   sed -n 's/^[A-Za-z].*[ *]\(kmb_[a-z0-9_]*\)(.*/\1/p' "$crate/kimberlite-ffi.h" | sort >"$work/declared"
-  nm --dynamic --defined-only "$library" | awk '{ print $NF }' | grep -v '^kmb_test_' | sort >"$work/exported"
+  nm --dynamic --defined-only "$library" | awk '{ print $NF }' |
+    grep -Ev '^kmb_(test|python)_' | sort >"$work/exported"
   nm --undefined-only "$work/abi-test" | awk '{ print $NF }' | sed 's/@.*//' | grep '^kmb_' |
     grep -v '^kmb_test_' | sort >"$work/called"
   diff "$work/declared" "$work/exported" || { echo "exports differ from the header" >&2; exit 1; }

@@ -15,6 +15,7 @@ from kimberlite._abi import (
     SUBJECT_CONDITION,
     TRANSACTED,
 )
+from kimberlite._accelerator import accelerated
 from kimberlite._attributes import Appendable
 from kimberlite._batches import listed, packed
 from kimberlite._completions import Completion
@@ -22,7 +23,7 @@ from kimberlite._error_base import AppendKey
 from kimberlite._events import StreamId
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._native import quick, string_at, u64, utf8, waiting
-from kimberlite._operations import address_of, call_options, flag
+from kimberlite._operations import address_of, call_options, flag, stream_fields
 from kimberlite._retries import CommittedKey, Fields, Write
 
 # Above this size, other threads may run while the library copies a batch.
@@ -103,15 +104,13 @@ def _packed_conditions(conditions: Iterable[SubjectCondition], keep: list[bytes]
     return b"".join(parts)
 
 
-def _options(
-    attributes: int,
-    expected_offset: Optional[int],
-    key: Optional[AppendKey],
-    idempotent: bool,
-    conditions: Iterable[SubjectCondition],
-) -> tuple[bytes, list[bytes]]:
-    """Returns a KmbAppendOptions, and the memory that it points to."""
-    keep: list[bytes] = []
+_Options = tuple[int, Optional[int], Optional[AppendKey], bool, Iterable[SubjectCondition]]
+"""The set of attributes, then ``expected_offset``, ``key``, ``idempotent`` and ``conditions``."""
+
+
+def _packed_options(options: _Options, keep: list[bytes], name: Iterable[int] = (0, 0)) -> bytes:
+    """Returns a KmbAppendOptions, and adds the memory that it points to to ``keep``."""
+    attributes, expected_offset, key, idempotent, conditions = options
     flags = flag(idempotent, "idempotent", APPEND_IDEMPOTENT)
     offset = producer = sequence = address = count = 0
     if expected_offset is not None:
@@ -119,17 +118,39 @@ def _options(
         offset = _expected(expected_offset, "expected_offset")
     if key is not None:
         flags |= APPEND_WITH_KEY
-        producer, sequence = checked_key(key)
+        producer, sequence = key
     if conditions != () and (array := _packed_conditions(conditions, keep)):
         address, count = address_of(array, keep), len(array) // SUBJECT_CONDITION.size
     size = APPEND_OPTIONS.size
     fields = size, flags, offset, producer, sequence, address, count, attributes, 0
-    return APPEND_OPTIONS.pack(*fields), keep
+    return APPEND_OPTIONS.pack(*fields, *name)
+
+
+@accelerated(SubjectCondition, _LARGE_BYTES)
+def stream_append(client: int, queue: int, stream: Union[int, str], /, *arguments: Any) -> int:
+    """Calls kmb_submit_stream_append, with a stream's id or name and with ``_Options``."""
+    data, size, lens, count, options, *rest = arguments
+    keep: list[bytes] = []
+    stream_id, *name = stream_fields(stream, keep)
+    return (waiting if size > _LARGE_BYTES else quick).kmb_submit_stream_append(
+        client, queue, stream_id, data, size, lens, count,
+        _packed_options(options, keep, name), *rest,
+    )  # fmt: skip
+
+
+def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
+    """Calls kmb_submit_transact_with, with ``_Options``."""
+    parts, appends, unchanged, data, size, lens, options, *rest = arguments
+    keep: list[bytes] = []
+    return (waiting if size > _LARGE_BYTES else quick).kmb_submit_transact_with(
+        client, queue, parts, appends, unchanged, data, size, lens,
+        _packed_options(options, keep), *rest,
+    )  # fmt: skip
 
 
 def append(
     client: int,
-    stream_id: int,
+    stream_id: Union[int, str],
     events: Iterable[Appendable],
     expected_offset: Optional[int],
     timeout_ms: Optional[int],
@@ -138,16 +159,15 @@ def append(
     conditions: Iterable[SubjectCondition] = (),
 ) -> Write:
     data, lens, count, attributes = packed(events)
-    u64(stream_id, "stream_id")
-    options, keep = _options(attributes, expected_offset, key, idempotent, conditions)
+    options = attributes, expected_offset, key, idempotent, conditions
     write = Write(
-        (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_stream_append,
+        stream_append,
         client,
         (stream_id, data, len(data), lens, count, options, call_options(timeout_ms)),
         lambda done: (done.value0, count, done.value2, done.value1),
-        keep,
     )
-    write.key = key
+    if key is not None:
+        write.key = checked_key(key)
     return write
 
 
@@ -172,14 +192,14 @@ def transact(
     for name, (stream_id, offset) in _tuples(unchanged, "unchanged", (2,), "(stream_id, offset)"):
         parts.append(STREAM_PART.pack(u64(stream_id, f"{name}[0]"), u64(offset, f"{name}[1]"), 0))
     data, lens, _, attributes = _packed(batches)
-    options, keep = _options(attributes, None, key, idempotent, conditions)
+    options = attributes, None, key, idempotent, conditions
     arguments = (
         b"".join(parts), len(batches), len(parts) - len(batches),
         data, len(data), lens, options, call_options(timeout_ms),
     )  # fmt: skip
-    library = waiting if len(data) > _LARGE_BYTES else quick
-    write = Write(library.kmb_submit_transact_with, client, arguments, _decode, keep)
-    write.key = key
+    write = Write(transact_with, client, arguments, _decode)
+    if key is not None:
+        write.key = checked_key(key)
     return write
 
 

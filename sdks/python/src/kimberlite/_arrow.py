@@ -17,6 +17,7 @@ from kimberlite._generated import Attribute
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
 
+_IS_CPYTHON: Final = sys.implementation.name == "cpython"
 _STREAM_NAME: Final = b"arrow_array_stream"
 _SCHEMA_NAME: Final = b"arrow_schema"
 _POINTER: Final = ctypes.sizeof(ctypes.c_void_p)
@@ -25,12 +26,21 @@ _STRUCT_BYTES: Final = {_STREAM_NAME: 5 * _POINTER, _SCHEMA_NAME: 7 * _POINTER +
 _ALL_ATTRIBUTES: Final = sum(1 << attribute for attribute in Attribute)
 
 _Release: Any = ctypes.CFUNCTYPE(None, ctypes.c_void_p)
-_new_capsule: Any = ctypes.PYFUNCTYPE(
-    ctypes.py_object, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_void_p
-)(("PyCapsule_New", ctypes.pythonapi))
-_pointer: Any = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_char_p)(
-    ("PyCapsule_GetPointer", ctypes.pythonapi)
+
+
+def _python_api(name: str, *types: Any) -> Any:
+    """Declares a function of CPython by the types of its result and arguments."""
+
+    def unavailable(*_: object) -> None:
+        raise NotImplementedError("conversion to Arrow requires CPython")
+
+    return ctypes.PYFUNCTYPE(*types)((name, ctypes.pythonapi)) if _IS_CPYTHON else unavailable
+
+
+_new_capsule = _python_api(
+    "PyCapsule_New", ctypes.py_object, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_void_p
 )
+_pointer = _python_api("PyCapsule_GetPointer", ctypes.c_void_p, ctypes.py_object, ctypes.c_char_p)
 
 _Made = tuple[object, Any]
 
@@ -44,7 +54,7 @@ def _holders(made: _Made) -> int:
 
 
 # The count for an object that only a tuple refers to; it differs between versions of Python.
-_ONLY_US: Final = _holders((object(), None))
+_ONLY_US: Final = _holders((object(), None)) if _IS_CPYTHON else 0
 
 
 def _sweep() -> None:
@@ -64,8 +74,8 @@ def capsule(export: Callable[[int, Any], int], name: bytes = _STREAM_NAME) -> ob
     memory = ctypes.create_string_buffer(_STRUCT_BYTES[name])
     address = ctypes.addressof(memory)
     detail = ctypes.c_void_p()
-    check(export(address, ctypes.byref(detail)), detail)
     made: object = _new_capsule(address, name, None)
+    check(export(address, ctypes.byref(detail)), detail)
     _streams[address] = (made, memory)
     return made
 
@@ -86,12 +96,10 @@ def schema_address(requested_schema: object | None) -> int | None:
 # Memory for a Py_buffer, whose first field is the address of the bytes.
 _Buffer: Any = ctypes.c_void_p * 12
 
-_get_buffer: Any = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.py_object, ctypes.c_void_p, ctypes.c_int)(
-    ("PyObject_GetBuffer", ctypes.pythonapi)
+_get_buffer = _python_api(
+    "PyObject_GetBuffer", ctypes.c_int, ctypes.py_object, ctypes.c_void_p, ctypes.c_int
 )
-_release_buffer: Any = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(
-    ("PyBuffer_Release", ctypes.pythonapi)
-)
+_release_buffer = _python_api("PyBuffer_Release", None, ctypes.c_void_p)
 
 
 def _address(view: memoryview) -> int:

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from functools import cache
-from io import BytesIO, StringIO
-from itertools import accumulate, chain
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Callable, Final, Union
 
@@ -121,20 +118,6 @@ class HasAttributes:
         return "".join(f", {name}={value!r}" for name, value in found.items() if value is not None)
 
 
-# Events of one type share its bytes, which saves memory and lets a batch compare them by identity.
-# A plain dict is faster than encoding, and lru_cache is slower.
-_encoded_types: Final[dict[str | None, bytes]] = {}
-_CACHED_TYPES: Final = 1024
-
-
-def _encoded_type(kind: str | None) -> bytes:
-    encoded = b"" if kind is None else utf8(kind, "type")
-    if len(_encoded_types) >= _CACHED_TYPES:
-        _encoded_types.clear()
-    _encoded_types[kind] = encoded
-    return encoded
-
-
 class NewEvent(HasAttributes):
     """An event to append: its data, and any of the attributes. It cannot be changed.
 
@@ -161,11 +144,11 @@ class NewEvent(HasAttributes):
     ) -> None:
         self._data = data if isinstance(data, bytes) else _copied(data)
         try:
-            self._type = _encoded_types[type]
+            self._type = b"" if type is None else _encode(type)
             self._subject = b"" if subject is None else _encode(subject)
-        except (KeyError, TypeError, UnicodeEncodeError):
+        except (TypeError, UnicodeEncodeError):
             # The slower functions name the argument in their errors.
-            self._type = _encoded_type(type)
+            self._type = b"" if type is None else utf8(type, "type")
             self._subject = b"" if subject is None else utf8(subject, "subject")
         if event_id is None and time is None and time_ns is None and metadata is None:
             self._extras: Values = NO_EXTRAS
@@ -287,78 +270,3 @@ def _stored_metadata(metadata: Mapping[str, Any] | str) -> bytes:
             " too deeply"
         ) from None
     return utf8(text, "metadata")
-
-
-class AttributeColumns:
-    """The attributes of a page's events, which stay packed until they are accessed."""
-
-    __slots__ = ("_attributes", "_count", "_data", "_ends")
-
-    def __init__(
-        self, attributes: int, count: int, data: bytes | memoryview, ends: bytes | memoryview
-    ) -> None:
-        """Takes the fields of a KmbAttributes, for a page of ``count`` events."""
-        self._attributes = attributes
-        self._count = count
-        self._data = data
-        self._ends = memoryview(ends).cast("I")
-
-    @classmethod
-    def of(cls, events: list[Values]) -> AttributeColumns:
-        """Packs the values of events."""
-        values: list[bytes] = list(chain.from_iterable(zip(*events)))
-        ends = Struct(f"={len(values)}I").pack(*accumulate(map(len, values)))
-        return cls(sum(BITS), len(events), b"".join(values), ends)
-
-    def __getitem__(self, index: int) -> Values:
-        values: list[bytes] = []
-        for bit in BITS:
-            if self._attributes & bit:
-                start = self._ends[index - 1] if index else 0
-                values.append(bytes(self._data[start : self._ends[index]]))
-                index += self._count
-            else:
-                values.append(b"")
-        return tuple(values)
-
-    def __iter__(self) -> Iterator[Values]:
-        return zip(*map(self._values, BITS))
-
-    def decoded(self) -> tuple[list[str | None], list[str | None], list[Values]]:
-        """Returns the type, the subject and the extras of every event."""
-        if self._attributes & sum(BITS[_EXTRAS:]):
-            extras: list[Values] = list(zip(*map(self._values, BITS[_EXTRAS:])))
-        else:
-            extras = [NO_EXTRAS] * self._count
-        return self._strings(BITS[_TYPE]), self._strings(BITS[_SUBJECT]), extras
-
-    def _column(self, bit: int) -> tuple[bytes, memoryview]:
-        """Returns the concatenated values of an attribute that has a column, and their lengths."""
-        first = bin(self._attributes & (bit - 1)).count("1") * self._count
-        ends = self._ends[first : first + self._count]
-        start = self._ends[first - 1] if first else 0
-        order = sys.byteorder
-        starts = start.to_bytes(ends.itemsize, order) + ends[:-1]
-        # One subtraction of long integers yields all lengths: none is negative, so none borrows.
-        lens = int.from_bytes(ends, order) - int.from_bytes(starts, order)
-        data = bytes(self._data[start : ends[-1]])
-        return data, memoryview(lens.to_bytes(ends.nbytes, order)).cast("I")
-
-    def _values(self, bit: int) -> list[bytes]:
-        if not self._attributes & bit:
-            return [b""] * self._count
-        data, lens = self._column(bit)
-        return list(map(BytesIO(data).read, lens))
-
-    def _strings(self, bit: int) -> list[str | None]:
-        if not self._attributes & bit:
-            return [None] * self._count
-        data, lens = self._column(bit)
-        if bytes(lens) == bytes(lens[:1]) * self._count and data == data[: lens[0]] * self._count:
-            return [data[: lens[0]].decode() or None] * self._count
-        strings: list[str | None]
-        if data.isascii():
-            strings = list(map(StringIO(data.decode()).read, lens))
-        else:
-            strings = list(map(bytes.decode, map(BytesIO(data).read, lens)))
-        return strings if all(strings) else [string or None for string in strings]

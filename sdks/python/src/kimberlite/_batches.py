@@ -6,7 +6,8 @@ import struct
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from kimberlite._attributes import BITS, NO_EXTRAS, Appendable, NewEvent
+from kimberlite._accelerator import accelerated
+from kimberlite._attributes import BITS, NO_EXTRAS, Appendable, NewEvent, values_of
 from kimberlite._generated import LimitExceededError
 
 BATCH_EVENTS: Final = 5000
@@ -23,94 +24,35 @@ def listed(events: Iterable[Appendable], name: str) -> Sequence[Appendable]:
     return list(events)
 
 
-def packed(events: Iterable[Appendable]) -> tuple[bytes, bytes, int, int]:
+@accelerated(NewEvent, NO_EXTRAS)
+def packed(events: Iterable[Appendable], /) -> tuple[bytes, bytes, int, int]:
     """Returns a batch as the library takes it: data, lens, count and the set of attributes."""
-    if not isinstance(events, (list, tuple)):
-        events = listed(events, "events")
-    if not (events and isinstance(events[0], NewEvent)):
-        try:
-            data, lens = _joined(events)
-        except TypeError:
-            if not any(isinstance(event, NewEvent) for event in events):
-                raise
-        else:
-            return data, lens, len(lens) // 4, 0
+    if type(events) not in (list, tuple):
+        return packed(listed(events, "events"))
     # This is a copy, so that the columns have one length even if another thread changes the list.
     batch = list(events)
-    try:
-        return _packed_with_attributes(batch)
-    except AttributeError:
-        # The batch mixes both kinds. Joining it names any event that is of neither.
-        _joined([b"" if isinstance(event, NewEvent) else event for event in batch])
-        return _packed_with_attributes(
-            [e if isinstance(e, NewEvent) else NewEvent(e) for e in batch]
-        )
-
-
-def _packed_with_attributes(events: list[Any]) -> tuple[bytes, bytes, int, int]:
-    count = len(events)
-    columns = [[event._type for event in events], [event._subject for event in events]]
-    extras = [event._extras for event in events]
-    if extras.count(NO_EXTRAS) != count:
-        columns += ([values[i] for values in extras] for i in range(len(NO_EXTRAS)))
-    parts = [_joined_bytes([event._data for event in events])]
+    values = [_data(event, index) for index, event in enumerate(batch)]
     attributes = 0
-    for bit, column in zip(BITS, columns):
-        if column[0] == column[-1] and column.count(column[0]) == count:
-            if not column[0]:
-                continue
-            value, length = _joined(column[:1])
-            parts.append((value * count, length * count))
-        else:
-            parts.append(_joined_bytes(column))
-        attributes |= bit
-    data, lens = map(b"".join, zip(*parts))
-    return data, lens, count, attributes
-
-
-def _joined_bytes(values: list[bytes]) -> tuple[bytes, bytes]:
-    """Like ``_joined``, for the values of a NewEvent, whose types are already checked."""
+    for bit, column in zip(BITS, zip(*map(values_of, batch))):
+        if any(column):
+            attributes |= bit
+            values += map(memoryview, column)
     try:
-        short_lens = bytearray(map(len, values))
-    except ValueError:
-        return _joined(values)
-    # Each length is the first byte of a little-endian number.
-    lens = bytearray(4 * len(values))
-    lens[::4] = short_lens
-    return b"".join(values), bytes(lens)
-
-
-def _joined(events: Sequence[Any]) -> tuple[bytes, bytes]:
-    """Returns values as one block of bytes, and the length of each as 32 bits."""
-    try:
-        data = b"".join(events)
-        lens = list(map(len, events))
-        count = len(lens)
-        if count and lens[0] * count == len(data) and lens.count(lens[0]) == count:
-            return data, struct.pack("=I", lens[0]) * count
-        if sum(lens) != len(data):
-            # A memoryview's len() counts elements, which are not always bytes.
-            lens = [memoryview(event).nbytes for event in events]
-        # This takes a third less time than an array.
-        return data, struct.Struct(f"={len(lens)}I").pack(*lens)
-    except (TypeError, BufferError):
-        raise _unfit(events) from None
+        lens = struct.pack(f"={len(values)}I", *[value.nbytes for value in values])
     except struct.error:
         raise LimitExceededError("events contains an event of 4 GiB or more") from None
+    return b"".join(values), lens, len(batch), attributes
 
 
-def _unfit(batch: Sequence[Any]) -> TypeError:
-    """Returns the error for a batch in which at least one event has the wrong type."""
-    for index, event in enumerate(batch):
-        try:
-            view = memoryview(event)
-        except TypeError:
-            kind = type(event).__name__
-            return TypeError(
-                f"events[{index}] must be bytes, bytearray, memoryview or NewEvent, not {kind}"
-            )
-        if not view.c_contiguous or view.ndim == 0:
-            return TypeError(
-                f"events[{index}] is not contiguous in memory; convert it with bytes(…)"
-            )
-    return TypeError("events changed while they were being appended")
+def _data(event: Any, index: int) -> memoryview:
+    try:
+        view = memoryview(event._data if isinstance(event, NewEvent) else event)  # pyright: ignore[reportPrivateUsage]
+    except TypeError:
+        kind = type(event).__name__
+        raise TypeError(
+            f"events[{index}] must be bytes, bytearray, memoryview or NewEvent, not {kind}"
+        ) from None
+    # NumPy's numbers are buffers without dimensions.
+    if not view.c_contiguous or (view.ndim == 0 and not isinstance(event, memoryview)):
+        raise TypeError(f"events[{index}] is not contiguous in memory; convert it with bytes(…)")
+    return view

@@ -25,7 +25,7 @@ StepT = TypeVar("StepT")
 class Offer:
     """A range of a ``Page`` or ``RowBatch``, offered item by item or as a whole."""
 
-    __slots__ = ("_build", "_end", "_start", "_whole", "_withdrawn", "batch", "items")
+    __slots__ = ("_end", "_start", "_whole", "_withdrawn", "batch", "items")
 
     def __init__(self, batch: Any) -> None:
         """Offers nothing yet of a new batch."""
@@ -34,7 +34,6 @@ class Offer:
         self._start = self._end = 0
         self._whole = False
         self._withdrawn: list[Any] = []
-        self._build: Any = None
 
     @property
     def index(self) -> int:
@@ -62,13 +61,12 @@ class Offer:
         if start == count:
             return self
         offer = Offer(self.batch)
-        offer._start, offer._whole, offer._build = start, whole, self._build
+        offer._start, offer._whole = start, whole
         if whole:
             offer._end, offer.items = count, iter([self.batch._tail(start)])
         else:
-            offer._build = self._build or self.batch._builder()
             offer._end = min(start + CHUNK_ITEMS, count)
-            offer.items = iter(offer._build(start, offer._end))
+            offer.items = iter(self.batch._build(start, offer._end))
         return offer
 
 

@@ -1,84 +1,56 @@
-"""Decodes the cells of a query result, a column at a time."""
+"""Describes a query result, and decodes its cells."""
 
 from __future__ import annotations
 
 import ctypes
-from collections.abc import Iterable
 from struct import Struct
-from typing import Any, Final
+from typing import Any, Callable, Final
 
 from kimberlite._abi import CELL_OFFSET_SHIFT, CELLS
+from kimberlite._accelerator import accelerated
 from kimberlite._generated import ValueType
-from kimberlite._memory import MEMORY, Owned, unchecked, window
-from kimberlite._native import error_from_detail, quick, string_at
+from kimberlite._memory import struct_from
+from kimberlite._native import quick, string_at
 
-_CellsOut: Any = ctypes.c_char * CELLS.size
-_get_cells: Final = unchecked(quick, "kmb_query_result_cells")
 _F64: Final = Struct("=d")
 _I64: Final = Struct("=q")
+_U64: Final = Struct("=Q")
 _LEN_MASK: Final = (1 << CELL_OFFSET_SHIFT) - 1
-# Plain numbers compare faster than members of an enum.
-_INT: Final = int(ValueType.INT64)
-_FLOAT: Final = int(ValueType.FLOAT64)
-_BOOL: Final = int(ValueType.BOOL)
-_STRING: Final = int(ValueType.STRING)
-_BYTES: Final = int(ValueType.BYTES)
 
 
-class Cells:
-    """The cells of a KmbQueryResult, which stay in the library's memory."""
+@accelerated()
+def describe_result(result: int, /) -> tuple[bytes, int, tuple[bytes, ...], int]:
+    """Returns a result's KmbCells, row count, alternating column names and types, and position."""
+    cells = struct_from(CELLS, quick.kmb_query_result_cells, result)
+    count, width, *_ = cells
+    getters = quick.kmb_query_result_column_name, quick.kmb_query_result_column_type
+    texts = tuple(_text(get, result, column) for column in range(width) for get in getters)
+    (position,) = struct_from(_U64, quick.kmb_query_result_position, result)
+    return CELLS.pack(*cells), count, texts, position
 
-    __slots__ = ("_heap", "_kinds", "_values", "count", "result", "width")
 
-    def __init__(self, result: Owned) -> None:
-        out = _CellsOut()
-        if code := _get_cells(result, out, None):
-            raise error_from_detail(code, None)
-        self.count: int
-        self.count, self.width, self._kinds, self._values, self._heap, _ = CELLS.unpack(out)
-        self.result = result
+def _text(get: Callable[..., int], result: int, column: int) -> bytes:
+    text = ctypes.c_void_p()
+    (length,) = struct_from(_U64, get, result, column, ctypes.byref(text))
+    return string_at(text, length)
 
-    def first_row(self) -> tuple[Any, ...]:
-        """Returns the values of the first row, which must exist."""
-        row: list[Any] = []
-        address = self._values
-        for kind in MEMORY[self._kinds : self._kinds + self.width]:
-            row.append(self._cell(kind, _I64.unpack_from(MEMORY, address)[0]))
-            address += _I64.size
-        return tuple(row)
 
-    def rows(self, start: int, end: int) -> Iterable[tuple[Any, ...]]:
-        """Returns the values of a range of rows."""
-        width = self.width
-        first, count = start * width, (end - start) * width
-        if not count:
-            return [()] * (end - start)
-        kinds = string_at(self._kinds + first, count)
-        values = memoryview(string_at(self._values + first * 8, count * 8))
-        return zip(*[self._column(kinds[i::width], values, i) for i in range(width)])
+def row_values(cells: bytes, start: int, end: int) -> list[tuple[Any, ...]]:
+    """Returns the values of a range of rows. The caller keeps their result alive."""
+    _, width, kinds_at, numbers_at, heap, _ = CELLS.unpack(cells)
+    first, count = start * width, (end - start) * width
+    kinds = string_at(kinds_at + first, count)
+    numbers = _I64.iter_unpack(string_at(numbers_at + first * _I64.size, count * _I64.size))
+    values = [_cell(kind, number, heap) for kind, (number,) in zip(kinds, numbers)]
+    return [tuple(values[row * width : (row + 1) * width]) for row in range(end - start)]
 
-    def _column(self, kinds: bytes, values: memoryview, index: int) -> list[Any]:
-        width, heap = self.width, window(self._heap)
-        kind = kinds[0] if kinds.count(kinds[0]) == len(kinds) else None
-        if kind == _INT:
-            return values.cast("q")[index::width].tolist()
-        if kind == _FLOAT:
-            return values.cast("d")[index::width].tolist()
-        if kind not in (_STRING, _BYTES):
-            return list(map(self._cell, kinds, values.cast("q")[index::width]))
-        # All supported platforms are little-endian, so the length precedes the offset.
-        halves = values.cast("I")
-        lens, starts = halves[2 * index :: 2 * width], halves[2 * index + 1 :: 2 * width]
-        data = [heap[at : at + size] for at, size in zip(starts.tolist(), lens.tolist())]
-        return data if kind == _BYTES else list(map(bytes.decode, data))
 
-    def _cell(self, kind: int, number: int) -> Any:
-        if kind == _INT:
-            return number
-        if kind in (_STRING, _BYTES):
-            start = self._heap + (number >> CELL_OFFSET_SHIFT & _LEN_MASK)
-            data = MEMORY[start : start + (number & _LEN_MASK)]
-            return data if kind == _BYTES else data.decode()
-        if kind == _FLOAT:
-            return _F64.unpack(_I64.pack(number))[0]
-        return bool(number) if kind == _BOOL else None
+def _cell(kind: int, number: int, heap: int) -> Any:
+    if kind == ValueType.INT64:
+        return number
+    if kind in (ValueType.STRING, ValueType.BYTES):
+        data = string_at(heap + (number >> CELL_OFFSET_SHIFT & _LEN_MASK), number & _LEN_MASK)
+        return data if kind == ValueType.BYTES else data.decode()
+    if kind == ValueType.FLOAT64:
+        return _F64.unpack(_I64.pack(number))[0]
+    return bool(number) if kind == ValueType.BOOL else None

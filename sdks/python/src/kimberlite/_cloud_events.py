@@ -53,7 +53,7 @@ def _page_from(function: Callable[..., int], *arguments: object) -> Page:
     """Calls a function of the library that gives a page."""
     page, detail = OwnedPage(), ctypes.c_void_p()
     check(function(*arguments, ctypes.byref(page), ctypes.byref(detail)), detail)
-    return decode_page(page)
+    return decode_page(page.value, False, None)
 
 
 __all__ = ["check_attributes", "from_cloud_events", "to_cloud_event"]

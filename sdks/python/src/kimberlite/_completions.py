@@ -6,11 +6,24 @@ import ctypes
 from typing import Any, Callable, ClassVar, Generic, TypeVar
 
 from kimberlite._abi import COMPLETION_FIELDS
+from kimberlite._accelerator import accelerated
 from kimberlite._generated import CompletionKind
-from kimberlite._memory import Owned
-from kimberlite._native import error_from_detail, quick
+from kimberlite._memory import Owned, OwnedPage, memory_of
+from kimberlite._native import error_from_detail, quick, waiting
 
 T = TypeVar("T")
+
+
+@accelerated()
+def queue_poll(queue: int, out: int, size: int, timeout_ms: int, count: int, detail: int, /) -> int:
+    """Calls kmb_queue_poll with the addresses of its outputs; releases the GIL if it may wait."""
+    library = waiting if timeout_ms else quick
+    return library.kmb_queue_poll(queue, out, size, timeout_ms, count, detail)
+
+
+@accelerated()
+def completion_free(address: int, /) -> None:
+    quick.kmb_completion_free(address)
 
 
 class Completion(ctypes.Structure):
@@ -30,13 +43,17 @@ class Completion(ctypes.Structure):
 
     def free(self) -> None:
         """Frees what it still owns; calling it again does nothing."""
-        quick.kmb_completion_free(ctypes.byref(self))
+        completion_free(ctypes.addressof(self))
 
     def take(self, owner: Owned) -> Owned:
         """Moves the result to an owner."""
         # In this order, an interrupt can never cause the result to be freed twice.
         self.result, owner.value = 0, self.result
         return owner
+
+    def retain_page(self) -> memoryview:
+        """Moves a page to the view that ``decode_page`` slices."""
+        return memory_of(self.take(OwnedPage()))
 
 
 class Operation(Generic[T]):
@@ -101,4 +118,4 @@ def discard_client(handle: int) -> None:
     Completion(kind=CompletionKind.CONNECT, result=handle).free()
 
 
-__all__ = ["Completion", "Operation", "adopted", "cancel", "discard_client"]
+__all__ = ["Completion", "Operation", "adopted", "cancel", "discard_client", "queue_poll"]

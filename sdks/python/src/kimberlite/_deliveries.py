@@ -135,7 +135,7 @@ class EventBuffer(Buffer[Union[SubscriptionState, int]]):
         self._valid_until = _ALWAYS if valid_ms == FOREVER else poll.time + valid_ms / 1000
         if action == DeliveryAction.PAGE:
             # A page that the program keeps must not hold back the next ones, so it is a copy.
-            offer = Offer(decode_page(poll.page, sourced=self._sourced, copy=True))
+            offer = Offer(decode_page(poll.page.value, self._sourced, None))
             self._page_state = SubscriptionState(state)
             assign((self, "_offer", offer), (self, "_poll", None))
         self._poll = None

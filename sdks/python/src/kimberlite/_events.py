@@ -4,7 +4,6 @@
 from typing import TYPE_CHECKING, Any, NamedTuple, NewType, Optional
 
 from kimberlite._attributes import HasAttributes, NewEvent, Values, new_event_of, utc
-from kimberlite._origins import Source
 
 if TYPE_CHECKING:
     import datetime
@@ -146,18 +145,19 @@ class SourcedEvent(EventWithAttributes):
     As with every event, ``==`` compares only the offset, the data and the commit time.
     """
 
-    _origin: Source
+    # The fields of a Source; a plain tuple is cheaper to create and to collect.
+    _origin: tuple[int, str, Optional[str], Optional[str], Optional[str]]
     _position: Position
 
     @property
     def stream_id(self) -> StreamId:
         """Its stream."""
-        return StreamId(self._origin.stream_id)
+        return StreamId(self._origin[0])
 
     @property
     def stream(self) -> str:
         """The name of its stream."""
-        return self._origin.stream
+        return self._origin[1]
 
     @property
     def position(self) -> Position:
@@ -167,17 +167,17 @@ class SourcedEvent(EventWithAttributes):
     @property
     def written_by(self) -> Optional[str]:
         """The principal of the writer's token; None if the database did not record it."""
-        return self._origin.written_by
+        return self._origin[2]
 
     @property
     def acting_for(self) -> Optional[str]:
         """The person for whom it was written, as the writer claims."""
-        return self._origin.acting_for
+        return self._origin[3]
 
     @property
     def purpose(self) -> Optional[str]:
         """Why it was written, as the writer claims."""
-        return self._origin.purpose
+        return self._origin[4]
 
     @property
     def next_place(self) -> Place:

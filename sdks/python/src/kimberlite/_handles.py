@@ -170,7 +170,7 @@ class AnyCursor(AnySubscription):
         self.position: Position = position
         """The position that the rows reflect."""
         self._buffer: RowBuffer
-        super().__init__(client, handle, RowBuffer(handle, schema))
+        super().__init__(client, handle, RowBuffer(handle))
 
     def __arrow_c_schema__(self) -> object:
         """Returns the Arrow schema as a PyCapsule. It may block to read ahead, but consumes no row.

@@ -13,9 +13,8 @@ from contextlib import suppress
 from typing import Any, Callable, Final, TypeVar
 
 from kimberlite._buffers import BatchBuffer
-from kimberlite._completions import Completion, Operation, cancel
+from kimberlite._completions import Completion, Operation, cancel, queue_poll
 from kimberlite._generated import ClosedError
-from kimberlite._memory import unchecked
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
 
@@ -25,7 +24,6 @@ _BATCH: Final = 64
 # For how long calls that end at once may keep other tasks waiting.
 _TURN_S: Final = 0.001
 
-_queue_poll: Final = unchecked(quick, "kmb_queue_poll")
 _WAKE = ctypes.CFUNCTYPE(None, ctypes.c_void_p)
 
 
@@ -41,10 +39,10 @@ class _Call:
         self.completion: Completion | None = None
         self.waiters: list[asyncio.Future[None]] = []
 
-    async def completed(self) -> Completion:
+    async def completed(self, loop: asyncio.AbstractEventLoop) -> Completion:
         """Waits for the completion."""
         while self.completion is None:
-            waiter = asyncio.get_running_loop().create_future()
+            waiter = loop.create_future()
             self.waiters.append(waiter)
             try:
                 await waiter
@@ -89,12 +87,9 @@ class LoopQueue:
         self._operation = ctypes.c_uint64()
         self._detail = ctypes.c_void_p()
         self._detail_ref = ctypes.byref(self._detail)
-        # ctypes converts addresses faster than references.
-        self._outputs = ctypes.addressof(self._operation), ctypes.addressof(self._detail)
-        self._poll = (
-            self._handle, self._buffer, ctypes.c_size_t(_BATCH), ctypes.c_uint64(0),
-            ctypes.byref(self._count), self._detail_ref,
-        )  # fmt: skip
+        at = ctypes.addressof
+        self._outputs = at(self._operation), at(self._detail)
+        self._poll = at(self._buffer), _BATCH, 0, at(self._count), at(self._detail)
         self._turn_ends = 0.0
         self.users = 0
         """The number of open clients on the loop."""
@@ -112,7 +107,8 @@ class LoopQueue:
 
     def _watch(self) -> None:
         fd = ctypes.c_int32()
-        self._check(quick.kmb_queue_fd(self._handle, ctypes.byref(fd), self._detail_ref))
+        # Polls then read the responses on this thread, without a handoff from an I/O thread.
+        self._check(quick.kmb_queue_loop_fd(self._handle, ctypes.byref(fd), self._detail_ref))
         self._fd = fd.value
         self._loop.add_reader(self._fd, self._woken)
 
@@ -188,14 +184,14 @@ class LoopQueue:
         try:
             if call.completion is not None and self.must_yield():
                 await self.checkpoint()
-            return operation.finish(call.completion or await call.completed())
+            return operation.finish(call.completion or await call.completed(self._loop))
         except BaseException as error:
             if operation.is_write and isinstance(error, asyncio.CancelledError):
                 # The library responds to this without waiting for the server.
                 cancel(call.identifier)
                 while call.completion is None:
                     with suppress(asyncio.CancelledError):
-                        await call.completed()
+                        await call.completed(self._loop)
             call.abandon()
             operation.annotate(error)
             raise
@@ -219,7 +215,7 @@ class LoopQueue:
 
     def fetcher(self, buffer: BatchBuffer) -> AsyncFetcher:
         """Returns the object that fills a buffer on this loop."""
-        return AsyncFetcher(self, buffer)
+        return AsyncFetcher(self, self._loop, buffer)
 
     def _woken(self) -> None:
         # The loop is running its callbacks, so the tasks that resume need not yield again at once.
@@ -227,8 +223,8 @@ class LoopQueue:
         self._drain()
 
     def _drain(self) -> None:
-        while self._handle:
-            code = _queue_poll(*self._poll)
+        while handle := self._handle.value:
+            code = queue_poll(handle, *self._poll)
             if code:
                 self._check(code)
             count = self._count.value
@@ -292,15 +288,18 @@ class AsyncFetcher:
 
     _call: _Call | None = None
 
-    def __init__(self, queue: LoopQueue, buffer: BatchBuffer) -> None:
+    def __init__(
+        self, queue: LoopQueue, loop: asyncio.AbstractEventLoop, buffer: BatchBuffer
+    ) -> None:
         self._queue = queue
+        self._loop = loop
         self._buffer = buffer
 
     async def fetch(self) -> None:
         """Waits for the next batch. Cancelling the task does not cancel the request."""
         call = self._call = self._call or self._queue.submit(self._buffer.request())
         self._buffer.requested = True
-        completion = await call.completed()
+        completion = call.completion or await call.completed(self._loop)
         if self._call is call:
             try:
                 self._buffer.receive(completion)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import ctypes
 import sys
 from itertools import starmap
-from typing import Any, Callable, Final
+from struct import Struct
+from typing import Any, Callable
 
-from kimberlite._native import quick
+from kimberlite._native import error_from_detail, quick
 
 
 def assign(*assignments: tuple[object, str, object]) -> None:
@@ -15,12 +16,12 @@ def assign(*assignments: tuple[object, str, object]) -> None:
     any(starmap(setattr, assignments))
 
 
-def unchecked(library: Any, name: str) -> Any:
-    """Returns a function without a prototype, which is faster to call.
-
-    Every argument must be None, or a ctypes object of the parameter's type.
-    """
-    return library[name]
+def struct_from(layout: Struct, get: Callable[..., int], *arguments: object) -> tuple[Any, ...]:
+    """Calls a function of the library, and returns the fields of its last output."""
+    out = ctypes.create_string_buffer(layout.size)
+    if code := get(*arguments, out, None):
+        raise error_from_detail(code, None)
+    return layout.unpack(out.raw)
 
 
 class Owned(ctypes.c_void_p):
@@ -37,13 +38,13 @@ class Owned(ctypes.c_void_p):
 class OwnedPage(Owned):
     """Owns a KmbPage."""
 
-    _free = unchecked(quick, "kmb_page_free")
+    _free = quick.kmb_page_free
 
 
 class OwnedResult(Owned):
     """Owns a KmbQueryResult."""
 
-    _free = unchecked(quick, "kmb_query_result_free")
+    _free = quick.kmb_query_result_free
 
 
 # Larger than any address. Views are slices of it, because ctypes would otherwise create a type
@@ -51,15 +52,8 @@ class OwnedResult(Owned):
 _Window: Any = ctypes.c_char * (sys.maxsize // 2)
 
 
-window: Final[Callable[[int], Any]] = _Window.from_address
-"""Returns the memory from an address on. The caller must keep its owner alive."""
-
-MEMORY: Final = window(0)
-"""The process's memory, indexed by address. Slices are bytes, and cost no foreign call."""
-
-
 def memory_of(owner: Owned) -> memoryview:
-    """Like ``MEMORY``, but its slices are read-only views that keep the owner alive."""
-    memory = window(0)
+    """Returns a read-only view of all memory, by address, whose slices keep the owner alive."""
+    memory = _Window.from_address(0)
     memory.owner = owner
     return memoryview(memory).cast("B").toreadonly()

@@ -27,10 +27,7 @@ if TYPE_CHECKING:
 U64_MAX: Final = 2**64 - 1
 LIBRARY_VARIABLE: Final = "KIMBERLITE_LIBRARY"
 
-# Copies bytes from an address: what ``ctypes.string_at`` does, without a function in Python.
-string_at: Any = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_ssize_t)(
-    ("PyBytes_FromStringAndSize", ctypes.pythonapi)
-)
+string_at: Any = ctypes.string_at
 
 
 class _Functions:
@@ -40,20 +37,16 @@ class _Functions:
         self._loaded = loaded
         self._prototypes = {prototype[0]: prototype for prototype in PROTOTYPES}
 
-    def __getitem__(self, name: str) -> Any:
-        """Returns a function without its prototype."""
+    def __getattr__(self, name: str) -> Any:
+        if name not in self._prototypes:
+            raise AttributeError(name)
         try:
-            return self._loaded[name]
+            function = self._loaded[name]
         except AttributeError:
             raise VersionMismatchError(
                 f"{self._loaded._name} has no function {name}; install a package and a library of"
                 " the same version"
             ) from None
-
-    def __getattr__(self, name: str) -> Any:
-        if name not in self._prototypes:
-            raise AttributeError(name)
-        function = self[name]
         _, function.restype, function.argtypes = self._prototypes[name]
         setattr(self, name, function)
         return function
@@ -64,7 +57,8 @@ class Library:
 
     def __init__(self, path: str) -> None:
         self.path = path
-        loaded = ctypes.PyDLL(path)
+        # PyPy cannot keep the GIL during a call.
+        loaded = getattr(ctypes, "PyDLL", ctypes.CDLL)(path)
         self._check_version(loaded.kmb_abi_version)
         self.waiting: Any = _Functions(ctypes.CDLL(path))
         self.quick: Any = _Functions(loaded)

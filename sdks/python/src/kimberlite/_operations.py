@@ -54,6 +54,16 @@ def address_of(data: bytes, keep: list[bytes]) -> int:
     return int.from_bytes(ctypes.c_char_p(data), sys.byteorder)
 
 
+def stream_fields(stream: int | str, keep: list[bytes]) -> tuple[int, int, int]:
+    """Returns a stream's id, or 0 and the address and length of its name."""
+    if isinstance(stream, str):
+        name = utf8(stream, "stream_id")
+        return 0, address_of(name, keep), len(name)
+    if not isinstance(stream, int):
+        raise TypeError(f"stream_id must be an int or a str, not {type(stream).__name__}")
+    return u64(stream, "stream_id"), 0, 0
+
+
 def call_options(
     timeout_ms: int | None, min_position: int = 0, stale: bool = False
 ) -> bytes | None:

@@ -2,42 +2,44 @@
 
 from __future__ import annotations
 
-import ctypes
+import operator
+import sys
 from collections.abc import Iterator, Sequence
-from functools import partial
-from io import BytesIO
-from itertools import accumulate, chain, repeat
-from struct import Struct
-from typing import Any, Callable, Final, NoReturn, overload
+from itertools import chain
+from typing import Any, Callable, Final, NoReturn, cast, overload
 
-from kimberlite._abi import ATTRIBUTES, PAGE
+from kimberlite._abi import ATTRIBUTES, ORIGINS, PAGE
+from kimberlite._accelerator import NEW_TUPLE, accelerated
 from kimberlite._arrow import ArrowSource, page_capsule, with_offsets
-from kimberlite._attributes import AttributeColumns, Values
-from kimberlite._chunks import in_chunks
+from kimberlite._attributes import BITS, Values
+from kimberlite._chunks import CHUNK_ITEMS, in_chunks
+from kimberlite._columns import (
+    SOURCE_TEXTS,
+    Column,
+    Columns,
+    OriginColumns,
+    build_events,
+    column_of,
+    concatenated,
+    ends_of,
+    origin_columns,
+    split,
+    u32s,
+    u64s,
+)
 from kimberlite._events import (
     Event,
-    EventWithAttributes,
     Offset,
     Place,
     Position,
-    SourcedEvent,
     StreamId,
-    attribute_dict,
 )
-from kimberlite._memory import MEMORY, Owned, memory_of, unchecked
-from kimberlite._native import error_from_detail, quick
-from kimberlite._origins import Origins, origins_of
+from kimberlite._memory import struct_from
+from kimberlite._native import quick, string_at
+from kimberlite._origins import Origins
 
-_Columns = Sequence[Sequence[Any]]
-_AttributesOut: Any = ctypes.c_char * ATTRIBUTES.size
-_get_attributes: Final = unchecked(quick, "kmb_page_attributes")
-_set_dict: Final = vars(EventWithAttributes)["__dict__"].__set__
-_new_tuple: Final[Any] = vars(tuple)["__new__"]
-
-# Below this size, copying a page is faster than creating views of it.
-_VIEW_BYTES: Final = 65536
-# How many events of equal length are unpacked in one step.
-_TOGETHER = 100
+# Below this size, copying a page is faster than creating views of it. PyPy cannot create them.
+_VIEW_BYTES: Final = 65536 if sys.implementation.name == "cpython" else sys.maxsize
 
 
 class Page(Sequence[Event], ArrowSource):
@@ -53,17 +55,7 @@ class Page(Sequence[Event], ArrowSource):
     instead of ``resume_offset`` and ``stream_end_offset``.
     """
 
-    __slots__ = (
-        "_attributes",
-        "_data",
-        "_ends",
-        "_lens",
-        "_origins",
-        "_timestamps",
-        "first_offset",
-        "position",
-        "stream_end_offset",
-    )
+    __slots__ = ("_columns", "first_offset", "position", "stream_end_offset")
 
     def __init__(
         self,
@@ -73,17 +65,22 @@ class Page(Sequence[Event], ArrowSource):
         timestamps: memoryview,
         next_offset: int,
         position: int,
-        attributes: AttributeColumns | list[Values] | None = None,
+        attributes: list[Values] | None = None,
         origins: Origins | None = None,
     ) -> None:
-        self._origins = origins
-        self._attributes = (
-            AttributeColumns.of(attributes) if isinstance(attributes, list) else attributes
+        values: list[bytes] = list(chain.from_iterable(zip(*attributes or ())))
+        self._columns = Columns(
+            len(lens),
+            first_offset,
+            Offset(first_offset + len(lens) if origins is None else origins.resume_offset),
+            bytes(data),
+            ends_of(lens),
+            column_of("I", lens),
+            column_of("Q", timestamps),
+            sum(BITS) if attributes else 0,
+            *concatenated(values),
+            None if origins is None else origin_columns(origins),
         )
-        self._data = data
-        self._lens = lens
-        self._timestamps = timestamps
-        self._ends: list[int] | None = None
         self.first_offset = Offset(first_offset)
         """The offset of the first event."""
         self.stream_end_offset = Offset(next_offset)
@@ -94,9 +91,7 @@ class Page(Sequence[Event], ArrowSource):
     @property
     def resume_offset(self) -> Offset:
         """The ``from_offset`` of the next read, or its ``before_offset`` when reading backwards."""
-        if self._origins is not None:
-            return Offset(self._origins.resume_offset)
-        return Offset(self.first_offset + len(self._lens))
+        return self._columns.resume_offset
 
     @property
     def end_offset(self) -> Offset:
@@ -111,101 +106,90 @@ class Page(Sequence[Event], ArrowSource):
     @property
     def offsets(self) -> Sequence[int]:
         """The offset of each event."""
-        if self._origins is not None:
-            return tuple(self._origins.offsets)
+        if self._columns.origins is not None:
+            return tuple(u64s(self._columns.origins.offsets))
         return range(self.first_offset, self.resume_offset)
 
     @property
     def data(self) -> memoryview:
         """The data of all events, concatenated."""
-        return memoryview(self._data)
+        return memoryview(self._columns.data)
 
     @property
     def lengths(self) -> memoryview:
         """The length of each event's data: unsigned 32-bit integers, format ``I``."""
-        return self._lens
+        return u32s(self._columns.lens)
 
     @property
     def timestamps_ns(self) -> memoryview:
         """When each event was committed: unsigned 64-bit integers, format ``Q``."""
-        return self._timestamps
+        return u64s(self._columns.timestamps)
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
         """Returns the events as a PyCapsule of Arrow's C stream interface, with a fixed schema.
 
         If the offsets have gaps, this requires pyarrow.
         """
-        stream = page_capsule(self.first_offset, self.data, self._lens, self._timestamps)
+        stream = page_capsule(self.first_offset, self.data, self.lengths, self.timestamps_ns)
         counted = range(self.first_offset, self.first_offset + len(self))
-        if self._origins is None or self.offsets == tuple(counted):
+        if self._columns.origins is None or self.offsets == tuple(counted):
             return stream
         return with_offsets(stream, self.offsets)
 
     def payloads(self) -> list[bytes]:
         """Returns the data of every event."""
-        lens = self._lens.tobytes()
-        count = len(self._lens)
-        if count >= _TOGETHER and lens == lens[: self._lens.itemsize] * count and self._lens[0]:
-            return self._equal_payloads(self._lens[0], count)
-        # This runs no Python code for each event; a loop with slices takes five times as long.
-        return list(map(BytesIO(self._data).read, self._lens))
-
-    def _equal_payloads(self, length: int, count: int) -> list[bytes]:
-        """Unpacks events of equal length many at a time, which takes half as long."""
-        unpack = Struct(f"{length}s" * _TOGETHER).iter_unpack
-        end = count // _TOGETHER * _TOGETHER * length
-        whole = memoryview(self._data)
-        payloads: list[bytes] = list(chain.from_iterable(unpack(whole[:end])))
-        payloads += map(BytesIO(whole[end:]).read, repeat(length, count - len(payloads)))
-        return payloads
+        return split(self._columns.data, self._columns.ends)
 
     def views(self) -> Iterator[memoryview]:
         """Iterates over the data of every event, as views that keep the page alive."""
-        whole = memoryview(self._data)
-        start = 0
-        for length in self._lens:
-            end = start + length
+        whole, start = self.data, 0
+        for end in u32s(self._columns.ends):
             yield whole[start:end]
             start = end
 
     def __len__(self) -> int:
-        return len(self._lens)
+        return self._columns.event_count
 
     def __iter__(self) -> Iterator[Event]:
-        return in_chunks(self._builder(), len(self._lens))
+        count = self._columns.event_count
+        if count <= CHUNK_ITEMS:
+            return iter(build_events(self._columns, 0, count))
+        return in_chunks(self._build, count)
 
-    def _builder(self) -> Callable[[int, int], list[Event]]:
-        """Decodes the columns, and returns a function that builds a range of events from them."""
-        fields = self.offsets, self.payloads(), self._timestamps
-        origins = self._origins
-        if origins is None and self._attributes is None:
-            return partial(_tuples, Event, fields)
-        attributes = (self._attributes or AttributeColumns(0, len(self), b"", b"")).decoded()
-        if origins is None:
-            return partial(_events_with_attributes, fields, attributes)
-        return partial(_sourced_events, fields, (*attributes, origins.positions, origins.sources))
+    def _build(self, start: int, end: int) -> list[Event]:
+        return build_events(self._columns, start, end)
+
+    def _state(self, start: int) -> tuple[Any, ...]:
+        """Returns the arguments of ``restore_page`` for the events from an index on."""
+        columns, end = self._columns, len(self)
+        origins = columns.origins
+        return (
+            self.offsets[start] if start else self.first_offset,
+            bytes(self.data[sum(self.lengths[:start]) :]),
+            bytes(self.lengths[start:]),
+            bytes(self.timestamps_ns[start:]),
+            self.stream_end_offset,
+            self.position,
+            columns.attribute_values(start, end) if columns.attributes else None,
+            origins and Origins(*origins.unpacked(start, end), self.resume_offset),
+        )
 
     def _tail(self, start: int) -> Page:
         """Returns the events from an index on."""
-        if not start:
-            return self
-        attributes = None if self._attributes is None else list(self._attributes)[start:]
-        origins = self._origins and self._origins.tail(start)
-        data = self._data[sum(self._lens[:start]) :]
-        columns = data, self._lens[start:], self._timestamps[start:]
-        ends = self.stream_end_offset, self.position
-        return Page(self.offsets[start], *columns, *ends, attributes, origins)
+        return restore_page(*self._state(start)) if start else self
 
     def _place_after(self, index: int, stream_id: StreamId) -> Place:
         """Returns the place after an event; a page without origins is from the given stream."""
-        if (origins := self._origins) is None:
+        if (origins := self._columns.origins) is None:
             return Place._make((0, stream_id, self.first_offset + index + 1))
-        source = origins.sources[index]
-        return Place._make((origins.positions[index], source.stream_id, origins.offsets[index] + 1))
+        stream = u64s(origins.stream_ids)[u32s(origins.sources)[index]]
+        position, offset = u64s(origins.positions)[index], u64s(origins.offsets)[index]
+        return Place._make((position, stream, offset + 1))
 
     def _is_boundary(self, index: int) -> bool:
         """Whether an index lies between two transactions."""
-        commits = self._timestamps if self._origins is None else self._origins.positions
+        origins = self._columns.origins
+        commits = u64s(self._columns.timestamps if origins is None else origins.positions)
         return index in (0, len(commits)) or commits[index - 1] != commits[index]
 
     @overload
@@ -213,31 +197,16 @@ class Page(Sequence[Event], ArrowSource):
     @overload
     def __getitem__(self, index: slice) -> list[Event]: ...
     def __getitem__(self, index: int | slice) -> Event | list[Event]:
-        count = len(self._lens)
+        count = len(self)
         if isinstance(index, slice):
-            return [self._event(i) for i in range(*index.indices(count))]
-        i = index + count if index < 0 else index
-        if not 0 <= i < count:
+            start, end, step = index.indices(count)
+            if step == 1:
+                return self._build(start, max(start, end))
+            return [self[i] for i in range(start, end, step)]
+        if not -count <= index < count:
             raise IndexError(f"index {index} is out of range: the page has {count} events")
-        return self._event(i)
-
-    def _event(self, i: int) -> Event:
-        ends = self._ends
-        if ends is None:
-            ends = self._ends = list(accumulate(self._lens))
-        end = ends[i]
-        data = bytes(self._data[end - self._lens[i] : end])
-        origins = self._origins
-        offset = self.first_offset + i if origins is None else origins.offsets[i]
-        fields = offset, data, self._timestamps[i]
-        if origins is None and self._attributes is None:
-            return Event._make(fields)
-        event = (EventWithAttributes if origins is None else SourcedEvent)._make(fields)
-        if self._attributes is not None:
-            vars(event).update(attribute_dict(self._attributes[i]))
-        if origins is not None:
-            vars(event).update(_position=origins.positions[i], _origin=origins.sources[i])
-        return event
+        start = operator.index(index) % count
+        return self._build(start, start + 1)[0]
 
     def keys(self) -> NoReturn:
         """Raises an error for ``dict(page)``, which would otherwise succeed for an empty page."""
@@ -247,22 +216,11 @@ class Page(Sequence[Event], ArrowSource):
         )
 
     def __reduce__(self) -> tuple[Any, ...]:
-        columns = (bytes(self._data), self._lens.tobytes(), self._timestamps.tobytes())
-        attributes = None if self._attributes is None else list(self._attributes)
-        rest: tuple[object, ...] = () if attributes is None else (attributes,)
-        if self._origins is not None:
-            rest = attributes, self._origins
-        return restore_page, (
-            self.first_offset,
-            *columns,
-            self.stream_end_offset,
-            self.position,
-            *rest,
-        )
+        return restore_page, self._state(0)
 
     def __repr__(self) -> str:
         # This leaves out the data, because it may end up in a log.
-        size = len(self._data)
+        size = len(self._columns.data)
         return f"Page({len(self)} events from offset {self.first_offset}, {size} bytes)"
 
 
@@ -277,57 +235,54 @@ def restore_page(
     origins: Origins | None = None,
 ) -> Page:
     """Restores a pickled page."""
-    columns = memoryview(lens).cast("I"), memoryview(timestamps).cast("Q")
-    return Page(first, data, *columns, next_offset, position, attributes, origins)
+    columns = data, u32s(lens), u64s(timestamps)
+    return Page(first, *columns, next_offset, position, attributes, origins)
 
 
-def _rows(columns: _Columns, start: int, end: int) -> Iterator[tuple[Any, ...]]:
-    return zip(*[column[start:end] for column in columns])
+@accelerated(Page, Columns, OriginColumns, NEW_TUPLE, _VIEW_BYTES)
+def decode_page(address: int, sourced: bool, retain: Callable[[], memoryview] | None, /) -> Page:
+    """Decodes a KmbPage, with its origins if it is ``sourced``.
 
-
-def _tuples(kind: type[Event], fields: _Columns, start: int, end: int) -> list[Event]:
-    """Creates events without running Python code for each, which takes a third of the time."""
-    return list(map(_new_tuple, repeat(kind), _rows(fields, start, end)))
-
-
-def _events_with_attributes(fields: _Columns, more: _Columns, start: int, end: int) -> list[Event]:
-    events = _tuples(EventWithAttributes, fields, start, end)
-    dicts = [{"type": t, "subject": s, "_extras": e} for t, s, e in _rows(more, start, end)]
-    any(map(_set_dict, events, dicts))
-    return events
-
-
-def _sourced_events(fields: _Columns, more: _Columns, start: int, end: int) -> list[Event]:
-    events = _tuples(SourcedEvent, fields, start, end)
-    dicts = [
-        {"type": t, "subject": s, "_extras": e, "_position": p, "_origin": o}
-        for t, s, e, p, o in _rows(more, start, end)
-    ]
-    any(map(_set_dict, events, dicts))
-    return events
-
-
-def decode_page(page: Owned, *, sourced: bool = False, copy: bool = False) -> Page:
-    """Decodes a KmbPage. A large one stays in the library's memory unless ``copy`` is set."""
-    count, first, data, data_len, _, lens, timestamps, resume, end, position = PAGE.unpack_from(
-        MEMORY, page.value
+    With ``retain``, which returns ``memory_of`` the page's owner, a large page is not copied.
+    """
+    count, first, data, size, ends, lens, times, resume, end, position = PAGE.unpack(
+        string_at(address, PAGE.size)
     )
-    out = _AttributesOut()
-    if code := _get_attributes(page, out, None):
-        raise error_from_detail(code, None)
-    bits, columns, values, values_len, ends = ATTRIBUTES.unpack(out)
-    memory = MEMORY if copy or data_len < _VIEW_BYTES else memory_of(page)
-    attributes = None
-    if bits and count:
-        packed = memory[values : values + values_len], memory[ends : ends + columns * count * 4]
-        attributes = AttributeColumns(bits, count, *packed)
-    return Page(
+    bits, width, values, values_size, value_ends = struct_from(
+        ATTRIBUTES, quick.kmb_page_attributes, address
+    )
+    memory = retain() if retain and size >= _VIEW_BYTES else None
+
+    def column(start: int, size: int) -> Column:
+        return memory[start : start + size] if memory and size else string_at(start, size)
+
+    page: Any = object.__new__(Page)
+    page.first_offset, page.stream_end_offset, page.position = first, end, position
+    page._columns = Columns(
+        count,
         first,
-        memory[data : data + data_len],
-        memoryview(memory[lens : lens + count * 4]).cast("I"),
-        memoryview(memory[timestamps : timestamps + count * 8]).cast("Q"),
-        end,
-        position,
-        attributes,
-        origins_of(page, resume) if sourced else None,
+        resume if sourced else first + count,
+        column(data, size),
+        column(ends, 4 * count),
+        column(lens, 4 * count),
+        column(times, 8 * count),
+        bits,
+        column(values, values_size),
+        column(value_ends, 4 * width * count),
+        _decode_origins(address, column) if sourced else None,
+    )
+    return cast("Page", page)
+
+
+def _decode_origins(address: int, column: Callable[[int, int], Column]) -> OriginColumns:
+    count, offsets, positions, sources, source_count, ids, text, text_size, text_ends = struct_from(
+        ORIGINS, quick.kmb_page_origins, address
+    )
+    return OriginColumns(
+        column(offsets, 8 * count),
+        column(positions, 8 * count),
+        column(sources, 4 * count),
+        column(ids, 8 * source_count),
+        column(text, text_size),
+        column(text_ends, 4 * SOURCE_TEXTS * source_count),
     )

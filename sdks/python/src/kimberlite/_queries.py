@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ctypes
-from functools import lru_cache, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar
 
 from kimberlite._abi import (
@@ -11,15 +11,14 @@ from kimberlite._abi import (
 )
 from kimberlite._arrow import capsule, schema_address
 from kimberlite._buffers import BatchBuffer
-from kimberlite._cells import Cells
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._events import Position
 from kimberlite._generated import AtKind, InvalidArgumentError
-from kimberlite._memory import OwnedResult, unchecked
-from kimberlite._native import check, error_from_detail, quick, u64, utf8
+from kimberlite._memory import OwnedResult
+from kimberlite._native import check, quick, u64, utf8
 from kimberlite._operations import call_options, nothing
 from kimberlite._params import packed_params
-from kimberlite._rows import QueryResult, Row, RowBatch, Schema
+from kimberlite._rows import QueryResult, RowBatch, Schema
 
 if TYPE_CHECKING:
     import datetime
@@ -29,11 +28,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _NOW: Final = int(AtKind.NOW), 0
-
-_get_name: Final = unchecked(quick, "kmb_query_result_column_name")
-_get_type: Final = unchecked(quick, "kmb_query_result_column_type")
-_get_position: Final = unchecked(quick, "kmb_query_result_position")
-_schema_of: Final = lru_cache(maxsize=64)(Schema)
 
 
 def as_of(
@@ -61,51 +55,15 @@ def as_of(
     return AtKind.TIMESTAMP, u64(nanoseconds, "timestamp in nanoseconds since the Unix epoch")
 
 
-class _Outputs:
-    """The ctypes objects of ``_head``. They are reused, because creating them is slow."""
-
-    def __init__(self) -> None:
-        self.column, self.text = ctypes.c_size_t(), ctypes.c_char_p()
-        self.number: Any = ctypes.c_uint64()
-        self.text_out, self.number_out = ctypes.byref(self.text), ctypes.byref(self.number)
-
-
-_idle_outputs: list[_Outputs] = []
-
-
-def _head(cells: Cells) -> tuple[Schema, Position]:
-    """Returns a query result's columns and position."""
-    try:
-        out = _idle_outputs.pop()
-    except IndexError:
-        out = _Outputs()
-    texts: list[bytes | None] = []
-    arguments = cells.result, out.column, out.text_out, out.number_out, None
-    for column in range(cells.width):
-        out.column.value = column
-        for function in (_get_name, _get_type):
-            if code := function(*arguments):
-                raise error_from_detail(code, None)
-            texts.append(out.text.value)
-    if code := _get_position(cells.result, out.number_out, None):
-        raise error_from_detail(code, None)
-    head = _schema_of(tuple(texts)), out.number.value
-    _idle_outputs.append(out)
-    return head
-
-
 def _decode(completion: Completion, row_type: type[Any] | None = None) -> QueryResult[Any]:
-    cells = Cells(completion.take(OwnedResult()))
-    schema, position = _head(cells)
+    batch = RowBatch(completion.take(OwnedResult()))
     rows = None
     if row_type is not None:
         from kimberlite._fields import into
 
         # The rows are built now, so that the query itself raises if they do not match the type.
-        rows = into(row_type, schema.names, cells.rows(0, cells.count))
-    elif cells.count == 1:
-        rows = [Row(cells.first_row(), schema.indexes)]
-    return QueryResult(cells, schema, position, rows)
+        rows = into(row_type, batch.schema.names, batch.tuples())
+    return QueryResult(batch, batch.schema, batch.position, rows)
 
 
 def query(
@@ -161,14 +119,15 @@ def cursor_schema(cursor: int) -> tuple[Schema, Position]:
     """Returns a cursor's columns and position."""
     result, detail = OwnedResult(), ctypes.c_void_p()
     check(quick.kmb_cursor_schema(cursor, ctypes.byref(result), ctypes.byref(detail)), detail)
-    return _head(Cells(result))
+    batch = RowBatch(result)
+    return batch.schema, batch.position
 
 
 class RowBuffer(BatchBuffer):
     """The buffer of a cursor."""
 
-    def __init__(self, cursor: int, schema: Schema) -> None:
-        super().__init__("cursor", OwnedResult, lambda rows: RowBatch(Cells(rows), schema.indexes))
+    def __init__(self, cursor: int) -> None:
+        super().__init__("cursor", OwnedResult, RowBatch)
         self._cursor = cursor
 
     def request(self) -> Operation[Any]:

@@ -12,9 +12,8 @@ import sys
 from typing import Any, Callable, Final, TypeVar
 
 from kimberlite._buffers import BatchBuffer
-from kimberlite._completions import Completion, Operation, cancel
+from kimberlite._completions import Completion, Operation, cancel, queue_poll
 from kimberlite._error_base import KimberliteError
-from kimberlite._memory import unchecked
 from kimberlite._native import check, quick, waiting
 
 T = TypeVar("T")
@@ -23,8 +22,6 @@ T = TypeVar("T")
 _SLICE_MS: Final = 100
 # How many further interrupts to ignore while waiting for an operation to end.
 _PATIENCE: Final = 10
-
-_queue_poll: Final = unchecked(waiting, "kmb_queue_poll")
 
 
 def _greenlets_wait() -> Callable[..., Any] | None:
@@ -71,11 +68,11 @@ class _Slot:
         self._fd = ctypes.c_int32()
         if watched:
             check(quick.kmb_queue_fd(self._handle, ctypes.byref(self._fd), detail), self._detail)
-        # ctypes converts addresses faster than references.
-        self._outputs = ctypes.addressof(self._operation), ctypes.addressof(self._detail)
+        at = ctypes.addressof
+        self._outputs = at(self._operation), at(self._detail)
         self._poll = (
-            self._handle, ctypes.byref(self.completion), ctypes.c_size_t(1),
-            ctypes.c_uint64(0 if watched else _SLICE_MS), ctypes.byref(self._count), detail,
+            self._handle.value or 0, at(self.completion), 1, 0 if watched else _SLICE_MS,
+            at(self._count), at(self._detail),
         )  # fmt: skip
 
     def reset(self) -> None:
@@ -104,7 +101,7 @@ class _Slot:
         """Waits for one slice of time; returns whether the completion has arrived."""
         if self._select is not None:
             self._select([self._fd.value], [], [], _SLICE_MS / 1000)
-        code = _queue_poll(*self._poll)
+        code = queue_poll(*self._poll)
         if code:
             check(code, self._detail)
         return self._count.value != 0

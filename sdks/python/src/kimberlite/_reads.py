@@ -7,13 +7,14 @@ from functools import partial
 from typing import Any, Callable
 
 from kimberlite._abi import READ_BACKWARDS, READ_BEFORE_OFFSET, READ_OPTIONS, READ_SKIP_EXPIRED
+from kimberlite._accelerator import accelerated
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation
-from kimberlite._filters import Filter
+from kimberlite._filters import Texts, packed_filter
 from kimberlite._generated import InvalidArgumentError
-from kimberlite._memory import OwnedPage
+from kimberlite._memory import Owned, OwnedPage, memory_of
 from kimberlite._native import check, quick, u64
-from kimberlite._operations import call_options, flag
+from kimberlite._operations import call_options, flag, stream_fields
 from kimberlite._pages import Page, decode_page
 
 
@@ -22,25 +23,28 @@ class Selection:
 
     def __init__(
         self,
-        stream_id: int,
+        stream_id: int | str,
         from_offset: int,
-        wanted: Filter = None,
+        types: Texts = None,
+        subjects: Texts = None,
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
     ) -> None:
         self.stream_id = stream_id
         self._from_offset = from_offset
-        self._wanted = wanted
+        self._wanted = packed_filter(types, subjects)
+        self._keep: list[bytes] = []
         self._backwards = backwards
         self._before_offset = before_offset
         self._skip_expired = skip_expired
-        self.sourced = backwards or wanted is not None
+        self.sourced = backwards or self._wanted is not None
         """Whether the pages have origins."""
 
     def arguments(self, max_events: int, name: str, max_bytes: int) -> tuple[int, bytes]:
         """Returns the stream and a KmbReadOptions, which is valid as long as this object."""
-        stream_id, start = u64(self.stream_id, "stream_id"), u64(self._from_offset, "from_offset")
+        stream_id, *stream_name = stream_fields(self.stream_id, self._keep)
+        start = u64(self._from_offset, "from_offset")
         flags, before = flag(self._backwards, "backwards", READ_BACKWARDS), 0
         flags |= flag(self._skip_expired, "skip_expired", READ_SKIP_EXPIRED)
         if self._before_offset is not None:
@@ -51,18 +55,51 @@ class Selection:
             raise InvalidArgumentError(f"{name} is 0; ask for at least 1 event")
         wanted = 0 if self._wanted is None else ctypes.addressof(self._wanted)
         fields = flags, start, before, max_events, u64(max_bytes, "max_bytes"), wanted
-        return stream_id, READ_OPTIONS.pack(READ_OPTIONS.size, *fields)
+        return stream_id, READ_OPTIONS.pack(READ_OPTIONS.size, *fields, *stream_name)
 
-    def decode(self, completion: Completion) -> Page:
-        """Takes the page of a completion."""
-        return decode_page(completion.take(OwnedPage()), sourced=self.sourced)
+
+@accelerated()
+def stream_read(
+    client: int,
+    queue: int,
+    stream: int | str,
+    options: tuple[Any, ...],
+    max_events: int,
+    max_bytes: int,
+    /,
+    *rest: Any,
+) -> int:
+    """Calls kmb_submit_stream_read. ``options`` has all further arguments of a ``Selection``."""
+    selection = Selection(stream, *options)
+    arguments = selection.arguments(max_events, "max_events", max_bytes)
+    return quick.kmb_submit_stream_read(client, queue, *arguments, *rest)
+
+
+def _plain_page(completion: Completion) -> Page:
+    return decode_page(completion.result, False, completion.retain_page)
+
+
+def _sourced_page(completion: Completion) -> Page:
+    return decode_page(completion.result, True, completion.retain_page)
 
 
 def read(
-    client: int, selection: Selection, max_events: int, max_bytes: int, call: bytes | None
+    client: int,
+    stream: int | str,
+    from_offset: int,
+    max_events: int,
+    call: bytes | None,
+    types: Texts = None,
+    subjects: Texts = None,
+    backwards: bool = False,
+    before_offset: int | None = None,
+    skip_expired: bool = False,
+    max_bytes: int = 0,
 ) -> Operation[Page]:
-    arguments = *selection.arguments(max_events, "max_events", max_bytes), call
-    return Operation(quick.kmb_submit_stream_read, client, arguments, selection.decode)
+    options = from_offset, types, subjects, backwards, before_offset, skip_expired
+    is_plain = types is None and subjects is None and backwards is False
+    decode = _plain_page if is_plain else _sourced_page
+    return Operation(stream_read, client, (stream, options, max_events, max_bytes, call), decode)
 
 
 class Reader:
@@ -90,7 +127,8 @@ class Reader:
         return Operation(quick.kmb_submit_reader_next, self._handle, (), self._decode)
 
     def _decode(self, completion: Completion) -> Page | None:
-        return self._selection.decode(completion) if completion.result else None
+        decode = _sourced_page if self._selection.sourced else _plain_page
+        return decode(completion) if completion.result else None
 
     @property
     def handle(self) -> int | None:
@@ -113,7 +151,10 @@ class PageBuffer(BatchBuffer):
     """The buffer of an iteration over a stream, which opens its reader on the first request."""
 
     def __init__(self, open_reader: Callable[[], Reader], selection: Selection) -> None:
-        super().__init__("reader", OwnedPage, partial(decode_page, sourced=selection.sourced))
+        def decode(page: Owned) -> Page:
+            return decode_page(page.value, selection.sourced, partial(memory_of, page))
+
+        super().__init__("reader", OwnedPage, decode)
         self.stream_id = selection.stream_id
         self._open = open_reader
         self._reader: Reader | None = None

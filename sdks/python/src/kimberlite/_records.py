@@ -11,7 +11,7 @@ from typing import Callable, Final, TypeVar
 from kimberlite._abi import FIELD_BYTES, FIELD_NUMBER, RECORD
 from kimberlite._completions import Operation
 from kimberlite._generated import InvalidArgumentError
-from kimberlite._memory import Owned, unchecked
+from kimberlite._memory import Owned
 from kimberlite._native import check, quick, string_at, u64, utf8, waiting
 from kimberlite._operations import call_options, flag
 
@@ -64,7 +64,7 @@ def _field(name: str, value: int | bytes) -> bytes:
 
 
 class _OwnedRecord(Owned):
-    _free = unchecked(quick, "kmb_record_free")
+    _free = quick.kmb_record_free
 
 
 class AdminOperation(Operation[Reader]):

@@ -74,7 +74,7 @@ class Write(Operation[Any]):
         checksum = 0
         # The last two arguments are options, which differ in a retry.
         for part in self.arguments[:-2]:
-            checksum = zlib.crc32(part if isinstance(part, bytes) else b"%a," % part, checksum)
+            checksum = zlib.crc32(part if isinstance(part, bytes) else b"%a," % (part,), checksum)
         return checksum
 
 

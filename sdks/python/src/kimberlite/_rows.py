@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property, partial
-from itertools import repeat, starmap
-from typing import TYPE_CHECKING, Any, Callable, Generic, NoReturn, TypeVar, Union, overload
+from functools import cached_property, lru_cache, partial
+from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, Union, overload
 
+from kimberlite._accelerator import accelerated
 from kimberlite._arrow import ArrowSource, capsule, schema_address
-from kimberlite._cells import Cells
+from kimberlite._cells import describe_result, row_values
 from kimberlite._chunks import in_chunks
 from kimberlite._events import Position
+from kimberlite._memory import Owned
 from kimberlite._native import waiting
 
 if TYPE_CHECKING:
@@ -100,33 +101,11 @@ class Row:
         return f"Row({cells})"
 
 
-class RowBatch:
-    """A KmbQueryResult: a whole result, or a batch of a cursor."""
-
-    __slots__ = ("cells", "indexes")
-
-    def __init__(self, cells: Cells, indexes: Mapping[str, int]) -> None:
-        self.cells = cells
-        self.indexes = indexes
-
-    def __len__(self) -> int:
-        return self.cells.count
-
-    def rows(self, start: int, end: int) -> list[Row]:
-        """Builds a range of rows."""
-        # This is faster than calling Row.__init__ for each.
-        rows: list[Any] = list(starmap(object.__new__, repeat((Row,), end - start)))
-        indexes = self.indexes
-        for row, values in zip(rows, self.cells.rows(start, end)):
-            row._values = values
-            row._indexes = indexes
-        return rows
-
-    def _builder(self) -> Callable[[int, int], list[Row]]:
-        return self.rows
-
-    def _tail(self, start: int) -> list[Row]:
-        return self.rows(start, self.cells.count)
+@accelerated(Row)
+def build_rows(cells: bytes, start: int, end: int, indexes: dict[str, int] | None, /) -> list[Any]:
+    """Builds a range of rows from a KmbCells; without ``indexes``, they are plain tuples."""
+    rows = row_values(cells, start, end)
+    return rows if indexes is None else [Row(values, indexes) for values in rows]
 
 
 class Schema:
@@ -146,6 +125,34 @@ class Schema:
         return tuple(map(Column, self.names, map(bytes.decode, self._types)))
 
 
+_schema_of: Final = lru_cache(maxsize=64)(Schema)
+
+
+class RowBatch:
+    """A KmbQueryResult: a whole result, or a batch of a cursor. Its cells stay in the library."""
+
+    __slots__ = ("_cells", "count", "position", "result", "schema")
+
+    def __init__(self, result: Owned) -> None:
+        self.result = result
+        self._cells, self.count, texts, position = describe_result(result.value)
+        self.schema = _schema_of(texts)
+        self.position = Position(position)
+
+    def __len__(self) -> int:
+        return self.count
+
+    def tuples(self) -> list[tuple[Any, ...]]:
+        """Returns the values of every row."""
+        return build_rows(self._cells, 0, self.count, None)
+
+    def _build(self, start: int, end: int) -> list[Row]:
+        return build_rows(self._cells, start, end, self.schema.indexes)
+
+    def _tail(self, start: int) -> list[Row]:
+        return self._build(start, self.count)
+
+
 class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
     """The rows of a query, each a Row or an object of the requested row type.
 
@@ -157,17 +164,17 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
     For JSON, convert the rows to dicts, ``[dict(row) for row in result]``, or use a ``row_type``.
     """
 
-    __slots__ = ("_cells", "_iterated", "_made", "_schema", "position")
+    __slots__ = ("_batch", "_iterated", "_made", "_schema", "position")
 
     def __init__(
         self,
-        cells: Cells | None,
+        batch: RowBatch | None,
         schema: Schema,
         position: Position,
         rows: list[RowT] | None = None,
     ) -> None:
         """Created by a client's ``query``."""
-        self._cells: Any = cells
+        self._batch: Any = batch
         self._schema = schema
         self._made = rows
         self._iterated = False
@@ -179,26 +186,23 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
         """The columns in order."""
         return self._schema.columns
 
-    def _build(self, start: int, end: int) -> list[Any]:
-        return RowBatch(self._cells, self._schema.indexes).rows(start, end)
-
     @property
     def _rows(self) -> list[RowT]:
         if self._made is not None:
             return self._made
         # Two threads may do this at once, which is harmless: their rows are equal.
-        rows: list[RowT] = self._build(0, self._cells.count)
+        rows: list[RowT] = self._batch._build(0, self._batch.count)
         self._made = rows
         return rows
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
         """Returns the result as a PyCapsule of Arrow's C stream, in the requested types."""
-        if self._cells is None:
+        if self._batch is None:
             raise TypeError(
                 "a result that was pickled has only rows; convert it to columns before pickling"
             )
         schema = schema_address(requested_schema)
-        return capsule(partial(waiting.kmb_query_result_arrow, self._cells.result, schema))
+        return capsule(partial(waiting.kmb_query_result_arrow, self._batch.result, schema))
 
     @overload
     def __getitem__(self, index: int) -> RowT: ...
@@ -211,14 +215,14 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
         return restore_result, (self._rows, self.columns, self.position)
 
     def __len__(self) -> int:
-        return int(self._cells.count) if self._made is None else len(self._made)
+        return int(self._batch.count) if self._made is None else len(self._made)
 
     def __iter__(self) -> Iterator[RowT]:
         if self._iterated or self._made is not None:
             return iter(self._rows)
         # Most results are iterated once, which is faster without keeping the rows.
         self._iterated = True
-        return in_chunks(self._build, self._cells.count)
+        return in_chunks(self._batch._build, self._batch.count)
 
     def keys(self) -> NoReturn:
         """Raises an error for ``dict(result)``, which could otherwise succeed by accident."""
@@ -233,7 +237,7 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
         from kimberlite._html import MAX_ROWS, table
 
         count = min(len(self), MAX_ROWS)
-        rows = self._build(0, count) if self._made is None else self._made[:count]
+        rows = self._batch._build(0, count) if self._made is None else self._made[:count]
         return table(self._schema.names, rows, len(self))
 
 

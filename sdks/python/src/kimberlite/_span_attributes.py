@@ -47,6 +47,11 @@ def client_attributes(tenant_id: int, addresses: Sequence[str]) -> Attributes:
     return attributes
 
 
+def stream_attributes(stream: object) -> Attributes:
+    """Omits a stream's name, which can identify a person."""
+    return {STREAM_ID: stream} if isinstance(stream, int) else {}
+
+
 def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
     """Returns the name of an operation's span, if it has one, and its own attributes."""
     if isinstance(operation, AdminOperation):
@@ -59,7 +64,7 @@ def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
             return "open_reader" if reader else "follow", {}
         return "subscribe", {STREAM_ID: stream_id}
     name = _NAMES.get(function, function)
-    return name, {STREAM_ID: arguments[0]} if function in _STREAM_FIRST else {}
+    return name, stream_attributes(arguments[0]) if function in _STREAM_FIRST else {}
 
 
 def statement_attributes(sql: str) -> Attributes:

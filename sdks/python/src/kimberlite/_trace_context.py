@@ -8,13 +8,10 @@ from collections import OrderedDict
 from io import BytesIO
 from typing import Any, Final
 
-from kimberlite._abi import APPEND_OPTIONS
 from kimberlite._generated import Attribute, Limit
 from kimberlite._retries import CommittedKey, Write
 
 _MAX_REMEMBERED: Final = 65536
-# The index of the attribute set in KmbAppendOptions.
-_ATTRIBUTES: Final = 7
 # An escaped letter could spell the same name.
 _TAKEN: Final = re.compile(rb'"traceparent"|\\u00[67]')
 
@@ -43,13 +40,13 @@ class TracedWrite:
         self._data_index = data_index
         self._data: bytes = arguments[data_index]
         self._lens = array("I", arguments[data_index + 2])
-        self._options: list[int] = list(APPEND_OPTIONS.unpack(arguments[-2]))
+        self._attributes, *self._options = arguments[-2]
         self._traceparent: str | None = None
-        self.count = len(self._lens) // (1 + bin(self._options[_ATTRIBUTES]).count("1"))
+        self.count = len(self._lens) // (1 + bin(self._attributes).count("1"))
 
     def _column(self, attribute: Attribute) -> tuple[int, list[int]]:
         """Returns the index at which a column's lengths belong, and those lengths."""
-        present, bit = self._options[_ATTRIBUTES], 1 << attribute
+        present, bit = self._attributes, 1 << attribute
         first = (1 + bin(present & (bit - 1)).count("1")) * self.count
         lens = list(self._lens[first : first + self.count]) if present & bit else [0] * self.count
         return first, lens
@@ -74,10 +71,9 @@ class TracedWrite:
         if not len(self._data) < len(data) <= Limit.BATCH_BYTES:
             return
         lens = self._lens[:first] + array("I", map(len, values))
-        self._options[_ATTRIBUTES] |= 1 << Attribute.METADATA
         sent, submit = list(write.arguments), write.function
         sent[self._data_index : self._data_index + 3] = data, len(data), lens.tobytes()
-        sent[-2] = APPEND_OPTIONS.pack(*self._options)
+        sent[-2] = self._attributes | 1 << Attribute.METADATA, *self._options
 
         # The write keeps its arguments, because a CommittedKey has their checksum.
         def submit_instead(client: object, queue: object, *rest: object) -> int:

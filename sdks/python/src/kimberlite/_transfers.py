@@ -77,7 +77,7 @@ class TransferStream:
 
     step: RunStep
     client: int
-    stream_id: int
+    stream_id: int | str
     timeout_ms: int | None
 
     async def info(self) -> StreamInfo:
@@ -86,9 +86,8 @@ class TransferStream:
 
     async def read(self, offset: int, count: int) -> Page:
         """Reads at most this many events."""
-        selection = reads.Selection(self.stream_id, offset)
         call = operations.call_options(self.timeout_ms)
-        return await self.step(reads.read(self.client, selection, count, 0, call))
+        return await self.step(reads.read(self.client, self.stream_id, offset, count, call))
 
     async def append(self, events: list[_SourceEvent], offset: int) -> None:
         """Appends events at the stream's end, which must be this offset."""

@@ -151,7 +151,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
     def append(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
@@ -161,6 +161,8 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         timeout_ms: int | None = None,
     ) -> Offset:
         """Appends events, all or none, and returns the first offset once they are durable.
+
+        ``stream_id`` is the stream's id or its name.
 
         An event can be any bytes, up to 8 MiB, or a ``NewEvent``, which has attributes too; a batch
         can have up to 65,536 events and 16 MiB. If ``expected_offset`` is not the stream's next
@@ -180,7 +182,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
     def append_result(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
@@ -236,7 +238,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
     def import_events(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         source: Source,
         *,
         first_offset: int | None = None,
@@ -276,7 +278,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
     def read(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         from_offset: int = 0,
         max_events: int = READ_EVENTS,
         *,
@@ -292,6 +294,8 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
     ) -> Page:
         """Reads events in order; at the end of the stream the page is empty.
 
+        ``stream_id`` is the stream's id or its name.
+
         The page has at most ``max_events`` events and about ``max_bytes`` bytes (0 means the limit
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
         Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end, and RemovedError at
@@ -306,16 +310,16 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         position that another call returned; ``stale`` allows older data from a member that lags
         behind.
         """
-        wanted = packed_filter(types, subjects)
-        selection = reads.Selection(
-            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
-        )
         call = operations.call_options(timeout_ms, min_position, stale)
-        return self._queue.run(reads.read(self._handle, selection, max_events, max_bytes, call))
+        read = reads.read(
+            self._handle, stream_id, from_offset, max_events, call,
+            types, subjects, backwards, before_offset, skip_expired, max_bytes,
+        )  # fmt: skip
+        return self._queue.run(read)
 
     def events(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         from_offset: int = 0,
         *,
         types: Texts = None,
@@ -332,15 +336,14 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         The options are those of ``read``; limits and the timeout apply to each page. After an error
         or a cancellation, the iterator continues where it stopped.
         """
-        wanted = packed_filter(types, subjects)
         selection = reads.Selection(
-            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+            stream_id, from_offset, types, subjects, backwards, before_offset, skip_expired
         )
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
 
     def pages(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         from_offset: int = 0,
         *,
         types: Texts = None,
@@ -353,9 +356,8 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         timeout_ms: int | None = None,
     ) -> Iterator[Page]:
         """Iterates like ``events``, but over whole pages."""
-        wanted = packed_filter(types, subjects)
         selection = reads.Selection(
-            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+            stream_id, from_offset, types, subjects, backwards, before_offset, skip_expired
         )
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
 
@@ -369,7 +371,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
     def event_table(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         from_offset: int = 0,
         *,
         types: Texts = None,
@@ -389,16 +391,15 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
             frame = client.event_table(visits).to_polars()
         """
-        wanted = packed_filter(types, subjects)
         selection = reads.Selection(
-            stream_id, from_offset, wanted, backwards, before_offset, skip_expired
+            stream_id, from_offset, types, subjects, backwards, before_offset, skip_expired
         )
         arguments = selection, page_events, 0, timeout_ms
         return EventTable(lambda: reads.Reader(self._handle, *arguments), attributes)
 
     def export_events(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         target: PathOrFile,
         *,
         from_offset: int = 0,

@@ -21,11 +21,11 @@ from kimberlite._query_span import QuerySpan
 from kimberlite._reads import PageBuffer
 from kimberlite._retries import Write
 from kimberlite._span_attributes import (
-    STREAM_ID,
     Attributes,
     client_attributes,
     describe,
     statement_attributes,
+    stream_attributes,
 )
 from kimberlite._trace_context import TracedWrite
 from kimberlite.aio import AsyncClient
@@ -183,7 +183,7 @@ class _TracedQueue:
         fetcher = self.untraced.fetcher(buffer)
         if not isinstance(buffer, PageBuffer):
             return fetcher
-        attributes: Attributes = {STREAM_ID: buffer.stream_id}
+        attributes = stream_attributes(buffer.stream_id)
         return SimpleNamespace(fetch=lambda: self._fetch(fetcher, attributes))
 
     def _fetch(self, fetcher: Any, attributes: Attributes) -> Any:

@@ -1,0 +1,68 @@
+//! Packs the events of an append; see `_batches.py`.
+
+use kimberlite_wire::{Attribute, limit};
+
+use super::api::{self, Object};
+use super::object::{Outcome, Slots, joined, require, tuple, unsigned};
+
+/// The data, then each attribute. A column stays empty until an event has a value for it.
+struct Columns<'a> {
+    values: [Vec<&'a [u8]>; 1 + Attribute::ALL.len()],
+    count: usize,
+    bytes: usize,
+}
+
+impl<'a> Columns<'a> {
+    #[inline(always)]
+    fn set(&mut self, column: usize, index: usize, value: &'a [u8]) {
+        if !value.is_empty() {
+            if self.values[column].is_empty() {
+                self.add(column);
+            }
+            self.values[column][index] = value;
+            self.bytes = self.bytes.saturating_add(value.len());
+        }
+    }
+
+    #[inline(never)]
+    fn add(&mut self, column: usize) {
+        self.values[column] = vec![&[]; self.count];
+    }
+}
+
+pub(super) unsafe fn packed(constants: &Object, arguments: &Object) -> Outcome {
+    let ([new_event, no_extras], [events]) = (constants.unpack()?, arguments.unpack()?);
+    let slots = Slots::of(new_event, [c"_data", c"_extras", c"_subject", c"_type"])?;
+    // SAFETY: no container is created until the values are copied, so no Python code runs.
+    let events = unsafe { events.items()? };
+    let count = events.len();
+    require(count as u64 <= limit::BATCH_EVENTS)?;
+    let mut columns = Columns { values: Default::default(), count, bytes: 0 };
+    columns.add(0);
+    for (index, event) in events.enumerate() {
+        let is_bytes = event.has_class(api::PyBytes_Type());
+        // SAFETY: as above.
+        let fields = if is_bytes { None } else { unsafe { slots.read(event) } };
+        let Some([data, extras, subject, event_type]) = fields else {
+            // SAFETY: as above.
+            columns.set(0, index, unsafe { event.as_buffer()? });
+            continue;
+        };
+        columns.set(0, index, data.as_bytes()?);
+        columns.set(1, index, event_type.as_bytes()?);
+        columns.set(2, index, subject.as_bytes()?);
+        if !extras.is(no_extras) {
+            for (column, value) in (3..).zip(extras.unpack::<{ Attribute::ALL.len() - 2 }>()?) {
+                columns.set(column, index, value.as_bytes()?);
+            }
+        }
+    }
+    require(columns.bytes as u64 <= limit::BATCH_BYTES)?;
+    let present = Attribute::ALL.iter().zip(&columns.values[1..]).filter(|(_, c)| !c.is_empty());
+    let attributes: u32 = present.map(|(attribute, _)| attribute.bit()).sum();
+    let values = columns.values.iter().flatten();
+    let lens = values.clone().map(|value| (value.len() as u32).to_ne_bytes());
+    let lens = joined(4 * count * (1 + attributes.count_ones() as usize), lens)?;
+    let data = joined(columns.bytes, values)?;
+    tuple([data, lens, unsigned(count as u64)?, unsigned(attributes.into())?])
+}

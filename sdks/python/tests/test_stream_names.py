@@ -1,0 +1,73 @@
+"""Reads and appends take a stream's name in place of its id."""
+
+from __future__ import annotations
+
+from io import BytesIO
+
+import pytest
+
+from kimberlite import (
+    AppendKey,
+    AsyncClient,
+    Client,
+    DataClass,
+    InvalidUtf8Error,
+    KimberliteError,
+    NewEvent,
+    OffsetMismatchError,
+    StreamId,
+    StreamNotFoundError,
+    SubjectCondition,
+)
+from test_aio import run
+
+
+def test_every_form_takes_a_name(client: Client, stream: StreamId) -> None:
+    """Conditions and keys apply to the named stream, whatever the case of the name."""
+    assert client.append("events", [NewEvent(b"a", subject="s")], expected_offset=0) == 0
+    key = AppendKey(client.open_producer(), 1)
+    assert client.append_result("EVENTS", [b"b"], key=key).first_offset == 1
+    assert client.append(stream, [b"b"], key=key) == 1
+    with pytest.raises(OffsetMismatchError):
+        client.append("events", [b"c"], conditions=[SubjectCondition("s", 0)])
+    assert list(client.read("events")) == list(client.events("events")) == client.read(stream)[:]
+    assert [page.payloads() for page in client.pages("events", page_events=1)] == [[b"a"], [b"b"]]
+    assert client.read("events", subjects="s")[0].stream_id == stream
+    exported, copy = BytesIO(), client.create_stream("copy", DataClass.NON_PHI)
+    client.export_events("events", exported)
+    client.import_events("copy", BytesIO(exported.getvalue()))
+    assert client.read(copy).payloads() == [b"a", b"b"]
+    pytest.importorskip("pyarrow")
+    assert client.event_table("events").to_arrow().num_rows == 2
+
+
+@pytest.mark.usefixtures("stream")
+@pytest.mark.parametrize(
+    ("name", "error"),
+    [
+        ("missing", StreamNotFoundError),
+        ("", KimberliteError),
+        ("events\0", KimberliteError),
+        ("\ud800", InvalidUtf8Error),
+        (b"events", TypeError),
+    ],
+)
+def test_other_names_are_rejected(client: Client, name: str, error: type[Exception]) -> None:
+    """None of them selects or creates a stream."""
+    with pytest.raises(error):
+        client.append(name, [b"a"])
+    with pytest.raises(error):
+        client.read(name)
+    with pytest.raises(error):
+        next(client.events(name))
+
+
+def test_asyncio_takes_a_name() -> None:
+    """It shares the operations of the blocking client."""
+
+    async def test(client: AsyncClient, stream: StreamId) -> None:
+        await client.append("events", [b"a"])
+        assert (await client.read("events")).payloads() == [b"a"]
+        assert [event async for event in client.events("events")] == list(await client.read(stream))
+
+    run(test)
