@@ -73,6 +73,9 @@ const SETTLING_NS: u64 = HOUR_NS;
 /// While the clock is behind the log, each group advances the log by exactly this much, which marks
 /// its time as inexact. A query as of the newest time advances it by 1 ns.
 pub(crate) const STALL_STEP_NS: u64 = 2;
+/// If the clock is behind the log, a process first advances the log by a random step up to this.
+/// Two histories that continue from one copy would otherwise get the same commit times.
+pub(crate) const MAX_RANDOM_STEP_NS: u64 = 1_000_000;
 
 /// How the wall clock compares with the log's time plus the monotonic time that has passed since.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -157,6 +160,8 @@ struct ClockHistory {
     steady_since_ns: u64,
     /// A steady offset that other members know to be the result of a jump.
     jumped_offset: Option<i128>,
+    /// A time that this process has chosen. Once the log has reached it, its times are unique.
+    unique_ns: u64,
 }
 
 impl ClockHistory {
@@ -178,6 +183,13 @@ fn offset(time_ns: u64, monotonic_ns: u64) -> i128 {
     i128::from(time_ns) - i128::from(monotonic_ns)
 }
 
+/// It exceeds [`STALL_STEP_NS`].
+fn random_step_ns() -> u64 {
+    // The standard library's hash tables rely on this source too, and panic without it.
+    let random = getrandom::u64().expect("the system provides random bytes");
+    MAX_RANDOM_STEP_NS - random % (MAX_RANDOM_STEP_NS - STALL_STEP_NS)
+}
+
 impl CommitClock {
     /// `log_ns`, here and below, is the time of the last entry; 0 for an empty log.
     pub(crate) fn new(clock: Arc<dyn Clock>, log_ns: u64) -> CommitClock {
@@ -189,6 +201,7 @@ impl CommitClock {
             steady_offset: offset(wall_ns, monotonic_ns),
             steady_since_ns: monotonic_ns,
             jumped_offset: None,
+            unique_ns: u64::MAX,
         };
         CommitClock { clock, history: Mutex::new(history) }
     }
@@ -247,12 +260,21 @@ impl CommitClock {
         if log_ns == 0 && now.trust == ClockTrust::Proven {
             self.read(now.wall_ns);
         }
+        let unique_ns = &mut lock(&self.history).unique_ns;
+        let is_unique = *unique_ns <= log_ns;
         let timestamp_ns = match now.trust {
-            _ if is_requested && now.is_behind_log() => log_ns.saturating_add(STALL_STEP_NS),
+            _ if is_requested && now.wall_ns < log_ns => log_ns.saturating_add(match is_unique {
+                false => random_step_ns(),
+                true if now.is_behind_log() => STALL_STEP_NS,
+                true => 1,
+            }),
             ClockTrust::Proven => now.wall_ns.max(log_ns),
             _ if is_requested => now.check().map(|()| log_ns)?,
             _ => log_ns,
         };
+        if !is_unique && timestamp_ns > log_ns {
+            *unique_ns = timestamp_ns;
+        }
         Ok((timestamp_ns, now))
     }
 

@@ -11,7 +11,7 @@ use kimberlite_wire::block::BlockWriter;
 use kimberlite_wire::{Error, ErrorCode, EventBatch};
 
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
-use crate::clock::{ClockReading, TOLERANCE_NS};
+use crate::clock::{ClockReading, STALL_STEP_NS, TOLERANCE_NS};
 use crate::queue::{AppendEvents, CommitJob, CommitResult, WriteOperation};
 use crate::state::{
     Catalogue, Command, EngineStateMachine, Producers, Retention, RetentionTime, tenant_not_found,
@@ -279,10 +279,21 @@ impl<'a> CommitGroup<'a> {
 
     /// The index of the current entry. Begins an epoch first if one is due.
     pub(super) fn entry_index(&mut self) -> u64 {
+        let is_first = self.drafts.is_empty();
         if self.next_entry.epoch.is_none() {
             self.next_entry.epoch = Some(self.next_entry.index);
             self.next_entry.ordinal = 0;
             self.push_draft(EntryKind::Begin, Vec::new());
+        }
+        let NextEntry { clock, timestamp_ns, .. } = self.next_entry;
+        let random_ns = timestamp_ns.saturating_sub(STALL_STEP_NS);
+        if is_first && clock.is_behind_log() && random_ns > clock.log_ns {
+            // An empty entry takes the random step, so that the usual one still marks the stall.
+            if self.drafts.is_empty() {
+                self.next_entry.ordinal += 1;
+                self.push_draft(EntryKind::Time, Vec::new());
+            }
+            self.drafts[0].timestamp_ns = random_ns;
         }
         self.next_entry.index
     }

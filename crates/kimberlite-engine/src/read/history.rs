@@ -1,5 +1,5 @@
-//! The operation `check_history`, by which a client notices that an older copy of the data
-//! directory has replaced the database.
+//! The checks by which a subscriber notices that an older copy of the data directory has replaced
+//! the database.
 //!
 //! The copy reuses positions and offsets, but at other commit times. Those are equal on all
 //! members, and the index keeps them through erasure, expiry and compaction.
@@ -11,7 +11,45 @@ use kimberlite_wire::{
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::response::{EngineResponse, OperationResult};
-use crate::state::Stream;
+use crate::state::{Stream, check_position};
+
+/// JavaScript's largest safe integer. In a place, it and all larger numbers mean "after all".
+const UNBOUNDED: u64 = (1 << 53) - 1;
+
+/// OFFSET_OUT_OF_RANGE if a place in a tenant's events cannot come from the log up to `newest`.
+pub(super) fn check_place(
+    reads: &ReadPath,
+    caller: &Caller,
+    place: Place,
+    newest: u64,
+) -> Result<(), Error> {
+    let Place { position, stream_id, offset } = place;
+    check_position("the position to follow from", position, newest)?;
+    // Programs also construct places before or after a whole position or stream.
+    if ![position, stream_id, offset].iter().all(|number| (1..UNBOUNDED).contains(number)) {
+        return Ok(());
+    }
+    let is_possible = match reads.stream(caller, stream_id) {
+        _ if position > newest => reads.applied.may_lag,
+        // The grant may have been withdrawn, which must look the same as a missing stream.
+        Err(_) => caller.grants().is_some(),
+        Ok(stream) => {
+            match [position - 1, position].map(|p| stream.end_at(reads.loader.index(), p)) {
+                [Ok(first), Ok(end)] => first < end && (first..=end).contains(&offset),
+                // The subscription reports a lost segment if it needs it.
+                _ => true,
+            }
+        }
+    };
+    if is_possible {
+        return Ok(());
+    }
+    let detail = format!(
+        "offset {offset} of stream {stream_id} is not at position {position}, so the place is wrong \
+         or the database was restored from an older backup or copy; subscribe from an earlier position"
+    );
+    Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(position))
+}
 
 pub(crate) fn check_history(
     reads: &ReadPath,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
-use crate::clock::{STALL_STEP_NS, TOLERANCE_NS};
+use crate::clock::{MAX_RANDOM_STEP_NS, STALL_STEP_NS, TOLERANCE_NS};
 
 /// The end of a stall that continues.
 const OPEN: u64 = u64::MAX;
@@ -26,7 +26,7 @@ impl TimeStalls {
 
     /// Whether a step of the log's time begins or ends a stall.
     pub(super) fn is_changed_by(&self, step_ns: u64) -> bool {
-        if self.is_open() { step_ns > STALL_STEP_NS } else { step_ns == STALL_STEP_NS }
+        if self.is_open() { step_ns > MAX_RANDOM_STEP_NS } else { step_ns == STALL_STEP_NS }
     }
 
     /// Begins a stall, or ends the open one.

@@ -51,3 +51,65 @@ fn evidence_outlives_removals() {
     site.engine.close();
     check_all(&site.on(site.disk.clone()));
 }
+
+/// Two histories with the same writes differ in their times, although the clock is behind the log.
+/// Each is compared with two others, because a random step repeats once in a million times.
+#[test]
+fn histories_differ_while_the_clock_is_behind() {
+    for behind_s in [1, 3_600] {
+        let first = Site::new(1);
+        let s = first.stream("s");
+        first.engine.close();
+        let open = |disk| Site::open(disk, START_NS - behind_s * 1_000_000_000, None);
+        let original = open(first.disk.restart());
+        original.visit(s, "shared");
+        let copies = [(); 2].map(|()| open(original.disk.duplicate()));
+        let shared_ns = original.count("SELECT timestamp_ns FROM s") as u64;
+        let sites = [&original, &copies[0], &copies[1]];
+        let seen = sites.map(|site| [(); 3].map(|()| site.append(s, &[b"x"]).unwrap()));
+        for done in &seen[0] {
+            assert!(done.timestamp_ns > shared_ns);
+        }
+        for (own, done) in (0..3).flat_map(|own| seen[own].iter().map(move |done| (own, done))) {
+            for position in [0, done.position] {
+                let place = Place { position, stream_id: s, offset: done.first_offset + 1 };
+                let check = CheckHistoryRequest { place, timestamp_ns: done.timestamp_ns };
+                let accepts =
+                    sites.map(|site| site.call(Request::CheckHistory(check.clone())).is_ok());
+                assert!(accepts[own] && accepts.contains(&false), "{behind_s} s, {place:?}");
+            }
+        }
+    }
+}
+
+/// A new subscription accepts the places of events and the bounds that programs construct, even
+/// after expiry, and rejects a place that only another history can have.
+#[test]
+fn a_saved_place_must_match_the_log() {
+    let site = Site::new(1);
+    let (s, other) = (site.stream("s"), site.stream("other"));
+    let [_, at, last] = [s, s, other].map(|id| site.append(id, &[b"a", b"b"]).unwrap().position);
+    let check_all = || {
+        let follow = |(position, stream_id, offset)| {
+            let from = Place { position, stream_id, offset };
+            let request = FollowRetainedRequest { from, ..Default::default() };
+            site.call(Request::FollowRetained(request)).map(drop).map_err(|error| error.code)
+        };
+        let next = site.engine.position() + 1;
+        let bounds = [(at, other, 0), (at, s, ANY), (at, ANY, ANY), (0, s, 3), (next, 0, 0)];
+        for place in [(at, s, 2), (at, s, 3), (at, s, 4)].into_iter().chain(bounds) {
+            assert_eq!(follow(place), Ok(()), "{place:?}");
+        }
+        for place in
+            [(at, s, 1), (at, s, 5), (last, s, 4), (at, 99, 1), (next, s, 4), (next + 1, 0, 0)]
+        {
+            assert_eq!(follow(place), Err(ErrorCode::OffsetOutOfRange), "{place:?}");
+        }
+    };
+    check_all();
+    site.policy(expiring("s", 1));
+    site.pass_hours(2);
+    assert_eq!(site.expire().unwrap().expired, 4);
+    site.compact();
+    check_all();
+}

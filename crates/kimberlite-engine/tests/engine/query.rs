@@ -177,7 +177,7 @@ fn timestamps_never_decrease() {
     clock.0.store(5_000, Ordering::SeqCst);
     writer.append(stream, &[b"x"]).unwrap();
     clock.0.store(10, Ordering::SeqCst);
-    assert_eq!(writer.append(stream, &[b"y"]).unwrap().timestamp_ns, 5_000);
+    assert_eq!(writer.append(stream, &[b"y"]).unwrap().timestamp_ns, 5_001);
 }
 
 /// If the wall clock jumps ahead of the monotonic clock, writes stop until the operator confirms

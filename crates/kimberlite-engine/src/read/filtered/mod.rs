@@ -22,11 +22,11 @@ use self::merge::{BlockMerge, Followed};
 use self::payload::RunsPayload;
 use self::runs::{RunBounds, RunWriter};
 use super::events::{check_offset, read_bytes};
+use super::history::check_place;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult};
-use crate::state::check_position;
 
 pub(crate) async fn read_filtered(
     reads: Arc<ReadPath>,
@@ -92,7 +92,7 @@ pub(crate) fn follow(
     let (followed, from, next_offset) = if request.stream_id == 0 {
         let is_from_now = request.from.position == FROM_NOW;
         let from = if is_from_now { Place::before(position + 1) } else { request.from };
-        check_position("the position to follow from", from.position, position)?;
+        check_place(&reads, &caller, from, position)?;
         let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
         (Followed::Tenant(changes, caller.grants().cloned()), from, 0)
     } else {

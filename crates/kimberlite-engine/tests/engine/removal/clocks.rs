@@ -194,6 +194,23 @@ fn a_clock_that_is_behind_shortens_no_period() {
     }
 }
 
+/// The random step of each restart neither hides a stall nor ends it, even after the engine's own
+/// entries have begun the epoch.
+#[test]
+fn a_stall_continues_across_restarts() {
+    let mut db = Machine::new(locked(3 * DAY));
+    for subject in ["b", "c"] {
+        db.restart(DAY, -YEAR);
+        block_on(db.engine.record_act(1, None, "", &AdminAct::Reloaded)).unwrap();
+        db.visit(db.id_of("s").unwrap(), subject);
+    }
+    db.pass(0, 0);
+    db.stamp().unwrap();
+    db.pass(3 * DAY - 1, 0);
+    db.assert_kept("b");
+    assert_eq!(db.texts("s"), "<b><c>x");
+}
+
 /// Writes fail only while the clock is ahead, and get the right time as soon as it is corrected.
 #[test]
 fn a_correction_needs_no_confirmation() {
