@@ -351,7 +351,7 @@ impl<'a> CommitGroup<'a> {
             blocks = std::mem::take(&mut self.sink.blocks);
             block_count = std::mem::take(&mut self.sink.block_count);
         }
-        self.drafts.push(EntryDraft {
+        let mut draft = EntryDraft {
             kind,
             // Every entry comes after one that began the epoch.
             epoch: self.next_entry.epoch.unwrap_or(self.next_entry.index),
@@ -361,7 +361,9 @@ impl<'a> CommitGroup<'a> {
             command,
             blocks,
             block_count,
-        });
+        };
+        draft.bind_blocks();
+        self.drafts.push(draft);
         self.next_entry.index += 1;
     }
 }

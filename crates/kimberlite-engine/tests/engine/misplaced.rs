@@ -155,10 +155,10 @@ fn no_consumer_accepts_a_misplaced_block() {
 #[test]
 fn maintenance_does_not_act_on_a_misplaced_block() {
     for source in SOURCES.map(|subject| format!("<{subject}>")) {
-        let (site, _) = clinic(1);
-        let _ = misplace(&site, &source, "<b>");
-        assert_eq!(site.engine.scrubber().check(1).unwrap().len(), 1, "{source}");
         for hours in [0, 1] {
+            let (site, _) = clinic(hours);
+            let _ = misplace(&site, &source, "<b>");
+            assert_eq!(site.engine.scrubber().check(1).unwrap().len(), 1, "{source}");
             let (site, _) = clinic(hours);
             site.erase(of_subject("c")).unwrap();
             let repair = misplace(&site, &source, "<b>");
@@ -184,10 +184,13 @@ fn partial_reads_report_a_misplaced_block() {
     assert_eq!(site.engine.damage().places().len(), 1);
 }
 
-/// A subscription that scans the log neither skips the lost block nor repeats the misplaced one.
+/// A subscription that scans the log neither skips the lost block nor repeats the misplaced one,
+/// even if the lost block is the last of its stream.
 #[test]
 fn a_log_scan_stops_at_a_misplaced_block() {
-    for source in ["<t000>", "<e001>", "<e000>"] {
+    for (source, lost) in
+        ["<t000>", "<e001>", "<e000>"].into_iter().flat_map(|s| [(s, 290), (s, 310)])
+    {
         let site = Site::new(1);
         site.create_tenant(2).unwrap();
         let other = client(&site.engine, "root", 2, Role::Writer);
@@ -199,9 +202,19 @@ fn a_log_scan_stops_at_a_misplaced_block() {
             };
             (first..first + 10).fold(Write::default(), add).run(&site).unwrap();
         }
-        let _ = misplace(&site, source, "<e290>");
+        let _ = misplace(&site, source, &format!("<e{lost}>"));
         let (found, end) =
             crate::follow_small_blocks::follow(&site, Place::default(), "", site.engine.position());
-        assert_eq!((found.len(), end), (290, Some(ErrorCode::Corruption)), "{source}");
+        assert_eq!((found.len(), end), (lost, Some(ErrorCode::Corruption)), "{source}");
     }
+}
+
+/// A search across many streams does not conclude that the lost block's subject has no events.
+#[test]
+fn a_search_across_streams_reports_a_misplaced_block() {
+    let site = Site::new(1);
+    (100..400).for_each(|n| site.visit(site.stream(&format!("s{n}")), &n.to_string()));
+    let _ = misplace(&site, "<101>", "<102>");
+    let found = sql(&site, "SELECT text FROM _events WHERE subject = '102'");
+    assert_eq!([code(found), code(site.erase(of_subject("102")))], [ErrorCode::Corruption; 2]);
 }

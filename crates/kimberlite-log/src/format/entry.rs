@@ -15,7 +15,7 @@ use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockHeader};
 use kimberlite_wire::stored_block::StoredBlock;
 
 use super::bytes::{padded, u16_at, u32_at, u64_at};
-use super::placement::PlacementCheck;
+use super::placement::{PlacementCheck, PlacementDigest};
 
 /// The length of an entry's header, in bytes.
 pub const ENTRY_HEADER_BYTES: usize = 72;
@@ -104,7 +104,7 @@ pub struct RequestRow {
     pub tenant_id: u64,
     /// The stream that the events were appended to.
     pub stream_id: u64,
-    /// The offset of the request's first event.
+    /// The offset of the request's first event. Without a stream, see [`EntryDraft::bind_blocks`].
     pub first_offset: u64,
     /// How many events it has.
     pub count: u32,
@@ -271,6 +271,23 @@ impl EntryDraft {
         let (rows, command, blocks) = (Vec::new(), Vec::new(), Vec::new());
         let (epoch, ordinal, timestamp_ns, block_count) = (0, 0, 0, 0);
         EntryDraft { kind, epoch, ordinal, timestamp_ns, rows, command, blocks, block_count }
+    }
+
+    /// Makes the rows identify all blocks, so that no other intact block can pass for one of them.
+    /// The checksum goes into a transaction's row, or else into a new row without a producer.
+    pub fn bind_blocks(&mut self) {
+        let names_block = self.rows.first().is_some_and(|row| row.stream_id != 0);
+        if self.block_count <= u32::from(names_block) {
+            return;
+        }
+        let mut digest = PlacementDigest::default();
+        let blocks = block_headers(&self.blocks).take(self.block_count as usize);
+        blocks.for_each(|(_, block)| digest.add(&block));
+        let first_offset = digest.encode();
+        match self.rows.last_mut() {
+            Some(row) if row.stream_id == 0 => row.first_offset = first_offset,
+            _ => self.rows.push(RequestRow { first_offset, ..RequestRow::default() }),
+        }
     }
 
     /// The length of the encoded entry, without padding.

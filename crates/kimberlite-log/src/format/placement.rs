@@ -2,10 +2,31 @@
 //!
 //! No checksum of an entry covers its blocks. Without this check, footers would index such a block,
 //! compaction and backups would copy it, and the scrub would accept it.
+//!
+//! Entries of a group share their timestamp, and rows do not name every block. A row without a
+//! stream therefore has a [`PlacementDigest`] as its first offset, which earlier releases ignore.
 
 use std::collections::BTreeSet;
 
 use kimberlite_wire::block::BlockHeader;
+
+/// A checksum of the streams and first offsets of an entry's blocks. Compaction changes neither.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PlacementDigest(u32);
+
+impl PlacementDigest {
+    /// The upper half of a first offset that holds a digest.
+    const TAG: u64 = 1;
+
+    pub(crate) fn add(&mut self, block: &BlockHeader) {
+        let words = [block.stream_id, block.first_offset].map(u64::to_le_bytes);
+        self.0 = crc32c::crc32c_append(self.0, words.as_flattened());
+    }
+
+    pub(crate) fn encode(self) -> u64 {
+        Self::TAG << 32 | u64::from(self.0)
+    }
+}
 
 /// Compares an entry's blocks with its timestamp, with its request rows and with each other.
 #[derive(Debug, Default)]
@@ -13,17 +34,19 @@ pub(crate) struct PlacementCheck {
     /// The stream id, first offset and end offset of each block.
     blocks: Vec<(u64, u64, u64)>,
     has_other_time: bool,
+    digest: PlacementDigest,
 }
 
 impl PlacementCheck {
     pub(crate) fn add(&mut self, block: &BlockHeader, entry_timestamp_ns: u64) {
         self.has_other_time |= block.timestamp_ns != entry_timestamp_ns;
+        self.digest.add(block);
         self.blocks.push((block.stream_id, block.first_offset, block.end_offset()));
     }
 
     pub(crate) fn clear(&mut self) {
         self.blocks.clear();
-        self.has_other_time = false;
+        (self.has_other_time, self.digest) = Default::default();
     }
 
     /// Whether the blocks can be those of an entry whose rows have these streams and offsets.
@@ -36,13 +59,15 @@ impl PlacementCheck {
         };
         !self.has_other_time
             && blocks.windows(2).all(|pair| pair[0].0 != pair[1].0 || pair[0].2 == pair[1].1)
-            // A transaction's row names no stream.
-            && rows.all(|(stream_id, offset)| stream_id == 0 || contains(stream_id, offset))
+            && rows.all(|(stream_id, offset)| match stream_id {
+                0 => offset >> 32 != PlacementDigest::TAG || offset == self.digest.encode(),
+                _ => contains(stream_id, offset),
+            })
     }
 }
 
-/// Finds a block that occurs in two entries with the same timestamp. If the overwritten block had
-/// no request row, [`PlacementCheck`] cannot notice that.
+/// Finds a block that occurs in two entries with the same timestamp. [`PlacementCheck`] can miss
+/// that in the entries of earlier releases, which have no digest.
 #[derive(Debug, Default)]
 pub(crate) struct RepeatCheck {
     timestamp_ns: u64,
