@@ -303,7 +303,10 @@ impl Folder {
             return Ok(Batch { position, entries: Vec::new() });
         }
         let (engine, redactor) = (self.engine().await?, self.redactor.clone());
+        let watch = self.log.reader.early_end().and(self.log.reader.watch());
         blocking(move || {
+            // The removals after the damage are unknown, so nothing could redact their events.
+            watch.map_or(Ok(()), |mut watch| watch.poll(&mut |_| Ok(())))?;
             let mut entries = entries.read(from_index..position + 1, READ_BYTES)?;
             redactor.redact(&mut entries, engine.compactor())?;
             Ok(Batch { position, entries })

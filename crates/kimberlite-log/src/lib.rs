@@ -64,6 +64,7 @@ mod format;
 mod index;
 mod integrity;
 mod known_damage;
+mod last_removal;
 mod lineage;
 mod member;
 mod options;

@@ -47,7 +47,9 @@ fn open(
     let (recovered, early_end, end) =
         recovery::read_only::recover(&files, &options, &listed, member.as_ref(), machine, purpose)?;
     let mut reader = LogReader::new(files.clone(), recovered.index.clone()).ending_early(early_end);
-    reader.watch = Some(Arc::new(LogWatch::new(files.clone(), recovered.identity, end)));
+    let (shown, end) =
+        (recovered.cursor.next_index - 1, reader.early_end().is_none().then_some(end));
+    reader.watch = Some(Arc::new(LogWatch::new(files.clone(), recovered.identity, shown, end)));
     Ok((LogWriter::new(files, options, Box::new(NoLock), recovered)?, reader))
 }
 

@@ -50,10 +50,9 @@ impl LogReader {
         self.early_end.as_deref()
     }
 
-    /// Follows the entries that others add to a read-only log. `None` for any other log, and for
-    /// one that ends at damage.
+    /// Follows the entries that others add to a read-only log. `None` for any other log.
     pub fn watch(&self) -> Option<LogWatch> {
-        self.watch.as_deref().filter(|_| self.early_end.is_none()).cloned()
+        self.watch.as_deref().cloned()
     }
 
     /// The first known damage of each segment, in order.

@@ -3,19 +3,20 @@
 use std::io;
 use std::sync::Arc;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use crate::disk::DiskFile;
 use crate::disk::open_files::OpenFiles;
 use crate::errors::{corruption, storage};
 use crate::format::bytes::is_zero;
 use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryView};
-use crate::format::file_names;
+use crate::format::file_names::{self, LAST_REMOVAL};
 use crate::format::padding::{lookahead, padding_len};
 use crate::format::segment::{
     FRAME_BYTES, GroupFrame, LogIdentity, SEGMENT_HEADER_BYTES, Seal, SegmentHeader,
     SegmentHeaderError,
 };
+use crate::last_removal;
 
 /// How far after an invalid frame a later one is looked for.
 const SEARCHED_BYTES: u64 = 64 << 10;
@@ -40,29 +41,57 @@ fn identity_of(header: &EntryHeader) -> [u64; 3] {
 pub struct LogWatch {
     files: Arc<OpenFiles>,
     identity: LogIdentity,
-    start: FilePosition,
+    /// The index of the last entry that the log shows.
+    shown: u64,
+    /// `None` if the log ends at damage.
+    start: Option<FilePosition>,
     last: Option<LastEntry>,
 }
 
 type Visit<'a> = &'a mut dyn FnMut(&EntryView<'_>) -> Result<(), Error>;
 
 impl LogWatch {
-    pub(crate) fn new(files: Arc<OpenFiles>, identity: LogIdentity, start: FilePosition) -> Self {
-        let start = (start.0, start.1.max(SEGMENT_HEADER_BYTES));
-        LogWatch { files, identity, start, last: None }
+    pub(crate) fn new(
+        files: Arc<OpenFiles>,
+        identity: LogIdentity,
+        shown: u64,
+        start: Option<FilePosition>,
+    ) -> Self {
+        let start = start.map(|(segment, at)| (segment, at.max(SEGMENT_HEADER_BYTES)));
+        LogWatch { files, identity, shown, start, last: None }
     }
 
     /// Visits the entries that were written since the last call, including those that are not
     /// committed yet. If the writer has replaced any of them, it visits all entries again.
-    /// Fails if the log continues but cannot be followed, such as after damage or with a new key.
+    /// Fails if the log continues but cannot be followed, such as after damage or with a new key,
+    /// and if it appears to end before the writer's newest removal.
     pub fn poll(&mut self, visit: Visit<'_>) -> Result<(), Error> {
-        let (mut segment, mut position) = self.last.map_or(self.start, |l| (l.at.0, l.frame_end));
+        // The writer announces a removal after writing it, so this is read first.
+        let removal = last_removal::read(self.files.disk(), self.identity.salt);
+        let removal = removal.map_err(|e| storage(format_args!("read {LAST_REMOVAL}"), &e))?;
+        self.follow(visit)?;
+        let reached =
+            self.last.map_or(self.shown, |LastEntry { identity: [_, index, _], .. }| index);
+        if reached >= removal {
+            return Ok(());
+        }
+        let detail = format!(
+            "events were removed at position {removal}, but the log is readable only up to position \
+             {reached}. If reopening does not help, run `kimberlite repair`, or delete the file \
+             {LAST_REMOVAL} to read the database with the removed events"
+        );
+        Err(Error::new(ErrorCode::Corruption, detail))
+    }
+
+    fn follow(&mut self, visit: Visit<'_>) -> Result<(), Error> {
+        let Some(start) = self.start else { return Ok(()) };
+        let (mut segment, mut position) = self.last.map_or(start, |l| (l.at.0, l.frame_end));
         let mut file = self.open(segment)?;
         if let Some(last) = self.last {
             let header = EntryHeader::decode(&file.read(last.at.1, ENTRY_HEADER_BYTES as u64)?);
             if !header.is_ok_and(|header| identity_of(&header) == last.identity) {
                 self.last = None;
-                return self.poll(visit);
+                return self.follow(visit);
             }
         }
         loop {

@@ -23,6 +23,7 @@ use crate::index::LogIndex;
 use crate::index::segment_index::CommittedEnd;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::index::state_machine::StateMachine;
+use crate::last_removal;
 use crate::lineage::{Ancestor, Lineage};
 use crate::options::LogOptions;
 use crate::recovery::Recovered;
@@ -58,6 +59,8 @@ pub struct LogWriter {
     in_doubt: bool,
     is_new: bool,
     last_sync: Duration,
+    /// The position that the file `.last-removal` is known to hold.
+    announced_removal: Option<u64>,
     pub(crate) allocator: SegmentAllocator,
     /// When the active segment was last seen in the folder.
     seen: Instant,
@@ -99,6 +102,7 @@ impl LogWriter {
             in_doubt: false,
             is_new,
             last_sync: Duration::ZERO,
+            announced_removal: None,
             allocator,
             seen: Instant::now(),
             lock,
@@ -114,6 +118,21 @@ impl LogWriter {
             None => (self.active.number, self.active.end, self.cursor.next_index),
         };
         self.index.segments.set_committed_end(CommittedEnd { segment, position, next_index });
+    }
+
+    /// Tells read-only processes the position of the newest committed removal, or 0. After a
+    /// failure, the next call tries again; a full disk must not prevent removals.
+    pub fn announce_removal(&mut self, position: u64) {
+        if self.announced_removal != Some(position) {
+            match last_removal::write(
+                self.index.segments.files.disk(),
+                self.identity.salt,
+                position,
+            ) {
+                Ok(()) => self.announced_removal = Some(position),
+                Err(error) => tracing::debug!(%error, "cannot write the file .last-removal"),
+            }
+        }
     }
 
     /// The log's id, which is random.

@@ -42,6 +42,22 @@ fn unreadable_entries_may_hide_an_erasure() {
     }
 }
 
+/// A directory whose erasure follows damage cannot be redacted, so none of it is copied.
+#[test]
+fn a_damaged_source_copies_no_erased_event() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.visit(&["annabel"]);
+    database.visit(&["damaged"]);
+    database.erase("annabel");
+    change(&place.path("db").join(kimberlite_log::segment_file(1)), |bytes| {
+        let at = bytes.windows(7).position(|text| text == b"damaged").unwrap();
+        bytes[at] ^= 1;
+    });
+    assert_refused(place.back_up("db"), Corruption, ".last-removal");
+    assert!(!place.path("backup").exists() || !contains(&place.path("backup"), "annabel"));
+}
+
 /// A copied record reveals that the newest entries are missing.
 #[test]
 fn a_lost_end_is_reported() {

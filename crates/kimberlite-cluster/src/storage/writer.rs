@@ -160,7 +160,12 @@ impl LogWriterTask {
             self.attempt(MemberLog::store_committed).await??;
         }
         drop(self.tail.measure_space());
-        let no_room = self.attempt(MemberLog::check_room).await?.err();
+        let last_removal = self.engine.last_removal();
+        let checked = self.attempt(move |log| {
+            log.announce_removal(last_removal);
+            log.check_room()
+        });
+        let no_room = checked.await?.err();
         self.tail.lock().writing_since = None;
         self.note_room(no_room);
         Ok(())

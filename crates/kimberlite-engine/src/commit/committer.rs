@@ -50,7 +50,8 @@ pub(crate) struct Committer {
 }
 
 impl Committer {
-    pub(crate) fn new(decider: Decider, writer: LogWriter) -> Committer {
+    pub(crate) fn new(decider: Decider, mut writer: LogWriter) -> Committer {
+        announce_removal(&mut writer, &decider.machine);
         Committer {
             decider,
             writer,
@@ -325,6 +326,7 @@ impl Committer {
         };
         apply_entries(&mut self.decider.machine, durable, locations)
             .inspect_err(|error| self.broken = Some(error.clone()))?;
+        announce_removal(&mut self.writer, &self.decider.machine);
         // Memory that was written before is much faster to write, so the next group reuses the
         // largest buffer.
         let buffers = drafts.iter_mut().map(|draft| std::mem::take(&mut draft.blocks));
@@ -348,6 +350,11 @@ impl Committer {
         self.decider.stats.sync.observe_duration(self.writer.last_sync());
         self.decider.stats.segment.store(last.segment, Ordering::Relaxed);
     }
+}
+
+fn announce_removal(writer: &mut LogWriter, machine: &EngineStateMachine) {
+    let position = machine.applied.catalogue().removals.last_position;
+    writer.announce_removal(position);
 }
 
 /// Applies entries that the log has stored at these locations.

@@ -240,3 +240,48 @@ fn damage_does_not_hide_an_erasure() {
     crate::damage::flip(&site.disk, b"<later>");
     assert_eq!(code(copy.raw_read(s, 0, 999)), ErrorCode::Storage);
 }
+
+/// Nor can zeroes that look like the end of the log, or damage to the erasure itself, whether the
+/// database was opened before or after. Deleting the file that the error names overrides this.
+#[test]
+fn no_lost_range_hides_an_erasure() {
+    for case in 0..3 {
+        let (site, name) = (Site::new(1), segment_file(1));
+        let content = || site.disk.content(&name).unwrap();
+        let s = site.stream("s");
+        site.visit(s, "a");
+        let (earlier, before) = (root(&read_only(&site.disk)), content());
+        site.visit(s, "later");
+        site.erase(of_subject("a")).unwrap();
+        let after = content();
+        let start = before.iter().zip(&after).position(|(a, b)| a != b).unwrap();
+        let end = after.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+        let record = memchr::memmem::find(&after, b"request-").unwrap();
+        for at in [start..start + 600, start..end, record..end][case].clone() {
+            site.disk.flip(&name, at as u64, after[at]);
+        }
+        let later = root(&read_only(&site.disk));
+        for copy in [&earlier, &later] {
+            let error = copy.raw_read(s, 0, 999).unwrap_err();
+            assert!(error.detail.contains(".last-removal"), "{case}: {error}");
+            assert_eq!(code(copy.query("SELECT text FROM s")), ErrorCode::Storage);
+        }
+        site.disk.remove(".last-removal").unwrap();
+        assert!(later.texts("s").starts_with("<a>"));
+    }
+}
+
+/// A writer corrects a file that an older copy of the directory has left in place.
+#[test]
+fn a_writer_resets_the_last_removal() {
+    let site = Site::new(1);
+    let s = site.stream("s");
+    site.visit(s, "a");
+    let older = site.disk.duplicate();
+    site.erase(of_subject("a")).unwrap();
+    let announced = site.disk.content(".last-removal").unwrap();
+    older.create(".last-removal").unwrap().write_at(0, &announced).unwrap();
+    assert_eq!(code(read(&read_only(&older), s, 0)), ErrorCode::Storage);
+    Engine::open(on(&older)).unwrap().close();
+    assert_eq!(read(&read_only(&older), s, 0), Ok(1));
+}

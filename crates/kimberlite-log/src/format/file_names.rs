@@ -19,6 +19,8 @@ pub(crate) const PACKING: &str = "packing.unfinished";
 pub(crate) const UNPACKING: &str = "unpacking.unfinished";
 /// The progress of compaction.
 pub(crate) const COMPACTED: &str = ".compacted";
+/// The position of the newest erasure or expiry.
+pub(crate) const LAST_REMOVAL: &str = ".last-removal";
 /// Copies of the segments' encryption headers.
 pub(crate) const HEADERS: &str = ".headers";
 /// The prefix of files that a repair has taken out of the log.

@@ -217,6 +217,11 @@ impl MemberLog {
         self.writer.last_sync()
     }
 
+    /// See [`LogWriter::announce_removal`].
+    pub fn announce_removal(&mut self, position: u64) {
+        self.writer.announce_removal(position);
+    }
+
     /// Restores the reserve after a full disk. STORAGE while the disk has no room for it: the
     /// cluster must then log only what may use the reserve.
     pub fn check_room(&mut self) -> Result<(), Error> {

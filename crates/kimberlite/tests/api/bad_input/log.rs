@@ -109,6 +109,8 @@ fn log() {
         ("encode_block_locations", "writes every place"),
         ("encode_timestamps", "writes every time"),
         ("BlockLocation::describes", "only compares numbers"),
+        ("LogWriter::announce_removal", "takes every number"),
+        ("MemberLog::announce_removal", "takes every number"),
         ("LogWatch::poll", "takes only a visitor"),
         ("open_read_only", "refuses what ReadOnlyLog::open, its caller, does"),
         ("os::long_path", "takes every path"),
