@@ -56,6 +56,8 @@ pub(crate) async fn start(
         tail: tail.clone(),
         commands: commands.clone(),
         reader: reader.clone(),
+        redactor: Arc::new(reader.clone().into()),
+        compactor: engine.compactor().clone(),
         environment: environment.clone(),
         term_ends: term_ends.into(),
         unreadable,

@@ -6,7 +6,7 @@ use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_log::{Entries, LogEntry, LogReader};
+use kimberlite_log::{Compactor, Entries, LogEntry, LogReader, Redactor};
 use kimberlite_wire::Error;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, RaftLogReader};
@@ -34,6 +34,8 @@ pub(crate) struct LogStore {
     pub tail: Arc<Tail>,
     pub commands: mpsc::UnboundedSender<LogCommand>,
     pub reader: LogReader,
+    pub redactor: Arc<Redactor>,
+    pub compactor: Arc<Compactor>,
     pub environment: Arc<dyn Environment>,
     /// The last entry of each term, when the log was opened.
     pub term_ends: Arc<[LogId]>,
@@ -91,14 +93,31 @@ impl LogStore {
 
     /// The entries for one message, from another member if they are unreadable here.
     async fn read_any_copy(&mut self, indexes: Range<u64>) -> Result<Vec<LogEntry>, Error> {
-        let local = match self.read(indexes.clone(), MESSAGE_BYTES).await {
+        let local = async {
+            let entries = self.read(indexes.clone(), MESSAGE_BYTES).await?;
+            self.redact(entries).await
+        };
+        let local = match local.await {
             Ok(entries) => return Ok(entries),
             Err(error) => error,
         };
         let (reply, fetched) = oneshot::channel();
         self.unreadable.send(UnreadableEntries { indexes, reply }).map_err(|_| stopped())?;
         let fetched = fetched.await.map_err(|_| stopped())?;
-        fetched.map_err(|e| Error::new(local.code, format!("{}; {}", local.detail, e.detail)))
+        let failed = |e: Error| Error::new(local.code, format!("{}; {}", local.detail, e.detail));
+        self.redact(fetched.map_err(failed)?).await
+    }
+
+    /// Deletes the removed events that compaction has not reached, so that no member copies them.
+    async fn redact(&self, mut entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, Error> {
+        // Entry 0 is on no disk, and is sent alone.
+        let affected = 1..self.compactor.last_removal();
+        if !entries.first().is_some_and(|first| affected.contains(&first.index)) {
+            return Ok(entries);
+        }
+        let (redactor, compactor) = (self.redactor.clone(), self.compactor.clone());
+        let work = move || redactor.redact(&mut entries, &compactor).map(|()| entries);
+        run_blocking(&*self.environment, work).await?
     }
 
     /// Pauses before a message of old entries if clients have written since the last one. A member
@@ -211,6 +230,8 @@ impl RaftLogStorage<RaftTypes> for LogStore {
             tail: self.tail.clone(),
             commands: self.commands.clone(),
             reader: self.reader.clone(),
+            redactor: self.redactor.clone(),
+            compactor: self.compactor.clone(),
             environment: self.environment.clone(),
             term_ends: self.term_ends.clone(),
             unreadable: self.unreadable.clone(),

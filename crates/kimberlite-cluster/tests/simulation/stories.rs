@@ -25,7 +25,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 34] = [
+pub const ALL: [(&str, Story); 35] = [
     ("a log without its start is copied", removal::stories::a_log_without_its_start_is_copied),
     (
         "an offline repair resurrects nothing",
@@ -34,6 +34,7 @@ pub const ALL: [(&str, Story); 34] = [
     ("no log ends before a removal record", removal::stories::no_log_ends_before_a_removal_record),
     ("expiry frees full disks", removal::stories::expiry_frees_full_disks),
     ("the status covers every member", removal::stories::the_status_covers_every_member),
+    ("catching up copies no erased event", removal::stories::catching_up_copies_no_erased_event),
     ("a packed first segment heals", removal::stories::a_packed_first_segment_heals),
     ("an unapplied copy is used", stall_stories::an_unapplied_copy_is_used),
     ("a copy in memory is used", stall_stories::a_copy_in_memory_is_used),

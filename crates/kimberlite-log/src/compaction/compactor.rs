@@ -144,6 +144,11 @@ impl Compactor {
         self.bytes_per_second.store(bytes_per_second.max(1), Ordering::Relaxed);
     }
 
+    /// The position of the newest applied removal; 0 if there is none.
+    pub fn last_removal(&self) -> u64 {
+        self.removals.last_position()
+    }
+
     /// Makes the removals up to a position due, including any that are applied only later.
     pub fn request(&self, position: u64) {
         self.requested.fetch_max(position, Ordering::SeqCst);

@@ -59,7 +59,7 @@ fn lose_files(machine: &Machine, is_lost: impl Fn(&str) -> bool) {
 /// Appends to the first stream and erases all of it. Returns the erasure's position.
 fn erase(world: &mut World, leader: usize) -> u64 {
     enable_removal(world, leader);
-    while !world.machines.iter().all(has_events) {
+    while !world.machines.iter().filter(|m| m.starts_at != u64::MAX).all(has_events) {
         let server = world.machines[leader].server().unwrap();
         world.finish(world.clients.clone().append_once(server, 4 << 10));
     }
@@ -104,6 +104,31 @@ pub fn the_status_covers_every_member(world: &mut World, [leader, follower, down
     world.machines[down].starts_at = 0;
     wait(world, "the new member votes", World::is_whole);
     assert!(!world.machines.iter().any(has_events));
+}
+
+/// No member has compacted. A lagging member catches up from the leader's memory, and then a
+/// replacement from its files.
+pub fn catching_up_copies_no_erased_event(world: &mut World, [leader, other, late]: [usize; 3]) {
+    hold_down(world, late);
+    let position = erase(world, leader);
+    // A message from before the erasure may still be waiting for its next attempt.
+    world.run_for(ELECTION_MS);
+    for is_replaced in [false, true] {
+        if is_replaced {
+            (0..3).for_each(|machine| hold_down(world, machine));
+            world.machines[late].replace_disk();
+        }
+        world.machines.iter_mut().for_each(|machine| machine.starts_at = 0);
+        wait(world, "it catches up", |world| {
+            world.is_whole() && engine(world, late).last_removal() == position
+        });
+        let stored = [leader, other, late].map(|machine| has_events(&world.machines[machine]));
+        assert_eq!(stored, [true, true, false], "replaced: {is_replaced}");
+    }
+    wait(world, "all announce the removal", |world| {
+        world.machines.iter().all(|machine| machine.disk.faulty.open(".last-removal").is_ok())
+    });
+    compact_all(world, position);
 }
 
 /// Only one member has compacted. It starts without its first segment or with a part of it, and
