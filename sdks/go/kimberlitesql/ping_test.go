@@ -19,7 +19,7 @@ func serve(t *testing.T, options ...string) (dsns []string) {
 	built := filepath.Dir(os.Getenv(native.Variable))
 	program, err := exec.LookPath(filepath.Join(built, "kimberlite-server"))
 	if err != nil {
-		t.Skip("the server is missing; build it with: cargo xtask build")
+		t.Fatal("the server is missing; build it with: cargo xtask build")
 	}
 	top := t.TempDir()
 	command := func(line string) *exec.Cmd {
@@ -76,7 +76,7 @@ func TestPingReachesTheServer(t *testing.T) {
 		expectError(t, db.Ping(), nil)
 	})
 	if db == nil {
-		t.SkipNow()
+		t.FailNow()
 	}
 	defer db.Close()
 	brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
