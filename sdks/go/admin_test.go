@@ -32,3 +32,24 @@ func TestPoliciesTakeDurationsAndContexts(t *testing.T) {
 		}
 	}
 }
+
+// The forms that name their scope never widen a missing one to the whole tenant.
+func TestScopedPoliciesRejectAnEmptyScope(t *testing.T) {
+	client := must(kimberlite.Connect(kimberlite.Config{
+		Addresses: []string{"memory:?allow_removal=true"}, TenantID: 1,
+	}))
+	defer client.Close()
+	options := kimberlite.SetPolicyOptions{KeepFor: time.Hour}
+	expect := func(want error) func(kimberlite.SetPolicyResult, error) {
+		return func(_ kimberlite.SetPolicyResult, err error) {
+			t.Helper()
+			if !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+	}
+	expect(kimberlite.ErrInvalidArgument)(client.SetStreamPolicy(background, 0, options))
+	expect(kimberlite.ErrStreamNotFound)(client.SetStreamPolicy(background, 99, options))
+	expect(kimberlite.ErrInvalidArgument)(client.SetPrefixPolicy(background, "", options))
+	expect(nil)(client.SetPrefixPolicy(background, "visits", options))
+}
