@@ -3,11 +3,9 @@
 
 use std::sync::Arc;
 
-use kimberlite_engine::{Clock, SystemClock};
+use kimberlite_engine::{Clock, PLAUSIBLE_GAP_NS, SystemClock};
 use kimberlite_wire::RemovalRecord;
 
-/// It is under a year, so that a wrong year exceeds it.
-const PLAUSIBLE_GAP_NS: u64 = 360 * 86_400 * 1_000_000_000;
 /// A log that is ahead of its clock advances by nanoseconds, which says nothing about the time.
 const MIN_ADVANCE_NS: u64 = 1_000_000;
 

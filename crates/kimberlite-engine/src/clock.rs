@@ -66,8 +66,8 @@ const MAX_JUMP_NS: u64 = HOUR_NS;
 pub(crate) const ORDINARY_GAP_NS: u64 = (7 * 24 + 12) * HOUR_NS;
 /// The longest gap between the runs of a monthly job.
 pub(crate) const MONTHLY_GAP_NS: u64 = 35 * 24 * HOUR_NS;
-/// A longer gap is implausible. It is under a year, so that a wrong year exceeds it.
-pub(crate) const PLAUSIBLE_GAP_NS: u64 = 360 * 24 * HOUR_NS;
+/// The longest plausible gap between a log and a clock. A wrong year exceeds it.
+pub const PLAUSIBLE_GAP_NS: u64 = 360 * 24 * HOUR_NS;
 /// Time synchronization has had its chance once a clock has run for this long without a step.
 const SETTLING_NS: u64 = HOUR_NS;
 /// While the clock is behind the log, each group advances the log by exactly this much, which marks

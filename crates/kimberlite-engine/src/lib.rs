@@ -53,7 +53,7 @@ pub use audit::{AdminAct, AuditedToken};
 pub use audited_options::AuditedOption;
 pub use blocks::{Damage, DamagedPlace};
 pub use caller::{Caller, LOCAL_PRINCIPAL};
-pub use clock::{Clock, SystemClock};
+pub use clock::{Clock, PLAUSIBLE_GAP_NS, SystemClock};
 pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use engine_clock::ClockStats;
 pub use grants::Grants;
