@@ -1596,6 +1596,20 @@ scenarios:
       - erase_stream: {reference: r3, stream: s, expected_erased: 2}
       - read: {stream: t, expected_events: [e]}
 
+  - name: settling_an_erasure
+    doc: Settling needs an existing request and a reason, and never hides events that are known to be kept.
+    backends: [embedded]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], subjects: [p7, p8]}
+      - place_hold: {name: case, subject: p7}
+    steps:
+      - settle_erasure: {reference: r, reason: repeated, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: no such erasure}
+      - erase_subject: {reference: r, subject: p7, expected_kept: 1}
+      - settle_erasure: {reference: r, reason: "", expected_error: INVALID_ARGUMENT}
+      - settle_erasure: {reference: r, reason: repeated, expected_calls: 0, expected_kept: 1}
+      - removal_status: {reference: r, expected_kept: 1}
+
   - name: removal_permissions
     doc: Erasure and expiry need allow_removal.
     backends: [server]
@@ -1604,6 +1618,7 @@ scenarios:
     steps:
       - erase: {client: operator, reference: r, subject: p7, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
       - expire: {client: operator, expected_error: PERMISSION_DENIED}
+      - settle_erasure: {client: operator, reference: r, reason: repeated, expected_error: PERMISSION_DENIED}
       - removal_status: {client: operator, expected_is_expiry_suspended: false}
 
   - name: clock

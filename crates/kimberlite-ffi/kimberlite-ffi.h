@@ -571,6 +571,12 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_REMOVAL_STATUS 11
 
 /**
+ * States that a request's calls have been repeated, where the database cannot tell. It clears the
+ * blockers `interrupted` and `unknown`, erases nothing, and is audited.
+ */
+#define KMB_INVOKE_SETTLE_ERASURE 19
+
+/**
  * Replaces the client's token once a server has accepted the new one; a rejection changes nothing.
  * Subscriptions continue without a gap. Embedded databases ignore the token.
  */

@@ -499,6 +499,28 @@ func (c *Client) RemovalStatus(
 	return readRemovalStatus(r), nil
 }
 
+// SettleErasure states that a request's calls have been repeated, where the database cannot tell.
+// It clears the blockers `interrupted` and `unknown`, erases nothing, and is audited.
+//
+// reference: the erasure's reference.
+//
+// reason: how you know that those calls need no more work. It is kept in `_audit`, so it must not
+// name the subject.
+func (c *Client) SettleErasure(
+	ctx context.Context,
+	reference string,
+	reason string,
+) (ErasureSettlement, error) {
+	var args record
+	args.putText("reference", reference)
+	args.putText("reason", reason)
+	r, err := c.invoke(ctx, "settle_erasure", 19, args)
+	if err != nil {
+		return ErasureSettlement{}, err
+	}
+	return readErasureSettlement(r), nil
+}
+
 // SetToken replaces the client's token once a server has accepted the new one; a rejection changes
 // nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
 //
@@ -765,6 +787,21 @@ func readVerifiedCheckpoint(r record) (result VerifiedCheckpoint) {
 	return result
 }
 
+// ErasureSettlement is the result of settling an erasure request.
+type ErasureSettlement struct {
+	_ keyed
+	// The number of calls that were settled.
+	Calls uint64
+	// The number of the request's events that are known to be still readable.
+	Kept uint64
+}
+
+func readErasureSettlement(r record) (result ErasureSettlement) {
+	result.Calls = r.number()
+	result.Kept = r.number()
+	return result
+}
+
 // ErasureReceipt is the result of an erasure. Check whether any events were kept.
 type ErasureReceipt struct {
 	_ keyed
@@ -786,8 +823,8 @@ type ErasureReceipt struct {
 	Ranges []EventRange
 	// The protected events.
 	KeptRanges []EventRange
-	// Whether a list omits ranges, for example because of the `removal_ranges` limit. The counts
-	// are complete.
+	// Whether a list may omit ranges: because of the `removal_ranges` limit, which does not affect
+	// the counts, or because the request has a blocker `interrupted` or `unknown`.
 	Truncated bool
 	// The position up to which events were searched.
 	Position Position

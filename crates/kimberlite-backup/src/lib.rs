@@ -50,7 +50,7 @@ pub use erasures::decode_erasure_records;
 pub use inventory::{GenerationInfo, GenerationState, list_generations};
 pub use kimberlite_engine::LaterRule;
 pub use repair::{RepairedSegment, repair, repair_with};
-pub use report::{RunReport, forget};
+pub use report::forget;
 pub use restore::{
     ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint, RestoreReport, restore,
     restore_with, verify,

@@ -24,43 +24,30 @@ pub async fn forget(client: &Client, location: &str) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// What a backup run tells its database.
-#[derive(Debug)]
-pub struct RunReport {
-    pub(crate) store: Store,
-    pub(crate) generation: Generation,
-    pub(crate) clean_through: u64,
-    pub(crate) last_removal: u64,
-}
-
-impl RunReport {
-    /// Whether the database has removed any events.
-    pub fn has_removals(&self) -> bool {
-        self.last_removal > 0
+/// The report of a run that writes a generation.
+pub(crate) async fn describe_run(
+    store: &Store,
+    generation: Generation,
+    clean_through: u64,
+    last_removal: u64,
+) -> Result<BackupState, Error> {
+    let Generation { log_id, number } = generation;
+    let others = list_generations(store).await?.into_iter().filter(|g| g.number != number);
+    let mut generations = Vec::from_iter(others.map(|other| BackupGeneration {
+        number: other.number,
+        position: match other.state {
+            GenerationState::Deletable => other.position,
+            _ => u64::MAX,
+        },
+        clean_through: 0,
+    }));
+    generations.push(BackupGeneration { number, position: u64::MAX, clean_through });
+    if is_directory(store.location()) {
+        let id = format!("{:08x}\n", RandomState::new().hash_one(()) >> 32);
+        store.create_or_get(&id_path(&log_id), id.into(), MAX_MARKER_BYTES).await?;
     }
-
-    /// Sends it through a client of the database that was backed up.
-    pub async fn send(&self, client: &Client) -> Result<(), Error> {
-        let RunReport { ref store, generation, clean_through, last_removal } = *self;
-        let Generation { log_id, number } = generation;
-        let others = list_generations(store).await?.into_iter().filter(|g| g.number != number);
-        let mut generations = Vec::from_iter(others.map(|other| BackupGeneration {
-            number: other.number,
-            position: match other.state {
-                GenerationState::Deletable => other.position,
-                _ => u64::MAX,
-            },
-            clean_through: 0,
-        }));
-        generations.push(BackupGeneration { number, position: u64::MAX, clean_through });
-        if is_directory(store.location()) {
-            let id = format!("{:08x}\n", RandomState::new().hash_one(()) >> 32);
-            store.create_or_get(&id_path(&log_id), id.into(), MAX_MARKER_BYTES).await?;
-        }
-        let location = identity(store, &log_id).await?;
-        let backup = BackupState { location, last_removal, generations };
-        client.as_core().report_backup(backup, &CallOptions::default()).await.map(drop)
-    }
+    let location = identity(store, &log_id).await?;
+    Ok(BackupState { location, last_removal, generations })
 }
 
 fn is_directory(location: &str) -> bool {

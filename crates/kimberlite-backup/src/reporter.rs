@@ -3,7 +3,7 @@
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::copier::Copier;
-use crate::report::RunReport;
+use crate::report::describe_run;
 use crate::source::Source;
 
 /// Reports for one run.
@@ -15,13 +15,13 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    /// A new generation is reported before it receives any entry.
+    /// A generation is reported before the run adds any entry to it.
     pub(crate) async fn start(source: &mut Source, copier: &Copier) -> Result<Reporter, Error> {
         let mut reporter = Reporter { clean_through: 0, reported: None };
         if copier.catalogue.end() == 0 {
             reporter.clean_through = source.clean_through().await?;
-            reporter.update(source, copier).await;
         }
+        reporter.update(source, copier).await;
         Ok(Reporter { reported: None, ..reporter })
     }
 
@@ -31,17 +31,9 @@ impl Reporter {
         if self.reported.replace(last_removal) == Some(last_removal) {
             return;
         }
-        let (store, generation) = (copier.catalogue.store.clone(), copier.catalogue.generation);
-        let report =
-            RunReport { store, generation, clean_through: self.clean_through, last_removal };
-        let Some((client, _)) = source.as_server() else {
-            source.unsent_report = Some(report);
-            return;
-        };
-        if let Err(error) = report.send(client).await
-            && error.code != ErrorCode::VersionMismatch
-        {
-            tracing::warn!(%error, "the server has not learned of the backup's generations");
+        let (store, generation) = (&copier.catalogue.store, copier.catalogue.generation);
+        let report = describe_run(store, generation, self.clean_through, last_removal);
+        if let Err(error) = source.report(report).await {
             self.reported.take_if(|_| error.is_retryable() || error.code == ErrorCode::Timeout);
         }
     }

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 
 use kimberlite::{CallOptions, Client};
 use kimberlite_crypto::KeyRing;
-use kimberlite_engine::Engine;
-use kimberlite_log::{CommittedEntries, Disk, LogEntry, ReadOnlyLog, Redactor};
-use kimberlite_wire::{CopyLogRequest, CopyLogResponse, Error, ErrorCode, RemovalRecord};
+use kimberlite_engine::{Engine, leave_backup_report};
+use kimberlite_log::{CommittedEntries, Disk, FolderKind, LogEntry, ReadOnlyLog, Redactor};
+use kimberlite_wire::{
+    BackupState, CopyLogRequest, CopyLogResponse, Error, ErrorCode, RemovalRecord,
+};
 
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
@@ -17,7 +19,6 @@ use crate::erasures::ErasureObjects;
 use crate::inventory::Inventory;
 use crate::layout::{LogId, hex};
 use crate::object::decode_entries;
-use crate::report::RunReport;
 use crate::server::{MemberAccess, ServerLog};
 use crate::store::Store;
 
@@ -33,8 +34,10 @@ pub struct Source {
     log_id: LogId,
     kind: SourceKind,
     is_encrypted: bool,
-    /// What the latest run would have reported to a server.
-    pub(crate) unsent_report: Option<RunReport>,
+    is_read_only: bool,
+    on_unreported: fn(&Error),
+    /// Whether the latest report has failed.
+    is_unreported: bool,
 }
 
 #[derive(Debug)]
@@ -55,17 +58,24 @@ pub(crate) struct Batch {
 }
 
 impl Source {
+    fn new(log_id: LogId, kind: SourceKind, is_encrypted: bool) -> Source {
+        let on_unreported = |error: &Error| tracing::warn!(%error, "the backup is not recorded");
+        Source {
+            log_id,
+            kind,
+            is_encrypted,
+            is_read_only: false,
+            on_unreported,
+            is_unreported: false,
+        }
+    }
+
     /// A server or a cluster, through a client whose token is an admin's of all tenants.
     pub async fn server(client: Client) -> Result<Source, Error> {
         let server = ServerLog { client, members: None };
         let (found, _) = server.read(request(u64::MAX, 1, 0)).await?;
         let CopyLogResponse { log_id, is_encrypted, .. } = found;
-        Ok(Source {
-            log_id,
-            kind: SourceKind::Server(server, found),
-            is_encrypted,
-            unsent_report: None,
-        })
+        Ok(Source::new(log_id, SourceKind::Server(server, found), is_encrypted))
     }
 
     /// Lets a cluster source read an entry directly from another member if it is damaged on the
@@ -78,7 +88,20 @@ impl Source {
         self
     }
 
-    /// The folder of a database, which another process may have open. Nothing is written to it.
+    /// Keeps backups from leaving their report in a directory, so its erasure requests ignore them.
+    #[must_use]
+    pub fn read_only(self, is_read_only: bool) -> Source {
+        Source { is_read_only, ..self }
+    }
+
+    /// Replaces the warning that is logged when the database does not learn of a backup.
+    #[must_use]
+    pub fn on_unreported(self, on_unreported: fn(&Error)) -> Source {
+        Source { on_unreported, ..self }
+    }
+
+    /// The directory of a database, which another process may have open. A backup writes only a
+    /// small report file to it.
     pub async fn folder(path: &Path) -> Result<Source, Error> {
         Source::folder_with(path, None).await
     }
@@ -88,30 +111,14 @@ impl Source {
         let is_encrypted = keys.is_some();
         let directory = DataDirectory { path: path.to_owned(), keys };
         let folder = Folder::open(blocking(move || directory.disk()).await?).await?;
-        Ok(Source {
-            log_id: folder.log.log_id,
-            kind: SourceKind::Folder(folder),
-            is_encrypted,
-            unsent_report: None,
-        })
+        Ok(Source::new(folder.log.log_id, SourceKind::Folder(folder), is_encrypted))
     }
 
     /// The backup in a store, as it is now.
     pub async fn backup(store: &Store) -> Result<Source, Error> {
         let catalogue = Inventory::for_reading(store).await?.into_longest();
         let (log_id, is_encrypted) = (catalogue.generation.log_id, catalogue.header.key.is_some());
-        Ok(Source {
-            log_id,
-            kind: SourceKind::Backup(catalogue),
-            is_encrypted,
-            unsent_report: None,
-        })
-    }
-
-    /// The client and its latest response, if the source is a server.
-    pub(crate) fn as_server(&self) -> Option<(&Client, &CopyLogResponse)> {
-        let SourceKind::Server(server, latest) = &self.kind else { return None };
-        Some((&server.client, latest))
+        Ok(Source::new(log_id, SourceKind::Backup(catalogue), is_encrypted))
     }
 
     /// Its entries contain nothing that was removed up to this position.
@@ -134,9 +141,30 @@ impl Source {
         Ok(self.read(u64::MAX).await?.position)
     }
 
-    /// The report of the latest run, unless this is a server, which has received it.
-    pub fn take_unsent_report(&mut self) -> Option<RunReport> {
-        self.unsent_report.take()
+    /// Tells the database about a backup. The description is awaited only if it is needed.
+    pub(crate) async fn report(
+        &mut self,
+        backup: impl Future<Output = Result<BackupState, Error>>,
+    ) -> Result<(), Error> {
+        let result = match &self.kind {
+            SourceKind::Backup(_) => Ok(()),
+            SourceKind::Folder(_) if self.is_read_only => {
+                Err(Error::new(ErrorCode::PermissionDenied, "the source is read-only"))
+            }
+            SourceKind::Folder(folder) => async { folder.report(backup.await?).await }.await,
+            SourceKind::Server(server, _) => {
+                let (client, call) = (server.client.as_core(), CallOptions::default());
+                match async { client.report_backup(backup.await?, &call).await }.await {
+                    // An earlier release does not track requests.
+                    Err(error) if error.code == ErrorCode::VersionMismatch => Ok(()),
+                    result => result.map(drop),
+                }
+            }
+        };
+        match std::mem::replace(&mut self.is_unreported, result.is_err()) {
+            true => result,
+            false => result.inspect_err(self.on_unreported),
+        }
     }
 
     /// The id of its database.
@@ -285,6 +313,20 @@ impl Folder {
         let entries = Arc::new(log.reader.clone().into());
         let redactor = Arc::new(log.reader.clone().into());
         Ok(Folder { disk, log, entries, redactor, engine: None, opening_took: started.elapsed() })
+    }
+
+    async fn report(&self, backup: BackupState) -> Result<(), Error> {
+        let (disk, log_id) = (self.disk.clone(), self.log.log_id);
+        blocking(move || {
+            leave_backup_report(&*disk, log_id, backup)?;
+            if FolderKind::of(&*disk, &Default::default()) == Ok(FolderKind::Member) {
+                return Err(Error::invalid(
+                    "the other members learn of it only when this one leads",
+                ));
+            }
+            Ok(())
+        })
+        .await
     }
 
     async fn engine(&mut self) -> Result<Engine, Error> {

@@ -11,7 +11,7 @@ use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
 
 use crate::directory::inspect;
 use crate::recovery_clock::RecoveryClock;
-use crate::restore::{ReappliedRemoval, reapply};
+use crate::restore::{ReappliedRemoval, known_backups, reapply};
 
 /// What [`salvage_database`] did. A dry run fills in only the report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,6 +107,9 @@ impl TruncatedPart {
         let remaining = notes.partition_point(|note| note.index <= report.last_index);
         let reapplied = reapply(engine, &notes[remaining..], &self.removals)?;
         let later_rules = engine.carry_over(&self.changes)?;
+        let newest = self.removals.last().map(|record| record.position);
+        let reports = self.changes.backup_reports.clone();
+        known_backups::record(engine, reports, None, report.last_index, newest)?;
         let new_id = Some(engine.log_id());
         let outcome = SalvageOutcome { report, new_id, reapplied, later_rules };
         if engine.is_complete() { Ok(outcome) } else { Err(incomplete()) }

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_log::{
-    Database, Disk, EncryptedDisk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, Scrubber,
-    StateMachine,
+    Database, Disk, EncryptedDisk, FsDisk, LogOptions, LogReader, LogWriter, Scrubber, StateMachine,
 };
 use kimberlite_proof::Signer;
 use kimberlite_wire::{
@@ -152,7 +151,7 @@ impl Engine {
             is_read_only: options.read_only,
             keys: Mutex::default(),
         });
-        let removals = Arc::new(RemovalPath::new(&ledgers, log, clock.clone()));
+        let removals = Arc::new(RemovalPath::new(&ledgers, log, clock.clone(), options));
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock, &removals));
         let tail_bytes = options.index_cache_bytes.saturating_mul(TAIL_CACHE_FACTOR);
         lock(&reads.applied.tails).max_bytes = usize::try_from(tail_bytes).unwrap_or(usize::MAX);
@@ -475,6 +474,9 @@ impl Engine {
             Request::Erase(request) => {
                 Box::pin(removal::erase(removals(), caller.clone(), request, deadline))
             }
+            Request::SettleErasure(request) => {
+                Box::pin(removal::settle_erasure(removals(), caller.clone(), request, deadline))
+            }
             Request::Expire(request) => {
                 Box::pin(removal::expire(removals(), caller.clone(), request, deadline))
             }
@@ -687,18 +689,13 @@ pub(crate) fn disk(options: &EngineOptions) -> Result<(Arc<dyn Disk>, LogOptions
         let detail = format!("segment_bytes is {actual}; it must be from {least} to {most}");
         return Err(Error::invalid(detail));
     }
-    let disk: Arc<dyn Disk> = match &options.storage {
-        Storage::Folder(path) => Arc::new(FsDisk::new(path)),
-        Storage::Memory => Arc::new(MemoryDisk::new()),
-        Storage::Disk(disk) => disk.clone(),
-    };
     let log_options = LogOptions {
         segment_bytes: options.segment_bytes,
         index_cache_bytes: usize::try_from(options.index_cache_bytes).unwrap_or(usize::MAX),
         create: options.create,
         ..LogOptions::default()
     };
-    Ok((disk, log_options))
+    Ok((options.storage.disk(), log_options))
 }
 
 /// Opens the log and applies it: what follows its newest checkpoint, or all of it.

@@ -66,6 +66,7 @@ pub use options::{EngineOptions, Storage};
 pub use read::log_entries::BackupProgress;
 #[allow(deprecated)]
 pub use released::{Answer, Session, blocking};
+pub use removal::report_files::leave_backup_report;
 pub use removal::{
     LaterChanges, LaterRule, MemberProgress, MemberSurvey, RemovalSettings, RemovalStats,
 };

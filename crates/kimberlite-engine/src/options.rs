@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
-use kimberlite_log::{Disk, EncryptedDisk, FsDisk};
+use kimberlite_log::{Disk, EncryptedDisk, FsDisk, MemoryDisk};
 use kimberlite_wire::Error;
 
 use crate::clock::{Clock, SystemClock};
@@ -18,6 +18,17 @@ pub enum Storage {
     Memory,
     /// On an encrypted disk, or one that the caller implements so that tests can make it fail.
     Disk(Arc<dyn Disk>),
+}
+
+impl Storage {
+    /// In memory, every call returns a new disk.
+    pub(crate) fn disk(&self) -> Arc<dyn Disk> {
+        match self {
+            Storage::Folder(path) => Arc::new(FsDisk::new(path)),
+            Storage::Memory => Arc::new(MemoryDisk::new()),
+            Storage::Disk(disk) => disk.clone(),
+        }
+    }
 }
 
 /// How an engine is opened.

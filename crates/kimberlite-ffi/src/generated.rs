@@ -440,6 +440,10 @@ pub const KMB_INVOKE_EXPIRE: u32 = 10;
 /// Reports whether every member has deleted removed events from disk.
 pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;
 
+/// States that a request's calls have been repeated, where the database cannot tell. It clears the
+/// blockers `interrupted` and `unknown`, erases nothing, and is audited.
+pub const KMB_INVOKE_SETTLE_ERASURE: u32 = 19;
+
 /// Replaces the client's token once a server has accepted the new one; a rejection changes nothing.
 /// Subscriptions continue without a gap. Embedded databases ignore the token.
 pub const KMB_INVOKE_SET_TOKEN: u32 = 12;

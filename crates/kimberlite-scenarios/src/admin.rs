@@ -39,6 +39,7 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("erase_stream", &["reference", "stream", "dry_run"]),
     ("expire", &["deleted_tenant", "dry_run"]),
     ("removal_status", &["reference", "compact"]),
+    ("settle_erasure", &["reference", "reason"]),
     ("set_token", &["token"]),
     ("clock_status", &[]),
     ("confirm_clock", &["date"]),
@@ -356,6 +357,14 @@ pub fn run(
                 &result.to_json(),
             ))
         }
+        "settle_erasure" => {
+            let result = client.settle_erasure(
+                a.text("reference", ""),
+                a.text("reason", ""),
+                &a.options()?,
+            )?;
+            Ok(named(&["calls", "kept"], &result.to_json()))
+        }
         "set_token" => {
             let result = client.set_token(a.text("token", ""), &a.options()?)?;
             Ok(named(&["principal", "role"], &result.to_json()))
@@ -508,6 +517,12 @@ impl ToJson for kimberlite_client::VerifiedCheckpoint {
             self.root.to_json(),
             self.witnesses.to_json(),
         ])
+    }
+}
+
+impl ToJson for kimberlite_client::ErasureSettlement {
+    fn to_json(&self) -> Json {
+        Json::from([self.calls.to_json(), self.kept.to_json()])
     }
 }
 

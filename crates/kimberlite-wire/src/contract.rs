@@ -1472,10 +1472,12 @@ pub enum Operation {
     ConfirmClock = 40,
     /// Fails with OFFSET_OUT_OF_RANGE unless what precedes a place has a given commit time. Subscriptions use it to detect a rollback.
     CheckHistory = 41,
-    /// Records a backup's generations for `_erasures` and `removal_status`. It has no effect on a database without removal. Requires the admin role on all tenants.
+    /// Records a backup's generations for `_erasures` and `removal_status`. Requires the admin role on all tenants.
     ReportBackup = 42,
     /// Reports what the caller may read, so that tools need not make requests that are denied and audited.
     DescribePermissions = 43,
+    /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
+    SettleErasure = 44,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1493,7 +1495,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 43] = [
+    pub const ALL: [Operation; 44] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1537,6 +1539,7 @@ impl Operation {
         Operation::CheckHistory,
         Operation::ReportBackup,
         Operation::DescribePermissions,
+        Operation::SettleErasure,
     ];
 
     /// The operation with this number, if there is one.
@@ -1585,6 +1588,7 @@ impl Operation {
             41 => Some(Operation::CheckHistory),
             42 => Some(Operation::ReportBackup),
             43 => Some(Operation::DescribePermissions),
+            44 => Some(Operation::SettleErasure),
             _ => None,
         }
     }
@@ -1640,6 +1644,7 @@ impl Operation {
             Operation::CheckHistory => "check_history",
             Operation::ReportBackup => "report_backup",
             Operation::DescribePermissions => "describe_permissions",
+            Operation::SettleErasure => "settle_erasure",
         }
     }
 
@@ -1689,6 +1694,7 @@ impl Operation {
             Operation::CheckHistory => Role::Reader,
             Operation::ReportBackup => Role::Admin,
             Operation::DescribePermissions => Role::Reader,
+            Operation::SettleErasure => Role::Admin,
         }
     }
 
@@ -1738,6 +1744,7 @@ impl Operation {
             Operation::CheckHistory => SentTwice::Read,
             Operation::ReportBackup => SentTwice::Same,
             Operation::DescribePermissions => SentTwice::Read,
+            Operation::SettleErasure => SentTwice::Same,
         }
     }
 }

@@ -2838,7 +2838,7 @@ pub struct EraseResponse {
     pub ranges: Vec<OffsetRange>,
     /// The protected events.
     pub kept_ranges: Vec<OffsetRange>,
-    /// Whether a list omits ranges, for example because of the `removal_ranges` limit. The counts are complete.
+    /// Whether a list may omit ranges: because of the `removal_ranges` limit, which does not affect the counts, or because the request has a blocker `interrupted` or `unknown`.
     pub truncated: bool,
     /// The position up to which events were searched.
     pub position: u64,
@@ -3351,7 +3351,7 @@ impl CheckHistoryResponse {
     }
 }
 
-/// Records a backup's generations for `_erasures` and `removal_status`. It has no effect on a database without removal. Requires the admin role on all tenants.
+/// Records a backup's generations for `_erasures` and `removal_status`. Requires the admin role on all tenants.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReportBackupRequest {
     /// Replaces the previous report with the same location.
@@ -3452,6 +3452,60 @@ impl DescribePermissionsResponse {
     }
 }
 
+/// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SettleErasureRequest {
+    /// The erasure's reference.
+    pub reference: String,
+    /// How the caller knows that those calls need no more work. It is kept in `_audit`.
+    pub reason: String,
+}
+
+impl SettleErasureRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.reference.put(out);
+        self.reason.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SettleErasureRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SettleErasureRequest {
+            reference: reader.field("reference")?,
+            reason: reader.field("reason")?,
+        })
+    }
+}
+
+/// The answer to [`SettleErasureRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SettleErasureResponse {
+    /// The number of calls that were settled.
+    pub calls: u64,
+    /// The number of the request's events that are known to be still readable.
+    pub kept: u64,
+}
+
+impl SettleErasureResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.calls.put(out);
+        self.kept.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SettleErasureResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SettleErasureResponse {
+            calls: reader.required("calls")?,
+            kept: reader.required("kept")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -3537,10 +3591,12 @@ pub enum Request {
     ConfirmClock(ConfirmClockRequest),
     /// Fails with OFFSET_OUT_OF_RANGE unless what precedes a place has a given commit time. Subscriptions use it to detect a rollback.
     CheckHistory(CheckHistoryRequest),
-    /// Records a backup's generations for `_erasures` and `removal_status`. It has no effect on a database without removal. Requires the admin role on all tenants.
+    /// Records a backup's generations for `_erasures` and `removal_status`. Requires the admin role on all tenants.
     ReportBackup(ReportBackupRequest),
     /// Reports what the caller may read, so that tools need not make requests that are denied and audited.
     DescribePermissions(DescribePermissionsRequest),
+    /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
+    SettleErasure(SettleErasureRequest),
 }
 
 impl Request {
@@ -3590,6 +3646,7 @@ impl Request {
             Request::CheckHistory(_) => Operation::CheckHistory,
             Request::ReportBackup(_) => Operation::ReportBackup,
             Request::DescribePermissions(_) => Operation::DescribePermissions,
+            Request::SettleErasure(_) => Operation::SettleErasure,
         }
     }
 
@@ -3639,6 +3696,7 @@ impl Request {
             Request::CheckHistory(body) => body.encode(out),
             Request::ReportBackup(body) => body.encode(out),
             Request::DescribePermissions(body) => body.encode(out),
+            Request::SettleErasure(body) => body.encode(out),
         }
     }
 
@@ -3692,6 +3750,7 @@ impl Request {
             Operation::DescribePermissions => {
                 Request::DescribePermissions(DescribePermissionsRequest::decode(body)?)
             }
+            Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::decode(body)?),
         })
     }
 }
@@ -3781,10 +3840,12 @@ pub enum Response {
     ConfirmClock(ConfirmClockResponse),
     /// Fails with OFFSET_OUT_OF_RANGE unless what precedes a place has a given commit time. Subscriptions use it to detect a rollback.
     CheckHistory(CheckHistoryResponse),
-    /// Records a backup's generations for `_erasures` and `removal_status`. It has no effect on a database without removal. Requires the admin role on all tenants.
+    /// Records a backup's generations for `_erasures` and `removal_status`. Requires the admin role on all tenants.
     ReportBackup(ReportBackupResponse),
     /// Reports what the caller may read, so that tools need not make requests that are denied and audited.
     DescribePermissions(DescribePermissionsResponse),
+    /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
+    SettleErasure(SettleErasureResponse),
 }
 
 impl Response {
@@ -3834,6 +3895,7 @@ impl Response {
             Response::CheckHistory(_) => Operation::CheckHistory,
             Response::ReportBackup(_) => Operation::ReportBackup,
             Response::DescribePermissions(_) => Operation::DescribePermissions,
+            Response::SettleErasure(_) => Operation::SettleErasure,
         }
     }
 
@@ -3883,6 +3945,7 @@ impl Response {
             Response::CheckHistory(body) => body.encode(out),
             Response::ReportBackup(body) => body.encode(out),
             Response::DescribePermissions(body) => body.encode(out),
+            Response::SettleErasure(body) => body.encode(out),
         }
     }
 
@@ -3943,6 +4006,9 @@ impl Response {
             Operation::ReportBackup => Response::ReportBackup(ReportBackupResponse::decode(body)?),
             Operation::DescribePermissions => {
                 Response::DescribePermissions(DescribePermissionsResponse::decode(body)?)
+            }
+            Operation::SettleErasure => {
+                Response::SettleErasure(SettleErasureResponse::decode(body)?)
             }
         })
     }

@@ -5,10 +5,11 @@
 use kimberlite_client::Error;
 pub use kimberlite_client::{
     ClockConfirmation, ClockStatus, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
-    EraseSubjectOptions, ErasureReceipt, EventRange, ExpireOptions, ExpireResult, HistoryReport,
-    IssueProofOptions, IssuedProof, MemberRemoval, PlaceHoldOptions, PlaceHoldResult, ProvenEvent,
-    ReleaseHoldResult, RemovalStatus, RemovalStatusOptions, SetPolicyOptions, SetPolicyResult,
-    SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint, verify_checkpoint, verify_proof,
+    EraseSubjectOptions, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions,
+    ExpireResult, HistoryReport, IssueProofOptions, IssuedProof, MemberRemoval, PlaceHoldOptions,
+    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalStatus, RemovalStatusOptions,
+    SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint,
+    verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -169,6 +170,21 @@ impl Client {
         self.as_core().removal_status(options, &self.options).await
     }
 
+    /// States that a request's calls have been repeated, where the database cannot tell. It clears
+    /// the blockers `interrupted` and `unknown`, erases nothing, and is audited.
+    ///
+    /// `reference`: The erasure's reference.
+    ///
+    /// `reason`: How you know that those calls need no more work. It is kept in `_audit`, so it
+    /// must not name the subject.
+    pub async fn settle_erasure(
+        &self,
+        reference: &str,
+        reason: &str,
+    ) -> Result<ErasureSettlement, Error> {
+        self.as_core().settle_erasure(reference, reason, &self.options).await
+    }
+
     /// Replaces the client's token once a server has accepted the new one; a rejection changes
     /// nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
     ///
@@ -304,6 +320,15 @@ mod blocking {
             options: &RemovalStatusOptions,
         ) -> Result<RemovalStatus, Error> {
             block_on(self.to_async().removal_status(options))
+        }
+
+        /// See [`crate::Client::settle_erasure`].
+        pub fn settle_erasure(
+            &self,
+            reference: &str,
+            reason: &str,
+        ) -> Result<ErasureSettlement, Error> {
+            block_on(self.to_async().settle_erasure(reference, reason))
         }
 
         /// See [`crate::Client::set_token`].

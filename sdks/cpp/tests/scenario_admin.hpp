@@ -29,6 +29,7 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"erase_stream", { "reference", "stream", "dry_run" }},
     {"expire", { "deleted_tenant", "dry_run" }},
     {"removal_status", { "reference", "compact" }},
+    {"settle_erasure", { "reference", "reason" }},
     {"set_token", { "token" }},
     {"clock_status", {  }},
     {"confirm_clock", { "date" }},
@@ -124,6 +125,13 @@ inline Json fields_of(const kimberlite::VerifiedCheckpoint &r) {
   fields.push_back(integer(r.size));
   fields.push_back(hex(r.root));
   fields.push_back(integer(r.witnesses));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::ErasureSettlement &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.calls));
+  fields.push_back(integer(r.kept));
   return fields;
 }
 
@@ -326,6 +334,12 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("compact")) options.compact = given.at("compact").get<bool>();
     const auto result = client.removal_status(options);
     return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" });
+  }
+  if (call == "settle_erasure") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.settle_erasure(given.at("reference").get<std::string>(), given.at("reason").get<std::string>(), options);
+    return named(fields_of(result), { "calls", "kept" });
   }
   if (call == "set_token") {
     kimberlite::CallOptions options;

@@ -305,6 +305,21 @@ class AdminOperations(Operations):
         result = await self.of(self.clients[client].removal_status(**given))
         return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept")
 
+    async def op_settle_erasure(
+        self,
+        reference: Json,
+        reason: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if reference is not None:
+            given["reference"] = plain(reference)
+        if reason is not None:
+            given["reason"] = plain(reason)
+        result = await self.of(self.clients[client].settle_erasure(**given))
+        return _named(result, "calls", "kept")
+
     async def op_set_token(
         self,
         token: Json,

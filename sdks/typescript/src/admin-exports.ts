@@ -20,6 +20,7 @@ export {
   type ProvenEvent,
   type IssuedProof,
   type VerifiedCheckpoint,
+  type ErasureSettlement,
   type ErasureReceipt,
   type ExpireResult,
   type MemberRemoval,

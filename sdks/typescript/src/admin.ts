@@ -479,6 +479,27 @@ function readVerifiedCheckpoint(r: RecordReader): VerifiedCheckpoint {
 }
 
 /**
+ * The result of settling an erasure request.
+ */
+export interface ErasureSettlement {
+  /**
+   * The number of calls that were settled.
+   */
+  readonly calls: number;
+  /**
+   * The number of the request's events that are known to be still readable.
+   */
+  readonly kept: number;
+}
+
+function readErasureSettlement(r: RecordReader): ErasureSettlement {
+  return withJson({
+    calls: r.number(),
+    kept: r.number(),
+  });
+}
+
+/**
  * The result of an erasure. Check whether any events were kept.
  */
 export interface ErasureReceipt {
@@ -517,8 +538,8 @@ export interface ErasureReceipt {
    */
   readonly keptRanges: readonly EventRange[];
   /**
-   * Whether a list omits ranges, for example because of the `removal_ranges` limit. The counts are
-   * complete.
+   * Whether a list may omit ranges: because of the `removal_ranges` limit, which does not affect
+   * the counts, or because the request has a blocker `interrupted` or `unknown`.
    */
   readonly truncated: boolean;
   /**
@@ -1094,6 +1115,26 @@ export abstract class AdminMethods extends CompatibilityMethods {
     }
     const result = await this[INVOKE]('removal_status', call, options);
     return readRemovalStatus(result);
+  }
+
+  /**
+   * States that a request's calls have been repeated, where the database cannot tell. It clears the
+   * blockers `interrupted` and `unknown`, erases nothing, and is audited.
+   * @param reference The erasure's reference.
+   * @param reason How you know that those calls need no more work. It is kept in `_audit`, so it
+   * must not name the subject.
+   */
+  async settleErasure(
+    reference: string,
+    reason: string,
+    options: CallOptions = {},
+  ): Promise<ErasureSettlement> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(19);
+    call.text('reference', reference);
+    call.text('reason', reason);
+    const result = await this[INVOKE]('settle_erasure', call, options);
+    return readErasureSettlement(result);
   }
 
   /**

@@ -27,15 +27,15 @@ pub(super) async fn describe(restored: &Catalogue, all: &[&Catalogue]) -> Backup
 
 /// Records the reports after the target, and then the source. `reapplied` is the original position
 /// of the newest removal after the target.
-pub(super) fn record(
+pub(crate) fn record(
     engine: &Engine,
     later: Vec<BackupState>,
-    source: BackupState,
+    source: Option<BackupState>,
     target: u64,
     reapplied: Option<u64>,
 ) -> Result<(), Error> {
     let Some(&tenant_id) = engine.tenant_ids().first() else { return Ok(()) };
-    // Only a database with removal records reports, so the original was one.
+    // Only a database with removal logs reports, so the original was one.
     if !later.is_empty() {
         engine.enable_removal();
     }
@@ -45,7 +45,7 @@ pub(super) fn record(
         _ => position.min(target),
     };
     let mut newest = BTreeMap::<String, BackupState>::new();
-    for mut report in later.into_iter().chain([source]) {
+    for mut report in later.into_iter().chain(source) {
         let known = newest.remove(&report.location).unwrap_or_default().generations;
         let known = BTreeMap::from_iter(known.iter().map(|g| (g.number, g.clean_through)));
         for BackupGeneration { number, position, clean_through } in &mut report.generations {

@@ -2,7 +2,7 @@
 
 mod fetcher;
 mod history;
-mod known_backups;
+pub(crate) mod known_backups;
 mod later_log;
 mod removals;
 mod staging;

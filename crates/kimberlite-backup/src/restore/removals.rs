@@ -255,7 +255,7 @@ impl LaterRemovals {
         }
         let (reports, newest) = (log.changes.backup_reports, self.records.last());
         let newest = newest.map(|record| record.position);
-        known_backups::record(engine, reports, log.source, report.position, newest)?;
+        known_backups::record(engine, reports, Some(log.source), report.position, newest)?;
         Ok(RestoreOutcome {
             report,
             reapplied,

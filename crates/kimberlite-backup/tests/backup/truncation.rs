@@ -46,6 +46,23 @@ fn truncated_removals_and_holds_are_reapplied() {
     }
 }
 
+/// A backup that was reported after the damage still has the remaining events.
+#[test]
+fn truncated_backup_reports_are_kept() {
+    let place = Place::new();
+    let (db, database) = (place.path("db"), Database::open(&place.path("db")));
+    let end = database.visit(&["ann"]);
+    database.append(2, 100).0.enable_removal();
+    place.back_up("db").unwrap();
+    database.0.resume_maintenance().unwrap();
+    drop(database);
+    damage_after(&db, end);
+    salvage(&place).unwrap();
+    Database::open(&db).erase("ann");
+    let sql = "SELECT count(*) FROM _erasures WHERE blocker = 'backup'";
+    assert_eq!(embedded(&db).query_as::<(i64,)>(sql, ()).unwrap(), [(1,)]);
+}
+
 /// Nothing changes if the record itself is damaged, or if the log would end among expired events.
 /// The advised repair from a backup works.
 #[test]

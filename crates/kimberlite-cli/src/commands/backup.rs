@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use indicatif::HumanBytes;
-use kimberlite::{Client, Error};
-use kimberlite_backup::{BackupOptions, BackupReport, RunReport, Source, Store, back_up, follow};
+use kimberlite::Error;
+use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
 use kimberlite_crypto::KeyRing;
 use tokio::sync::Notify;
 
 use super::generations;
 use super::restore::verify_backup;
 use crate::backup_keys::{BackupKeyOptions, encryption};
-use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::connect::ConnectionOptions;
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::signals::Signals;
@@ -94,7 +94,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let (connection, data_keys) = (&args.connection, data_keys.as_ref());
     let interval = Duration::from_millis(args.interval_ms);
     let options = BackupOptions { interval, ..BackupOptions::default() };
-    let work = async |mut source: Source| {
+    let is_read_only = connection.config()?.is_read_only();
+    let work = async |source: Source| {
+        let mut source = source.read_only(is_read_only).on_unreported(warn_of_unreported_run);
         if source.oldest_pending_removal_ns().await.map_err(failure)?.is_some() {
             note("warning: compaction is pending, and this server's release sends removed events");
             note("  upgrade it or run `kimberlite removals status --now`, then use --renew now");
@@ -106,10 +108,6 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         };
         let report = back_up(&mut source, &store, options, &mut show).await;
         progress::end(&bar);
-        // A failed run may have copied events too.
-        if let Some(unsent) = source.take_unsent_report() {
-            report_to_directory(&unsent, connection, signals).await?;
-        }
         let mut out = Output::stdout();
         out.line(&summary(&report.map_err(failure)?))?;
         out.flush()?;
@@ -131,30 +129,11 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if args.verify { verify_backup(&store, signals).await } else { Ok(()) }
 }
 
-/// Lets the erasure requests of an embedded database wait for this backup, or warns that they will
-/// not. Only an address with `allow_removal` permits writing to the directory.
-async fn report_to_directory(
-    report: &RunReport,
-    connection: &ConnectionOptions,
-    signals: &Signals,
-) -> CliResult<()> {
-    let config = connection.config()?;
-    let reason = match (config.allows_removal(), config.is_read_only()) {
-        (false, _) if !report.has_removals() => return Ok(()),
-        (false, false) => "the address lacks allow_removal=true".to_string(),
-        (_, true) => "the address is read-only".to_string(),
-        (true, false) => {
-            let send = async |client: Client| Ok(report.send(&client).await?);
-            match connection.with_client(DatabaseMode::MustExist, signals, send).await {
-                Err(Failure::Error { message, .. }) => message,
-                other => return other,
-            }
-        }
-    };
-    note(&format!("warning: the database has not recorded this run: {}", escape::text(&reason)));
+fn warn_of_unreported_run(error: &Error) {
+    let reason = escape::text(&error.detail);
+    note(&format!("warning: the database has not recorded this run: {reason}"));
     note("  an erasure request can show as complete while this backup contains its events");
-    note("  run the backup with allow_removal=true while no program has the directory open");
-    Ok(())
+    note("  to record it, run this backup through a server or with write access to the directory");
 }
 
 fn warn_of_postponed_renewal() {

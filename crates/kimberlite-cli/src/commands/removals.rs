@@ -64,6 +64,11 @@ enum Action {
     ///
     /// The exit code is 6 if a hold or retention period kept some of an erasure's events.
     Status(StatusArgs),
+    /// States that a request's calls have been repeated, where the database cannot tell
+    ///
+    /// Clears the blockers `interrupted` and `unknown`, so repeat those calls first. It erases
+    /// nothing, needs allow_removal, and is audited. The exit code is 6 if events are still kept.
+    Settle(SettleArgs),
     /// Stops listing the generations of a backup that you have deleted
     ///
     /// Needs the admin role on all tenants. It does not change the backup.
@@ -85,6 +90,19 @@ struct StatusArgs {
     /// Compacts immediately and waits for every member; needs allow_removal
     #[arg(long)]
     now: bool,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct SettleArgs {
+    /// The erasure's reference
+    reference: String,
+
+    /// How you know that no work is left. It is kept in _audit, so do not name the subject
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -129,11 +147,24 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
                 async |client: Client| signals.interruptible(forget(&client, location)).await;
             connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
+        Some(Action::Settle(args)) => {
+            let work = async |client: Client| signals.interruptible(settle(&client, args)).await;
+            args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+        }
         Some(Action::Status(args)) => {
             let work = async |client: Client| signals.interruptible(show(&client, args)).await;
             args.connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
     }
+}
+
+async fn settle(client: &Client, args: &SettleArgs) -> CliResult<()> {
+    let settled = client.settle_erasure(&args.reference, &args.reason).await?;
+    let mut out = Output::stdout();
+    out.line(&format!("settled calls: {}, kept: {}", settled.calls, settled.kept))?;
+    print_blockers(&mut out, client, &args.reference).await?;
+    out.flush()?;
+    check_kept(settled.kept)
 }
 
 async fn forget(client: &Client, location: &str) -> CliResult<()> {

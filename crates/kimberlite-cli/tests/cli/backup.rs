@@ -109,7 +109,8 @@ fn verification_and_restore_targets() {
     }
     let mut oldest = home.path("backup");
     while let Ok(children) = oldest.read_dir() {
-        oldest = children.map(|child| child.unwrap().path()).min().unwrap();
+        let paths = children.map(|child| child.unwrap().path());
+        oldest = paths.filter(|path| !path.ends_with("copy-id")).min().unwrap();
     }
     corrupt(&oldest, "first");
     failed(&home.run(&["backup", "backup", "--verify"]), 7, &["SHA-256"]);

@@ -168,6 +168,8 @@ fn protected_data_opens_and_stays_protected() {
             run(&home, "erase --subject patient/3 --reference request-82 --yes");
             assert_eq!(column(&home, "read charts", "data"), ["", "fracture", "", ""]);
             assert_eq!(home.run(&["removals", "status", "request-81"]).code, 6);
+            let settled = home.run(&["removals", "settle", "request-81", "--reason", "checked"]);
+            assert!(settled.out.starts_with("settled calls: 1, kept: 0"), "{settled:?}");
             assert_continued(&home);
             let origin = checkpoint.lines().next().unwrap();
             run(&home, "verify --signed-checkpoint checkpoint --public-key sign.pub");

@@ -89,7 +89,7 @@ fn blocking_backups(home: &Home) -> usize {
     succeeds(home, "removals open -f csv").matches(",backup,").count()
 }
 
-/// An embedded database knows its backups, even two at one path, or else the backup warns.
+/// An embedded database knows its backups, even two at one path.
 #[test]
 fn backups_of_a_directory_block_requests() {
     let home = embedded();
@@ -103,20 +103,41 @@ fn backups_of_a_directory_block_requests() {
     std::fs::remove_dir_all(home.path("old")).unwrap();
     succeeds(&home, "removals forget-backup ./old/bk/");
     assert_eq!(blocking_backups(&home), 1);
+}
 
-    let config = kimberlite::Config::new([format!("embedded:{}", home.path("db").display())]);
-    let _application = kimberlite::blocking::Client::connect(config).unwrap();
-    for line in ["backup bk", "backup bk --read-only", "backup bk --address embedded:db"] {
-        let result = home.run(&words(line));
-        assert!(result.code == 0 && result.err.contains("not recorded this run"), "{result:?}");
-    }
+/// A backup needs neither the lock nor `allow_removal` to report, and warns if it must not write.
+#[test]
+fn backups_of_an_open_directory_block_requests() {
+    let home = embedded();
+    let address = format!("embedded:{}?allow_removal=true", home.path("db").display());
+    let application =
+        kimberlite::blocking::Client::connect(kimberlite::Config::new([address])).unwrap();
+    assert_eq!(home.run(&words("backup bk --address embedded:db")).err, "");
+    let result = home.run(&words("backup unknown --read-only"));
+    assert!(result.code == 0 && result.err.contains("not recorded this run"), "{result:?}");
+    application.erase_subject("r1", "p7", &Default::default()).unwrap();
+    let blockers = application.query_as::<(String,)>("SELECT blocker FROM _erasures", ());
+    assert_eq!(blockers.unwrap(), [("backup".into(),)]);
+}
+
+/// A database that enables removal only later still waits for the backup that it came from.
+#[test]
+fn a_restore_without_removals_knows_its_source() {
+    let mut home = imported(Home { address: "embedded:db".into(), ..Home::new() });
+    succeeds(&home, "backup bk");
+    succeeds(&home, "restore bk new");
+    home.address = "embedded:new?allow_removal=true".into();
+    succeeds(&home, &format!("{ERASE} --yes"));
+    assert_eq!(blocking_backups(&home), 1);
+    succeeds(&home, "removals forget-backup bk");
+    assert_eq!(blocking_backups(&home), 0);
 }
 
 /// A restored database knows its source, even an unreported one, and the reports after its target.
 #[test]
 fn restores_know_the_backups() {
     let mut home = embedded();
-    let unreported = "backup source --address embedded:db";
+    let unreported = "backup source --read-only";
     let first = succeeds(&home, unreported);
     let position = first.split_whitespace().find_map(|word| word.parse::<u64>().ok()).unwrap();
     let erase = format!("{ERASE} --yes");

@@ -31,6 +31,7 @@ pub async fn invoke(
         18 => Box::pin(erase_stream(client, record, call)).await,
         10 => Box::pin(expire(client, record, call)).await,
         11 => Box::pin(removal_status(client, record, call)).await,
+        19 => Box::pin(settle_erasure(client, record, call)).await,
         12 => Box::pin(set_token(client, record, call)).await,
         13 => Box::pin(clock_status(client, record, call)).await,
         14 => Box::pin(confirm_clock(client, record, call)).await,
@@ -43,7 +44,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
     match number {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
-        _ if [6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 12, 13, 14].contains(&number) => {
+        _ if [6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14].contains(&number) => {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
         _ => {
@@ -246,6 +247,18 @@ async fn removal_status(
     result.to_record()
 }
 
+async fn settle_erasure(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["reference", "reason"])?;
+    let reference: String = given.required("reference")?;
+    let reason: String = given.required("reason")?;
+    let result = client.settle_erasure(&reference, &reason, call).await?;
+    result.to_record()
+}
+
 async fn set_token(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
     let given = Arguments::parse(record, &["token"])?;
     let token: String = given.required("token")?;
@@ -366,6 +379,12 @@ impl ToRecord for VerifiedCheckpoint {
             ("root", &self.root),
             ("witnesses", &self.witnesses),
         ])
+    }
+}
+
+impl ToRecord for ErasureSettlement {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("calls", &self.calls), ("kept", &self.kept)])
     }
 }
 

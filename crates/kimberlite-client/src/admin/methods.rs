@@ -271,6 +271,24 @@ impl Client {
         super::removal::removal_status(self, options, call).await
     }
 
+    /// States that a request's calls have been repeated, where the database cannot tell. It clears
+    /// the blockers `interrupted` and `unknown`, erases nothing, and is audited.
+    ///
+    /// `reference`: The erasure's reference.
+    ///
+    /// `reason`: How you know that those calls need no more work. It is kept in `_audit`, so it
+    /// must not name the subject.
+    pub async fn settle_erasure(
+        &self,
+        reference: &str,
+        reason: &str,
+        call: &CallOptions,
+    ) -> Result<ErasureSettlement, Error> {
+        reference.check("reference")?;
+        reason.check("reason")?;
+        super::removal::settle_erasure(self, reference, reason, call).await
+    }
+
     /// Replaces the client's token once a server has accepted the new one; a rejection changes
     /// nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
     ///
@@ -434,6 +452,16 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<RemovalStatus, Error> {
             block_on(self.to_async().removal_status(options, call))
+        }
+
+        /// See [`crate::Client::settle_erasure`].
+        pub fn settle_erasure(
+            &self,
+            reference: &str,
+            reason: &str,
+            call: &CallOptions,
+        ) -> Result<ErasureSettlement, Error> {
+            block_on(self.to_async().settle_erasure(reference, reason, call))
         }
 
         /// See [`crate::Client::set_token`].

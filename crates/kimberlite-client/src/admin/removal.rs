@@ -3,12 +3,13 @@
 use kimberlite_wire::{
     BackupState, CopyRemovalsRequest, EraseRequest, Error, ExpireRequest, MemberCompaction,
     OffsetRange, RemovalRecord, RemovalStatusRequest, ReportBackupRequest, Request, Response,
+    SettleErasureRequest,
 };
 
 use super::proofs::prove;
 use super::types::{
-    EraseOptions, ErasureReceipt, EventRange, ExpireOptions, ExpireResult, MemberRemoval,
-    RemovalStatus, RemovalStatusOptions,
+    EraseOptions, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
+    MemberRemoval, RemovalStatus, RemovalStatusOptions,
 };
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -81,6 +82,21 @@ pub(super) async fn erase(
         position: body.position,
         proof,
     })
+}
+
+pub(super) async fn settle_erasure(
+    client: &Client,
+    reference: &str,
+    reason: &str,
+    call: &CallOptions,
+) -> Result<ErasureSettlement, Error> {
+    let request = SettleErasureRequest { reference: reference.into(), reason: reason.into() };
+    match client.request(Request::SettleErasure(request), call).await? {
+        Response::SettleErasure(body) => {
+            Ok(ErasureSettlement { calls: body.calls, kept: body.kept })
+        }
+        other => Err(unexpected_response(&other)),
+    }
 }
 
 pub(super) async fn expire(

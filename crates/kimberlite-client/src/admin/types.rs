@@ -506,6 +506,16 @@ impl std::fmt::Debug for VerifiedCheckpoint {
     }
 }
 
+/// The result of settling an erasure request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ErasureSettlement {
+    /// The number of calls that were settled.
+    pub calls: u64,
+    /// The number of the request's events that are known to be still readable.
+    pub kept: u64,
+}
+
 /// The result of an erasure. Check whether any events were kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -528,8 +538,8 @@ pub struct ErasureReceipt {
     pub ranges: Vec<EventRange>,
     /// The protected events.
     pub kept_ranges: Vec<EventRange>,
-    /// Whether a list omits ranges, for example because of the `removal_ranges` limit. The counts
-    /// are complete.
+    /// Whether a list may omit ranges: because of the `removal_ranges` limit, which does not affect
+    /// the counts, or because the request has a blocker `interrupted` or `unknown`.
     pub truncated: bool,
     /// The position up to which events were searched.
     pub position: u64,

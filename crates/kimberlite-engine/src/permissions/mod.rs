@@ -43,7 +43,8 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
     let concerns_events = operation.has_events()
         || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
         || matches!(operation, Operation::Prove | Operation::FollowRetained | Operation::Erase)
-        || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader);
+        || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader)
+        || operation == Operation::SettleErasure;
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
     }

@@ -25,7 +25,7 @@ pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(
         }
         CreateTenant | DeleteTenant | ListTenants | ReadLog | CopyLog | CopyRemovals
         | ClusterStatus | ChangeCluster | SetPolicy | PlaceHold | ReleaseHold | Erase | Expire
-        | ReportBackup | RemovalStatus | ClockStatus | ConfirmClock => {
+        | ReportBackup | RemovalStatus | ClockStatus | ConfirmClock | SettleErasure => {
             (false, "an admin token without grants")
         }
     };

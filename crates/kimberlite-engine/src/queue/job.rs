@@ -135,6 +135,10 @@ pub(crate) struct RemovalBatch {
     pub(crate) records: Vec<LedgerRecord>,
     /// As in [`RemovalChange::Notes`]. They precede the records.
     pub(crate) notes: Vec<Command>,
+    /// Follows the records, so that it never survives a crash without them.
+    pub(crate) later_note: Option<Box<Command>>,
+    /// Whether to fail with VERSION_MISMATCH instead of omitting the notes.
+    pub(crate) needs_notes: bool,
     /// The approximate stored size of the records and notes.
     pub(crate) bytes: usize,
     pub(crate) audit_tenant_id: u64,

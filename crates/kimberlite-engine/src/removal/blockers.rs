@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Attribute, BackupState, Error};
 
-use super::counted::{SETTLING_PURPOSE, audit_record};
+use super::backup_report::known_backups;
 use super::members::MemberProgress;
 use super::removal_path::RemovalPath;
-use super::request::RequestState;
+use super::request::{RequestState, audit_record};
 use super::rules::Rules;
 use crate::clock::format_seconds;
 use crate::read::ReadPath;
@@ -25,7 +25,7 @@ impl ErasureSource for RemovalPath {
         let mut requests = Vec::from_iter(RequestState::load_all(reads, tenant_id)?);
         requests.sort_by_key(|(_, state)| state.first_position);
         let members = self.member_progress(requests.iter().map(|(_, state)| state.position))?;
-        let backups = reads.applied.catalogue().removals.backups.all().cloned().collect();
+        let backups = known_backups(self)?.0.all().cloned().collect();
         let rules = &self.rules(tenant_id);
         let mut holds = HashMap::<u64, HoldNames<'_>>::new();
         for (name, hold) in &rules.retention.holds {
@@ -84,20 +84,18 @@ enum Reason<'a> {
 impl Situation<'_> {
     fn blockers(&self, state: &RequestState) -> Result<Vec<Blocker>, Error> {
         let mut all = Vec::new();
-        for selection in &state.unfinished {
-            all.push(self.interrupted(selection)?);
+        for call in &state.unfinished {
+            all.push(self.interrupted(&call.selection)?);
         }
-        if all.is_empty() && state.is_interrupted() {
+        if state.has_unnoted_interruption() {
             all.push(self.interrupted(&Selection::default())?);
         }
         for (stream_id, kept) in &state.kept {
             all.extend(self.protections(&*self.stream(*stream_id)?, kept)?);
         }
-        if let events @ 1.. = state.counted.events() {
-            let detail = format!(
-                "a call recorded only how many events it kept; repeat that call, with the purpose \
-                 {SETTLING_PURPOSE:?} if they were removed in another way"
-            );
+        if let events @ 1.. = state.counted_events() {
+            let detail = "a call recorded only how many events it kept; repeat that call, then \
+                          run `kimberlite removals settle`";
             all.push(Blocker { events, ..Blocker::new("unknown", detail) });
         }
         let pending = self.members.iter().filter(|m| m.compacted_through < state.position);
@@ -123,7 +121,8 @@ impl Situation<'_> {
             0 => String::new(),
             stream_id => self.stream(stream_id)?.identity.name.clone(),
         };
-        let detail = "a call has not finished; repeat it with the same options";
+        let detail = "a call has not finished; repeat it with the same options, and run \
+                      `kimberlite removals settle` if this remains";
         Ok(Blocker { stream, ..Blocker::new("interrupted", detail) })
     }
 
@@ -176,7 +175,7 @@ impl Situation<'_> {
         let (index, newest) = (self.reads.loader.index(), self.rules.position);
         for BackupState { location, generations, .. } in &self.backups {
             for generation in generations {
-                let mut may_contain = generation.clean_through < state.earlier_expiry;
+                let mut may_contain = generation.clean_through < state.earlier_removal;
                 for (stream_id, (lowest, position)) in &state.removed {
                     if !may_contain && generation.clean_through < *position {
                         let end = generation.position.min(newest);

@@ -1,8 +1,8 @@
 //! The operation `erase`.
 //!
-//! Invariant: from a call's first note until its last batch, the notes list its next selected event
-//! as kept. They do not name the subject, so a call for another subject passes for the repeat of an
-//! interrupted one. That event then keeps the request open.
+//! Invariant: a call is noted before it searches, and stays unfinished until its closing record.
+//! Between batches, its note names a selected event that is still readable, by which
+//! [`take_over`] recognizes a repeat.
 
 use std::sync::Arc;
 
@@ -13,18 +13,21 @@ use kimberlite_wire::{
 };
 use serde_json::{Value, json};
 
-use super::counted::{AUDITED_RANGES, Repeat, SETTLING_PURPOSE};
 use super::erase_search::EraseSearch;
 use super::mentions::Mention;
 use super::removal_path::RemovalPath;
-use super::request::RequestState;
+use super::request::{AUDITED_RANGES, RequestState};
+use super::takeover::take_over;
 use super::task::Task;
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
 use crate::queue::Deadline;
 use crate::read::ReadPath;
 use crate::response::{EngineResponse, OperationResult};
-use crate::state::{Command, ErasureNote, OffsetSet, Selection, Stream, StreamNote, stream_names};
+use crate::state::{
+    CallProgress, Command, ErasureCall, ErasureNote, OffsetSet, Selection, Stream, StreamNote,
+    stream_names,
+};
 
 pub(crate) async fn erase(
     path: Arc<RemovalPath>,
@@ -35,9 +38,9 @@ pub(crate) async fn erase(
     let mut task = Task::new(path, caller, deadline);
     task.authorize(Operation::Erase)?;
     check(&request)?;
-    let mut earlier = None;
+    let (mut earlier, id) = (None, u64::from_le_bytes(random()?));
     let mut response = loop {
-        if let Some(response) = attempt(&mut task, &request, &mut earlier).await? {
+        if let Some(response) = attempt(&mut task, &request, id, &mut earlier).await? {
             break response;
         }
     };
@@ -74,6 +77,7 @@ fn check(request: &EraseRequest) -> Result<(), Error> {
 async fn attempt(
     task: &mut Task,
     request: &EraseRequest,
+    id: u64,
     earlier: &mut Option<u64>,
 ) -> Result<Option<EraseResponse>, Error> {
     let (tenant_id, reference) = (task.tenant_id, reference_hash(&request.reference));
@@ -83,49 +87,47 @@ async fn attempt(
         let (streams, offsets) = select(reads, tenant_id, &wanted, position)?;
         let only = streams.first().filter(|_| wanted.stream_id != 0);
         let genesis = only.map(|stream| stream.identity.genesis()).unwrap_or_default();
-        let note = first_note(&wanted, offsets.clone(), rules.time.now_ns)?;
+        let mut note = new_note(&wanted.reference, rules.time.now_ns)?;
+        let selection = Selection {
+            stream_id: wanted.stream_id,
+            prefix: stream_names::fold(&wanted.prefix),
+            has_subject: !wanted.subject.is_empty(),
+            offsets: offsets.clone(),
+        };
+        note.call = ErasureCall { id, selection, progress: CallProgress::Started };
         let search = EraseSearch::new(reference, (streams, &wanted.subject, offsets), rules);
-        let state = RequestState::load(reads, tenant_id, reference)?;
-        Ok((search.narrow(&reads.loader), state, note, genesis))
+        let mut state = RequestState::load(reads, tenant_id, reference)?;
+        let has_unnoted = state.has_unnoted_interruption();
+        take_over(reads, &mut state.unfinished, &mut note, &wanted.subject)?;
+        Ok((search, state, note, genesis, has_unnoted))
     });
-    let (search, state, note, genesis) = prepared.await?;
-    let erased_earlier = *earlier.get_or_insert(state.erased.events);
+    let (search, state, note, genesis, has_unnoted) = prepared.await?;
     let closing = Erase { reference, stream_id: request.stream_id, genesis, ..Erase::default() };
-    let repeat = (state.counted.events() > 0).then(|| Repeat {
-        position,
-        stream_id: request.stream_id,
-        prefix: note.selection.prefix.clone(),
-        subject: request.subject.clone(),
-        selected: Vec::new(),
-        is_attested: task.caller.origin().purpose == SETTLING_PURPOSE,
-    });
-    let mut call = EraseCall { task, request, state, note, closing, repeat, keeps_more: false };
+    let mut call = Attempt { task, request, state, note, closing, keeps_more: false };
+    if has_unnoted && earlier.is_none() {
+        call.note_unknown_call();
+    }
+    let erased_earlier = *earlier.get_or_insert(call.state.erased.events);
     match call.erase(search).await? {
         true => call.close(position, erased_earlier).await,
         false => Ok(None),
     }
 }
 
-fn first_note(
-    request: &EraseRequest,
-    offsets: OffsetSet,
-    started_ns: u64,
-) -> Result<ErasureNote, Error> {
-    let selection = Selection {
-        stream_id: request.stream_id,
-        prefix: stream_names::fold(&request.prefix),
-        has_subject: !request.subject.is_empty(),
-        offsets,
-    };
-    let reference = request.reference.clone();
-    let mut note = ErasureNote { reference, started_ns, selection, ..ErasureNote::default() };
-    getrandom::fill(&mut note.id_key)
+pub(super) fn new_note(reference: &str, started_ns: u64) -> Result<ErasureNote, Error> {
+    let reference = reference.to_string();
+    Ok(ErasureNote { reference, started_ns, id_key: random()?, ..ErasureNote::default() })
+}
+
+fn random<const N: usize>() -> Result<[u8; N], Error> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes)
         .map_err(|e| Error::new(ErrorCode::Internal, format!("no random bytes: {e}")))?;
-    Ok(note)
+    Ok(bytes)
 }
 
 /// One attempt of a call.
-struct EraseCall<'a> {
+struct Attempt<'a> {
     task: &'a mut Task,
     request: &'a EraseRequest,
     /// Includes what the call has found so far.
@@ -133,22 +135,27 @@ struct EraseCall<'a> {
     /// What all of its notes have in common.
     note: ErasureNote,
     closing: Erase,
-    /// Only if the request has counted events.
-    repeat: Option<Repeat>,
     /// Whether it has kept an event that no earlier call lists.
     keeps_more: bool,
 }
 
-impl EraseCall<'_> {
+impl Attempt<'_> {
+    /// Preserves an interruption that this call's closing record would hide.
+    fn note_unknown_call(&mut self) {
+        let offsets = std::iter::once(0..u64::MAX).collect();
+        let selection = Selection { has_subject: true, offsets, ..Selection::default() };
+        let unknown = ErasureCall { id: !self.note.call.id, selection, ..ErasureCall::default() };
+        self.task
+            .notes
+            .extend(self.command(ErasureNote { call: unknown.clone(), ..self.note.clone() }));
+        self.state.unfinished.push(unknown);
+    }
+
     /// Returns `false` if the search must restart.
-    async fn erase(&mut self, mut search: EraseSearch) -> Result<bool, Error> {
-        let mut first = None;
-        while first.is_none() && !search.is_done() {
-            let step = self.task.run(move |reads| Ok((search.seek(&reads.loader)?, search)));
-            (first, search) = step.await?;
-        }
-        self.add_note(Vec::from_iter(first));
+    async fn erase(&mut self, search: EraseSearch) -> Result<bool, Error> {
+        self.add_note(Vec::new());
         self.task.commit_notes().await?;
+        let mut search = self.task.run(move |reads| Ok(search.narrow(&reads.loader))).await?;
         let applied = &self.task.path.reads.applied;
         search.id_key = applied.catalogue().removals.notes.keys.get(&self.task.tenant_id).copied();
         self.note.id_key = search.id_key.unwrap_or(self.note.id_key);
@@ -158,16 +165,19 @@ impl EraseCall<'_> {
             let step = self.task.run(move |reads| Ok((search.step(&reads.loader)?, search)));
             let (records, rest) = step.await?;
             search = rest;
-            if let Some(repeat) = &mut self.repeat {
-                repeat.add(&records, &search.notes);
-            }
-            if let Some(next) = records.first() {
-                if !self.commit(pending, Some(next)).await? {
+            if let Some(Erase { stream_id, ranges, .. }) = records.first() {
+                ranges.iter().take(1).for_each(|r| self.note_progress(*stream_id, r.first_offset));
+                if !self.commit(std::mem::replace(&mut pending, records)).await? {
                     return Ok(false);
                 }
-                pending = records;
             }
             let mut found = std::mem::take(&mut search.notes);
+            if self.note.call.progress == CallProgress::Started
+                && let Some(stream) = found.first()
+                && let Some(kept) = stream.kept.ranges().next()
+            {
+                self.note_progress(stream.stream_id, kept.start);
+            }
             let kept = found.iter().flat_map(|stream| stream.kept.ranges());
             self.closing.survivors += kept.map(|range| range.end - range.start).sum::<u64>();
             found.retain(|stream| {
@@ -179,26 +189,37 @@ impl EraseCall<'_> {
                 self.add_note(found);
             }
         }
-        self.commit(pending, None).await
+        self.note.call.progress = CallProgress::Searched;
+        if pending.is_empty() {
+            self.add_note(Vec::new());
+            self.task.commit_notes().await?;
+        } else {
+            self.task.later_note = self.command(self.note.clone());
+        }
+        self.commit(pending).await
+    }
+
+    fn command(&self, note: ErasureNote) -> Option<Command> {
+        let tenant_id = self.task.tenant_id;
+        (!self.request.dry_run).then_some(Command::NoteErasure { tenant_id, note })
     }
 
     fn add_note(&mut self, streams: Vec<StreamNote>) {
-        if !self.request.dry_run {
-            let note = ErasureNote { streams, ..self.note.clone() };
-            self.task.notes.push(Command::NoteErasure { tenant_id: self.task.tenant_id, note });
-        }
+        self.task.notes.extend(self.command(ErasureNote { streams, ..self.note.clone() }));
     }
 
-    /// Commits a batch, and notes the start of the next one as kept.
-    async fn commit(&mut self, records: Vec<Erase>, next: Option<&Erase>) -> Result<bool, Error> {
+    /// Also lists the event as kept, so that no settlement can hide it.
+    fn note_progress(&mut self, stream_id: u64, offset: u64) {
+        self.note.call.progress = CallProgress::At { stream_id, offset };
+        let kept = std::iter::once(offset..offset + 1).collect();
+        self.add_note(vec![StreamNote { stream_id, kept, ids: Vec::new() }]);
+    }
+
+    async fn commit(&mut self, records: Vec<Erase>) -> Result<bool, Error> {
         let before = self.state.erased.events;
         records.iter().for_each(|record| self.state.add(record));
         if records.is_empty() || self.request.dry_run {
             return Ok(true);
-        }
-        if let Some(Erase { stream_id, ranges, .. }) = next {
-            let kept = ranges.iter().take(1).map(|r| r.first_offset..r.end_offset).collect();
-            self.add_note(vec![StreamNote { stream_id: *stream_id, kept, ids: Vec::new() }]);
         }
         let (name, events) = (&self.request.reference, self.state.erased.events - before);
         let audit = json!({ "event": "events_erased", "reference": name, "events": events });
@@ -221,25 +242,18 @@ impl EraseCall<'_> {
         erased_earlier: u64,
     ) -> Result<Option<EraseResponse>, Error> {
         let (tenant_id, mention) = (self.task.tenant_id, Mention::new(&self.request.subject));
-        let (mut state, repeat) = (std::mem::take(&mut self.state), self.repeat.take());
-        let counted = self.task.run(move |reads| {
-            let settled = repeat.map(|call| state.counted.settle(reads, &call)).transpose()?;
-            Ok((state, settled, mention.count_names(reads, tenant_id)?, mention))
-        });
-        let (mut state, settled, names, mention) = counted.await?;
+        let counted =
+            self.task.run(move |reads| Ok((mention.count_names(reads, tenant_id)?, mention)));
+        let ((names, mention), mut state) = (counted.await?, std::mem::take(&mut self.state));
         let audit_records = state.audit_records.max(self.count_audit_records(&mention).await?);
-        // A new record makes the request wait for the compaction of settled events.
-        self.note.settled = settled.unwrap_or_default();
-        let is_news = self.keeps_more || !self.note.settled.is_empty();
-        let closes =
-            !self.request.dry_run && (is_news || state.needs_closing(self.task, &self.closing));
-        self.note.is_finished = true;
+        let closes = !self.request.dry_run
+            && (self.keeps_more || state.needs_closing(self.task, &self.closing));
+        self.note.call.progress = CallProgress::Finished;
         self.note.closing_kept = if closes { self.closing.survivors } else { 0 };
         self.note.audit_records = audit_records;
         self.add_note(Vec::new());
-        let EraseCall { task, request, note, closing, .. } = self;
+        let Attempt { task, request, closing, .. } = self;
         state.add(&closing);
-        state.unfinished.retain(|other| !note.selection.covers(other));
         let (kept, is_interrupted) = (state.kept_events(), state.is_interrupted());
         let response = EraseResponse {
             erased: state.erased.events,
@@ -248,7 +262,7 @@ impl EraseCall<'_> {
             shared: state.shared,
             unsalted: state.unsalted,
             audit_records,
-            truncated: state.erased.is_truncated || kept.is_truncated,
+            truncated: state.erased.is_truncated || kept.is_truncated || is_interrupted,
             ranges: state.erased.ranges,
             kept_ranges: kept.ranges,
             position,

@@ -39,8 +39,6 @@ pub(super) struct EraseSearch {
     /// Where the search of the first stream continues.
     next_offset: u64,
     cost: usize,
-    /// Whether a step stops at the first selected event, which it puts in the notes.
-    is_seeking: bool,
     /// In a restore, blocks may be redacted already. These are the body hashes in their records.
     pub(super) restored_hashes: Option<Arc<HashSet<Hash>>>,
     /// Without it, event ids are not collected.
@@ -65,7 +63,6 @@ impl EraseSearch {
             streams: streams.into(),
             next_offset: 0,
             cost: 0,
-            is_seeking: false,
             restored_hashes: None,
             id_key: None,
             notes: Vec::new(),
@@ -98,19 +95,6 @@ impl EraseSearch {
 
     pub(super) fn is_done(&self) -> bool {
         self.streams.is_empty()
-    }
-
-    /// Takes a step toward the first selected event, and returns it as kept once it is found. The
-    /// next step then starts with that event.
-    pub(super) fn seek(&mut self, loader: &BlockLoader) -> Result<Option<StreamNote>, Error> {
-        self.is_seeking = true;
-        self.step(loader)?;
-        self.is_seeking = false;
-        let found = self.notes.pop();
-        if let Some(first) = found.as_ref().and_then(|note| note.kept.ranges().next()) {
-            self.next_offset = first.start;
-        }
-        Ok(found)
     }
 
     /// The next records, possibly none.
@@ -190,11 +174,6 @@ impl EraseSearch {
             }
             let is_selected = self.offsets.contains(offset)
                 && (self.subject.is_empty() || self.subject.as_bytes() == subject);
-            if is_selected && self.is_seeking {
-                self.note(stream_id).kept.insert(offset..offset + 1);
-                self.cost = STEP_COST;
-                return Ok(());
-            }
             if !is_selected || is_kept || self.rules.is_held(stream, subject) {
                 survivors += 1;
                 if is_selected {

@@ -1,4 +1,5 @@
-//! The thread `kimberlite-removal`, which runs the daily expiry and requests compaction in time.
+//! The thread `kimberlite-removal`, which runs the daily expiry, requests compaction in time, and
+//! logs the reports that backups have left.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -6,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::backup_report::log_report_files;
 use super::expire::{expire_automatically, expire_due};
-use super::removal_path::{RemovalPath, RemovalSettings, ledgers_after};
+use super::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
 use crate::clock::{HOUR_NS, MINUTE_NS};
 use crate::panics::guarded;
 use crate::read::visit_removals;
@@ -32,8 +34,13 @@ pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> R
     }
     let ((stop, stopped), weak) = (mpsc::channel(), Arc::downgrade(path));
     let next_check_ns = path.clock.monotonic_ns() + MINUTE_NS;
-    let mut schedule =
-        Schedule { next_check_ns, last_pass_ns: None, has_warned: false, seen: (0, 0) };
+    let mut schedule = Schedule {
+        next_check_ns,
+        next_reports_ns: 0,
+        last_pass_ns: None,
+        has_warned: false,
+        seen: (0, 0),
+    };
     let maintain = move || {
         while stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout)
             && let Some(path) = weak.upgrade()
@@ -51,6 +58,7 @@ pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> R
 struct Schedule {
     /// On the monotonic clock.
     next_check_ns: u64,
+    next_reports_ns: u64,
     /// The time by which the last complete pass expired events.
     last_pass_ns: Option<u64>,
     /// Whether the clock's current problem has been logged.
@@ -82,6 +90,10 @@ impl Schedule {
             tracing::warn!("{warning}");
         }
         let now_ns = path.clock.monotonic_ns();
+        if now_ns >= self.next_reports_ns {
+            self.next_reports_ns = now_ns + MINUTE_NS;
+            log_reports(path);
+        }
         if now_ns >= self.next_check_ns {
             self.next_check_ns = now_ns
                 + match self.expire_daily(path) {
@@ -115,9 +127,20 @@ pub(crate) fn finish_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
     expired
 }
 
-/// Makes up for a previous process that did not close the database.
+/// A failure loses nothing, because the files stay in effect.
+fn log_reports(path: &Arc<RemovalPath>) {
+    if let Err(error) = guarded(|| block_on(log_report_files(path))) {
+        tracing::debug!(%error, "the reports of backups stay in their files");
+    }
+}
+
+/// Logs backup reports, and makes up for a previous process that did not close the database.
 pub(crate) fn resume_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
-    if !may_maintain(path) || !path.is_abandoned.swap(false, Ordering::Relaxed) {
+    if !may_maintain(path) {
+        return Ok(());
+    }
+    log_reports(path);
+    if !path.is_abandoned.swap(false, Ordering::Relaxed) {
         return Ok(());
     }
     let expired = guarded(|| block_on(expire_due(path.clone(), HOUR_NS)));
@@ -134,7 +157,8 @@ pub(crate) fn resume_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
 
 fn may_maintain(path: &RemovalPath) -> bool {
     // A call that nobody polls would never give up its turn.
-    let is_idle = lock(&path.turns).values().all(|turn| turn.try_lock().is_ok());
+    let is_idle =
+        lock(&path.turns).iter().all(|(key, turn)| *key == REPORTS_TURN || turn.try_lock().is_ok());
     is_idle && path.owns_log() && path.reads.applied.is_removal_enabled()
 }
 

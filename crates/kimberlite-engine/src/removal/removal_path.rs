@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
-use kimberlite_log::{Compactor, EncryptedDisk, LogReader, Removal, Removals, StreamRemovals};
+use kimberlite_log::{
+    Compactor, Disk, EncryptedDisk, LogReader, Removal, Removals, StreamRemovals,
+};
 use kimberlite_proof::LedgerRecord;
 use kimberlite_wire::{Error, MemberCompaction, Operation};
 
@@ -14,10 +16,14 @@ use crate::blocks::BlockLoader;
 use crate::clock::{ClockReading, ClockTrust, CommitClock, MONTHLY_GAP_NS};
 use crate::commit::WritePath;
 use crate::ledger::LedgerPath;
+use crate::options::EngineOptions;
 use crate::read::{ReadPath, visit_removals};
 use crate::state::{AppliedState, Ledger};
 use crate::sync::{AtomicBool, AtomicU64, Mutex, Ordering, lock};
 use crate::wait::block_on;
+
+/// The key of [`RemovalPath::turns`] for backup reports. No tenant has this id.
+pub(super) const REPORTS_TURN: u64 = 0;
 
 /// Whether an engine removes events, and how it compacts its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +70,8 @@ pub(crate) struct RemovalPath {
     pub(super) writes: Arc<WritePath>,
     pub(super) ledgers: Arc<LedgerPath>,
     pub(super) log: LogReader,
+    /// Has the report files of backups.
+    pub(super) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<CommitClock>,
     pub(crate) compactor: Arc<Compactor>,
     /// Set on the members of a cluster.
@@ -83,7 +91,12 @@ pub(crate) struct RemovalPath {
 }
 
 impl RemovalPath {
-    pub(crate) fn new(ledgers: &Arc<LedgerPath>, log: LogReader, clock: Arc<CommitClock>) -> Self {
+    pub(crate) fn new(
+        ledgers: &Arc<LedgerPath>,
+        log: LogReader,
+        clock: Arc<CommitClock>,
+        options: &EngineOptions,
+    ) -> Self {
         let (reads, writes) = (ledgers.reads.clone(), ledgers.writes.clone());
         let removals =
             AppliedRemovals { applied: reads.applied.clone(), loader: reads.loader.clone() };
@@ -93,6 +106,7 @@ impl RemovalPath {
             writes,
             ledgers: ledgers.clone(),
             log,
+            disk: options.storage.disk(),
             clock,
             survey: OnceLock::new(),
             configured: Mutex::default(),

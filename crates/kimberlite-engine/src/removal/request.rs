@@ -5,13 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_proof::{Erase, Hash, LedgerRecord};
-use kimberlite_wire::Error;
+use kimberlite_proof::{Erase, Hash, LedgerRecord, reference_hash};
+use kimberlite_wire::{Error, Place};
+use serde_json::Value;
 
-use super::counted::{Closing, CountedEvents, Repeat, audit_record, kept_ranges};
 use super::task::{Tally, Task};
 use crate::read::{ReadPath, visit_removals};
-use crate::state::{Ledger, ListedCount, OffsetSet, RequestNotes, Selection, stream_names};
+use crate::state::{ErasureCall, Ledger, ListedCount, OffsetSet, RequestNotes, parse_block};
+
+/// How many ranges the closing audit record lists. The ledger has all of them.
+pub(super) const AUDITED_RANGES: usize = 1_024;
+
+/// A closing record.
+#[derive(Clone, Copy)]
+pub(super) struct Closing {
+    pub(super) position: u64,
+    stream_id: u64,
+    kept: u64,
+}
 
 #[derive(Default)]
 pub(super) struct RequestState {
@@ -27,16 +38,17 @@ pub(super) struct RequestState {
     pub(super) audit_records: u64,
     /// By stream, the events that any call selected and that are still readable.
     pub(super) kept: BTreeMap<u64, OffsetSet>,
-    /// The kept events of calls without notes.
-    pub(super) counted: CountedEvents,
+    /// The calls whose kept events no note lists: those made before every member supported notes,
+    /// or whose notes a restore could not read. Only an operator can settle them.
+    pub(super) counted: Vec<Closing>,
     /// Compaction up to this position deletes everything that was removed for the request.
     pub(super) position: u64,
     /// By stream, the lowest removed offset and the position of the newest removal.
     pub(super) removed: BTreeMap<u64, (u64, u64)>,
-    /// The newest expiry before its last call, which could not search those events. Only
-    /// [`RequestState::load_all`] sets it.
-    pub(super) earlier_expiry: u64,
-    pub(super) unfinished: Vec<Selection>,
+    /// The newest expiry or other request's erasure before its last call, which could not search
+    /// those events. Only [`RequestState::load_all`] sets it.
+    pub(super) earlier_removal: u64,
+    pub(super) unfinished: Vec<ErasureCall>,
     /// The streams with records that no closing record has followed.
     unclosed: BTreeSet<u64>,
     closings: Vec<Closing>,
@@ -50,6 +62,17 @@ type Requests = BTreeMap<Hash, RequestState>;
 impl RequestState {
     pub(super) fn load(reads: &ReadPath, tenant_id: u64, reference: Hash) -> Result<Self, Error> {
         Ok(fold(reads, tenant_id, Some(reference))?.remove(&reference).unwrap_or_default())
+    }
+
+    /// INVALID_ARGUMENT if there is no such request.
+    pub(super) fn find(reads: &ReadPath, tenant_id: u64, reference: &str) -> Result<Self, Error> {
+        let state = RequestState::load(reads, tenant_id, reference_hash(reference))?;
+        if state.first_position == 0 {
+            return Err(Error::invalid(format!(
+                "reference is {reference:?}, but tenant {tenant_id} has no such erasure"
+            )));
+        }
+        Ok(state)
     }
 
     pub(super) fn load_all(reads: &ReadPath, tenant_id: u64) -> Result<Requests, Error> {
@@ -85,19 +108,16 @@ impl RequestState {
                 None => {}
             }
         }
-        for closing @ Closing { position, stream_id, kept } in calls.into_iter().rev() {
+        for closing @ Closing { position, kept, .. } in calls.into_iter().rev() {
             let record = audit_record(reads, tenant_id, position)?;
             let mentions = record["audit_records"].as_u64().unwrap_or(0);
             self.audit_records = self.audit_records.max(mentions);
-            let prefix = stream_names::fold(record["scope"]["prefix"].as_str().unwrap_or(""));
-            let call = Repeat { position, stream_id, prefix, ..Repeat::default() };
-            self.counted.settle(reads, &call)?;
             if let Some(ranges) = kept_ranges(&record) {
                 for [stream_id, first, end] in ranges {
                     self.kept.entry(stream_id).or_default().insert(first..end);
                 }
             } else if kept > 0 && !self.settled.contains(&position) {
-                self.counted.add(closing, call.prefix);
+                self.counted.push(closing);
             }
         }
         Ok(())
@@ -143,9 +163,23 @@ impl RequestState {
         self.position = self.position.max(position);
     }
 
+    pub(super) fn counted_events(&self) -> u64 {
+        self.counted.iter().map(|closing| closing.kept).sum()
+    }
+
+    /// The number of calls that may have left events which `kept` does not list.
+    pub(super) fn unsettled_calls(&self) -> usize {
+        self.counted.len() + self.unfinished.len() + usize::from(self.has_unnoted_interruption())
+    }
+
+    /// Whether only the ledger shows that a call was interrupted.
+    pub(super) fn has_unnoted_interruption(&self) -> bool {
+        self.unfinished.is_empty() && !self.unclosed.is_empty()
+    }
+
     /// All kept events. The ranges omit those that are only counted.
     pub(super) fn kept_events(&self) -> Tally {
-        let events = self.counted.events();
+        let events = self.counted_events();
         let mut tally = Tally { events, is_truncated: events > 0, ..Tally::default() };
         for (stream_id, kept) in &self.kept {
             kept.ranges().for_each(|range| tally.add(*stream_id, range.start, range.end));
@@ -153,7 +187,7 @@ impl RequestState {
         tally
     }
 
-    /// Whether a call is running, or was interrupted and has not been repeated.
+    /// Whether a call is running, or was interrupted and is not known to have been repeated.
     pub(super) fn is_interrupted(&self) -> bool {
         !self.unfinished.is_empty() || !self.unclosed.is_empty()
     }
@@ -184,7 +218,7 @@ fn fold(reads: &ReadPath, tenant_id: u64, only: Option<Hash>) -> Result<Requests
     let mut requests: Requests =
         notes.into_iter().map(|(hash, notes)| (hash, RequestState::from_notes(notes))).collect();
     let Some(ledger) = ledger else { return Ok(requests) };
-    let mut last_expiry = 0;
+    let (mut last_expiry, mut last_erasure) = (0, 0);
     visit_removals(&reads.loader, &ledger, 0..end, only, |removal| {
         let (position, LedgerRecord::Erase(record)) = (removal.position, &removal.record) else {
             last_expiry = removal.position;
@@ -195,15 +229,19 @@ fn fold(reads: &ReadPath, tenant_id: u64, only: Option<Hash>) -> Result<Requests
             (state.first_position, state.started_ns) = (position, removal.timestamp_ns);
         }
         state.add(record);
-        (state.position, state.earlier_expiry) = (position, last_expiry);
+        let by_others = if last_erasure > state.position { last_erasure } else { 0 };
+        state.earlier_removal = state.earlier_removal.max(by_others).max(last_expiry);
+        if !record.is_closing() {
+            last_erasure = position;
+        }
+        state.position = position;
         match record.ranges.first() {
             Some(first) => state.note_removal(stream_id, first.first_offset, position),
             None => state.closings.push(Closing { position, stream_id, kept: record.survivors }),
         }
         true
     })?;
-    for (reference, state) in &mut requests {
-        state.counted = CountedEvents::new(tenant_id, *reference);
+    for state in requests.values_mut() {
         state.add_unnoted_calls(reads, tenant_id)?;
     }
     release_removed(reads, &ledger, end, &mut requests)?;
@@ -239,4 +277,27 @@ fn release_removed(
         }
         true
     })
+}
+
+/// The kept ranges in a closing audit record, if it lists all of them.
+fn kept_ranges(record: &Value) -> Option<Vec<[u64; 3]>> {
+    let ranges: Vec<[u64; 3]> = serde_json::from_value(record["kept_ranges"].clone()).ok()?;
+    (ranges.len() < AUDITED_RANGES).then_some(ranges)
+}
+
+/// The audit record that was committed with the removal at a position; null if it has expired.
+pub(super) fn audit_record(
+    reads: &ReadPath,
+    tenant_id: u64,
+    position: u64,
+) -> Result<Value, Error> {
+    let (trail, loader) = (reads.applied.catalogue().audit(tenant_id)?.clone(), &reads.loader);
+    let offset = trail.offset_at(loader.index(), Place::before(position))?;
+    if !(trail.first_offset()..trail.head().0).contains(&offset) {
+        return Ok(Value::Null);
+    }
+    let blocks = loader.find_blocks(&trail, &mut None, offset..offset + 1, 0)?;
+    let bytes = loader.load_checked(&trail, &blocks)?;
+    let record = parse_block(&bytes)?.events().next();
+    Ok(record.and_then(|record| serde_json::from_slice(record).ok()).unwrap_or_default())
 }

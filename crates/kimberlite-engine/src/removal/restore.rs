@@ -123,7 +123,7 @@ pub(crate) async fn reapply(
 #[derive(Default)]
 struct KeptEvents {
     by_stream: HashMap<u64, OffsetSet>,
-    /// Whether some are only counted, so that any expiry may cover them.
+    /// Whether some are not listed, so that any expiry may cover them.
     has_unlisted: bool,
 }
 
@@ -131,7 +131,7 @@ impl KeptEvents {
     fn load(reads: &ReadPath, tenant_id: u64) -> Result<KeptEvents, Error> {
         let mut kept = KeptEvents::default();
         for request in RequestState::load_all(reads, tenant_id)?.values() {
-            kept.has_unlisted |= request.counted.events() > 0;
+            kept.has_unlisted |= request.unsettled_calls() > 0;
             for (stream_id, offsets) in &request.kept {
                 let all = kept.by_stream.entry(*stream_id).or_default();
                 offsets.ranges().for_each(|range| all.insert(range));

@@ -7,7 +7,7 @@ use kimberlite_wire::Error;
 
 use super::removal_path::RemovalPath;
 use super::task::Task;
-use crate::state::{Catalogue, Command, ErasureNote};
+use crate::state::{CallProgress, Catalogue, Command, ErasureCall, ErasureNote};
 
 pub(super) fn is_erasure_note(entry: &LogEntry) -> bool {
     entry.draft.kind == EntryKind::Command && Command::is_erasure_note(&entry.draft.command)
@@ -44,10 +44,17 @@ fn restrict(note: &mut ErasureNote, catalogue: &Catalogue, tenant_id: u64) {
         stream.ids.iter_mut().for_each(|id| id.offset = id.offset.min(end));
         true
     });
-    let selection = &mut note.selection;
+    let ErasureCall { selection, progress, .. } = &mut note.call;
+    if let CallProgress::At { stream_id, offset } = *progress
+        && end_of(stream_id).is_none_or(|end| offset >= end)
+    {
+        *progress = CallProgress::Started;
+    }
     let end = end_of(selection.stream_id);
     if selection.is_by_offset() {
         selection.offsets.remove(end.unwrap_or(0)..u64::MAX);
     }
-    note.is_finished |= selection.offsets.is_empty() || (selection.stream_id != 0 && end.is_none());
+    if selection.offsets.is_empty() || (selection.stream_id != 0 && end.is_none()) {
+        *progress = CallProgress::Finished;
+    }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use kimberlite_proof::reference_hash;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{Error, Operation, RemovalStatusRequest, RemovalStatusResponse, Response};
 
+use super::backup_report::known_backups;
 use super::removal_path::RemovalPath;
 use super::request::RequestState;
 use super::task::Task;
@@ -27,28 +27,31 @@ pub(crate) async fn removal_status(
     }
     let (tenant_id, mut position) = (caller.tenant_id(), path.last_removal());
     let (mut erased, mut kept) = (0, 0);
+    let mut task = Task::new(path.clone(), caller, deadline);
     if !reference.is_empty() {
         check_name("reference", &reference)?;
-        let (mut task, hash) =
-            (Task::new(path.clone(), caller, deadline), reference_hash(&reference));
-        let state = task.run(move |reads| RequestState::load(reads, tenant_id, hash)).await?;
-        if state.first_position == 0 || state.is_interrupted() {
-            return Err(Error::invalid(match state.first_position {
-                0 => format!(
-                    "reference is {reference:?}, but tenant {tenant_id} has no such erasure"
-                ),
-                _ => format!("the erasure {reference:?} has not finished; repeat the erase call"),
-            }));
+        let name = reference.clone();
+        let state = task.run(move |reads| RequestState::find(reads, tenant_id, &name)).await?;
+        if state.is_interrupted() {
+            return Err(Error::invalid(format!(
+                "a call of the erasure {reference:?} has not finished; repeat it with the same \
+                 options, and if this error remains, call settle_erasure or run `kimberlite \
+                 removals settle`"
+            )));
         }
         (position, erased, kept) =
             (state.position, state.erased.events, state.kept_events().events);
     }
     let members = vec![path.compaction_status(position, compact)];
     let is_expiry_suspended = path.suspension(tenant_id).is_some();
-    let catalogue = path.reads.applied.catalogue();
-    let reported = catalogue.removals.backups.all().map(|backup| backup.last_removal);
+    let logged = path.reads.applied.catalogue().removals.backups.last_removal();
     // A backup program without `report_backup` is known only to the member that it reads from.
-    let backed_up = reported.chain(backup.map(|backup| backup.position)).max();
+    let mut backed_up = logged.max(backup.map(|backup| backup.position));
+    if backed_up.unwrap_or(0) < position {
+        // The status is most useful when the disk is failing, so an error only means "no".
+        let known = task.run(move |_| known_backups(&path)).await;
+        backed_up = known.ok().and_then(|(known, _)| known.last_removal());
+    }
     Ok(EngineResponse::new(Response::RemovalStatus(RemovalStatusResponse {
         members,
         is_backed_up: backed_up >= Some(position),

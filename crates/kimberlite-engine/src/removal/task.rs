@@ -42,6 +42,10 @@ pub(super) struct Task {
     turn: Option<OwnedMutexGuard<()>>,
     /// Commands for the next commit.
     pub(super) notes: Vec<Command>,
+    /// See [`RemovalBatch::later_note`].
+    pub(super) later_note: Option<Command>,
+    /// See [`RemovalBatch::needs_notes`].
+    pub(super) needs_notes: bool,
 }
 
 impl Task {
@@ -58,6 +62,8 @@ impl Task {
             is_automatic: false,
             turn: None,
             notes: Vec::new(),
+            later_note: None,
+            needs_notes: false,
         }
     }
 
@@ -88,13 +94,19 @@ impl Task {
         self.deadline.bound(ACTIVITY, done).await
     }
 
-    /// Starts or restarts a search, as of a new entry.
-    pub(super) async fn begin(&mut self) -> Result<Rules, Error> {
+    /// Waits for the other tasks with this key of [`RemovalPath::turns`].
+    pub(super) async fn take_turn(&mut self, key: u64) -> Result<(), Error> {
         if self.turn.is_none() {
-            let turn = lock(&self.path.turns).entry(self.tenant_id).or_default().clone();
+            let turn = lock(&self.path.turns).entry(key).or_default().clone();
             let turn = async { Ok(turn.lock_owned().await) };
             self.turn = Some(self.deadline.bound("waiting for another removal", turn).await?);
         }
+        Ok(())
+    }
+
+    /// Starts or restarts a search, as of a new entry.
+    pub(super) async fn begin(&mut self) -> Result<Rules, Error> {
+        self.take_turn(self.tenant_id).await?;
         let begun = self.commit(RemovalChange::Begin).await?.unwrap_or_default();
         self.valid_at = begun.position;
         let clock = self.path.read_clock();
@@ -118,12 +130,15 @@ impl Task {
         let is_validated = !records.is_empty();
         let notes = std::mem::take(&mut self.notes);
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
+        let note_sizes = notes.iter().chain(&self.later_note).map(|note| note.encode().len());
         let batch = RemovalBatch {
             valid_at: self.valid_at,
             time_ns: self.time_ns,
             is_automatic: self.is_automatic,
             unchanged,
-            bytes: sizes.chain(notes.iter().map(|note| note.encode().len())).sum(),
+            bytes: sizes.chain(note_sizes).sum(),
+            later_note: self.later_note.take().map(Box::new),
+            needs_notes: self.needs_notes,
             notes,
             records,
             audit_tenant_id: self.caller.tenant_id(),

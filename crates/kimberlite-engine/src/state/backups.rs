@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kimberlite_wire::{BackupState, Error};
 
 /// By location. A backup without generations has been forgotten.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Backups(pub(super) BTreeMap<String, BackupState>);
 
 impl Backups {
@@ -16,6 +16,11 @@ impl Backups {
 
     pub(crate) fn get(&self, location: &str) -> Option<&BackupState> {
         self.0.get(location).filter(|backup| !backup.generations.is_empty())
+    }
+
+    /// The newest removal whose records any backup has.
+    pub(crate) fn last_removal(&self) -> Option<u64> {
+        self.all().map(|backup| backup.last_removal).max()
     }
 
     /// The known location that a user means. A directory's `#ID` is optional if it is unique.
@@ -40,6 +45,14 @@ impl Backups {
             generation.clean_through = generation.clean_through.max(*earlier.unwrap_or(&0));
         }
         report
+    }
+
+    /// Adds a report that may be older than the known one, so it cannot delete later generations.
+    pub(crate) fn add_unordered(&mut self, mut report: BackupState) {
+        let newest = report.generations.iter().map(|generation| generation.number).max();
+        let known = self.get(&report.location).into_iter().flat_map(|known| &known.generations);
+        report.generations.extend(known.filter(|known| Some(known.number) > newest).cloned());
+        self.set(report);
     }
 
     pub(super) fn set(&mut self, report: BackupState) {

@@ -48,6 +48,31 @@ impl Selection {
     }
 }
 
+/// How far a call has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum CallProgress {
+    /// It has selected no event yet.
+    #[default]
+    Started,
+    /// It has selected this event, and not erased it.
+    At {
+        stream_id: u64,
+        offset: u64,
+    },
+    /// Every selected event is erased or listed as kept. Only the closing records are missing.
+    Searched,
+    Finished,
+}
+
+/// One call of a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ErasureCall {
+    /// Random, because a restore changes positions.
+    pub(crate) id: u64,
+    pub(crate) selection: Selection,
+    pub(crate) progress: CallProgress,
+}
+
 /// Says that notes list the events which a closing record only counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ListedCount {
@@ -71,21 +96,22 @@ pub(crate) struct StreamNote {
     pub(crate) ids: Vec<ErasedId>,
 }
 
-/// The progress of one call. It precedes the ledger records that it describes.
+/// The progress of one call, or an operator's settlement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ErasureNote {
     pub(crate) reference: String,
     pub(crate) started_ns: u64,
     /// The tenant's first note determines its key.
     pub(crate) id_key: IdKey,
-    pub(crate) selection: Selection,
+    pub(crate) call: ErasureCall,
+    /// The ids of the unfinished calls that it takes over or settles.
+    pub(crate) replaced: Vec<u64>,
     pub(crate) streams: Vec<StreamNote>,
-    pub(crate) is_finished: bool,
     /// The count in the closing record that follows; 0 if none follows.
     pub(crate) closing_kept: u64,
     /// The number in the receipt; 0 before the last note.
     pub(crate) audit_records: u64,
-    /// The positions of earlier closing records whose counts this call has accounted for.
+    /// The positions of earlier closing records whose counts it settles.
     pub(crate) settled: Vec<u64>,
 }
 
@@ -96,7 +122,7 @@ pub(crate) struct RequestNotes {
     pub(crate) started_ns: u64,
     /// The position of the first note.
     pub(crate) position: u64,
-    pub(crate) unfinished: Vec<Selection>,
+    pub(crate) unfinished: Vec<ErasureCall>,
     pub(crate) listed: Vec<ListedCount>,
     pub(crate) settled: Vec<u64>,
     /// The highest number in any note.
@@ -146,7 +172,7 @@ pub(crate) struct ErasureNotes {
 
 impl ErasureNotes {
     pub(super) fn apply(&mut self, tenant_id: u64, position: u64, note: ErasureNote) {
-        let ErasureNote { reference, started_ns, selection, .. } = note;
+        let ErasureNote { reference, started_ns, call, .. } = note;
         let key = *self.keys.entry(tenant_id).or_insert(note.id_key);
         let empty = |&stream_id: &u64| ErasedWrites { stream_id, key, ..Default::default() };
         let request = self.requests.entry((tenant_id, reference_hash(&reference)));
@@ -158,7 +184,7 @@ impl ErasureNotes {
                 self.streams.entry(stream_id).or_insert_with_key(empty).add(ids);
             }
         }
-        let stream_id = selection.stream_id;
+        let (selection, stream_id) = (&call.selection, call.selection.stream_id);
         if let Some(last) = selection.offsets.ranges().last().filter(|_| selection.is_by_offset()) {
             let writes = self.streams.entry(stream_id).or_insert_with_key(empty);
             writes.by_offset_end = writes.by_offset_end.max(last.end);
@@ -168,8 +194,11 @@ impl ErasureNotes {
         }
         request.settled.extend(note.settled);
         request.audit_records = request.audit_records.max(note.audit_records);
-        request.unfinished.retain(|other| !selection.covers(other));
-        request.unfinished.extend((!note.is_finished).then_some(selection));
+        let unfinished = &mut request.unfinished;
+        unfinished.retain(|other| other.id != call.id && !note.replaced.contains(&other.id));
+        // Calls take turns, so the others have ended. A loop of failing retries must not add up.
+        unfinished.dedup_by(|a, b| a.progress == b.progress && a.selection == b.selection);
+        unfinished.extend((call.progress != CallProgress::Finished).then_some(call));
     }
 }
 
@@ -190,11 +219,12 @@ macro_rules! fields {
 }
 
 fields!(Selection: stream_id, prefix, has_subject, offsets);
+fields!(ErasureCall: id, selection, progress);
 fields!(ListedCount: stream_id, kept);
 fields!(ErasedId: hash, offset);
 fields!(StreamNote: stream_id, kept; ids);
-fields!(ErasureNote: reference, started_ns, id_key, selection, is_finished, closing_kept,
-    audit_records; settled; streams);
+fields!(ErasureNote: reference, started_ns, id_key, call, closing_kept,
+    audit_records; replaced; settled; streams);
 fields!(ErasedWrites: stream_id, key, ids_end, by_offset_end; ids);
 
 /// These lists can be longer than those in messages.
@@ -222,6 +252,28 @@ fn take_pairs<T: Field, C: FromIterator<(u64, T)>>(
     reader: &mut Reader<'_>,
 ) -> Result<C, DecodeError> {
     (0..u64::take(reader)?).map(|_| Ok((u64::take(reader)?, T::take(reader)?))).collect()
+}
+
+impl Field for CallProgress {
+    fn put(&self, out: &mut Vec<u8>) {
+        // No stream has the id 0.
+        let pair = match *self {
+            CallProgress::Started => [0, 0],
+            CallProgress::Searched => [0, 1],
+            CallProgress::Finished => [0, 2],
+            CallProgress::At { stream_id, offset } => [stream_id, offset],
+        };
+        pair.iter().for_each(|number| number.put(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<CallProgress, DecodeError> {
+        Ok(match (u64::take(reader)?, u64::take(reader)?) {
+            (0, 1) => CallProgress::Searched,
+            (0, 2) => CallProgress::Finished,
+            (0, _) => CallProgress::Started,
+            (stream_id, offset) => CallProgress::At { stream_id, offset },
+        })
+    }
 }
 
 impl Field for RequestNotes {

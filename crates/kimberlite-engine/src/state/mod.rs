@@ -40,6 +40,7 @@ mod time_stalls;
 mod value_window;
 
 pub(crate) use self::applied::{AppliedState, check_position};
+pub(crate) use self::backups::Backups;
 pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
     Catalogue, TenantState, name_not_found, stream_not_found, tenant_not_found,
@@ -48,7 +49,8 @@ pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::erasure_notes::{
-    ErasedId, ErasureNote, IdKey, ListedCount, RequestNotes, Selection, StreamNote, id_hash,
+    CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, ListedCount, RequestNotes, Selection,
+    StreamNote, id_hash,
 };
 pub(crate) use self::ledger::{Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 36] = [
+const OPERATIONS: [(Operation, Role); 37] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -57,6 +57,7 @@ const OPERATIONS: [(Operation, Role); 36] = [
     (Operation::PlaceHold, Role::Admin),
     (Operation::ReleaseHold, Role::Admin),
     (Operation::Erase, Role::Admin),
+    (Operation::SettleErasure, Role::Admin),
     (Operation::Expire, Role::Admin),
     (Operation::RemovalStatus, Role::Admin),
     (Operation::ClockStatus, Role::Admin),
@@ -237,6 +238,7 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         }
         Operation::ClockStatus => Request::ClockStatus(ClockStatusRequest {}),
         Operation::ConfirmClock => Request::ConfirmClock(ConfirmClockRequest::default()),
+        Operation::SettleErasure => Request::SettleErasure(Default::default()),
         Operation::Expire => Request::Expire(ExpireRequest::default()),
         Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::default()),
         Operation::ReportBackup => Request::ReportBackup(ReportBackupRequest {
@@ -283,7 +285,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         // The request has no date.
         ConfirmClock => InvalidArgument,
         // No role includes allow_removal.
-        SetPolicy | ReleaseHold | Erase | Expire => PermissionDenied,
+        SetPolicy | ReleaseHold | Erase | SettleErasure | Expire => PermissionDenied,
         PlaceHold if target != Target::Own => StreamNotFound,
         // Names that begin with an underscore are reserved.
         CreateStream if target == Target::Audit => InvalidArgument,

@@ -91,6 +91,13 @@ static cJSON *json_of_VerifiedCheckpoint(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_ErasureSettlement(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "calls", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "kept", NULL)));
+  return fields;
+}
+
 static cJSON *json_of_ErasureReceipt(KmbField record) {
   cJSON *fields = cJSON_CreateArray();
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "erased", NULL)));
@@ -348,6 +355,17 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_settle_erasure(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"reference", false},
+      {"reason", false},
+      {NULL, false}};
+  static const char *const names[] = { "calls", "kept" };
+  const AdminCall call = {KMB_INVOKE_SETTLE_ERASURE, false, parameters, names,
+                          json_of_ErasureSettlement};
+  return run_admin(&call, a, result);
+}
+
 static KmbError op_set_token(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"token", false},
@@ -393,6 +411,7 @@ static KmbError op_confirm_clock(const cJSON *a, cJSON *result) {
   {"erase_stream", op_erase_stream, " reference stream dry_run "}, \
   {"expire", op_expire, " deleted_tenant dry_run "}, \
   {"removal_status", op_removal_status, " reference compact "}, \
+  {"settle_erasure", op_settle_erasure, " reference reason "}, \
   {"set_token", op_set_token, " token "}, \
   {"clock_status", op_clock_status, "  "}, \
   {"confirm_clock", op_confirm_clock, " date "}

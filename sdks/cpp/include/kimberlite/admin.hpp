@@ -255,6 +255,14 @@ struct VerifiedCheckpoint {
   std::uint64_t witnesses{};
 };
 
+/// The result of settling an erasure request.
+struct ErasureSettlement {
+  /// The number of calls that were settled.
+  std::uint64_t calls{};
+  /// The number of the request's events that are known to be still readable.
+  std::uint64_t kept{};
+};
+
 /// The result of an erasure. Check whether any events were kept.
 struct ErasureReceipt {
   /// The number of events erased under this reference, including by earlier calls.
@@ -275,8 +283,8 @@ struct ErasureReceipt {
   std::vector<EventRange> ranges{};
   /// The protected events.
   std::vector<EventRange> kept_ranges{};
-  /// Whether a list omits ranges, for example because of the `removal_ranges` limit. The counts are
-  /// complete.
+  /// Whether a list may omit ranges: because of the `removal_ranges` limit, which does not affect
+  /// the counts, or because the request has a blocker `interrupted` or `unknown`.
   bool truncated{};
   /// The position up to which events were searched.
   Position position{};
@@ -448,6 +456,13 @@ inline VerifiedCheckpoint read_verified_checkpoint(RecordReader r) {
   result.size = r.number();
   result.root = std::string(r.data());
   result.witnesses = r.number();
+  return result;
+}
+
+inline ErasureSettlement read_erasure_settlement(RecordReader r) {
+  ErasureSettlement result;
+  result.calls = r.number();
+  result.kept = r.number();
   return result;
 }
 
@@ -754,6 +769,21 @@ class AdminCalls {
     if (options.compact) arguments.add("compact", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_REMOVAL_STATUS, arguments, options.timeout, internal::read_removal_status);
+  }
+
+  /// States that a request's calls have been repeated, where the database cannot tell. It clears
+  /// the blockers `interrupted` and `unknown`, erases nothing, and is audited.
+  /// @param reference The erasure's reference.
+  /// @param reason How you know that those calls need no more work. It is kept in `_audit`, so it
+  /// must not name the subject.
+  /// @param options The options.
+  /// @return ErasureSettlement
+  auto settle_erasure(std::string_view reference, std::string_view reason, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    arguments.add("reason", reason);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SETTLE_ERASURE, arguments, options.timeout, internal::read_erasure_settlement);
   }
 
   /// Replaces the client's token once a server has accepted the new one; a rejection changes

@@ -289,6 +289,29 @@ namespace Kimberlite.Client
                 RemovalStatus.Read,
                 cancellationToken);
 
+        /// <summary>States that a request's calls have been repeated, where the database cannot
+        /// tell. It clears the blockers <c>interrupted</c> and <c>unknown</c>, erases nothing, and
+        /// is audited.</summary>
+        /// <param name="reference">The erasure's reference.</param>
+        /// <param name="reason">How you know that those calls need no more work. It is kept in
+        /// <c>_audit</c>, so it must not name the subject.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureSettlement> SettleErasureAsync(
+            string reference,
+            string reason,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                "settle_erasure",
+                19,
+                call =>
+                {
+                    call.Add("reference", reference);
+                    call.Add("reason", reason);
+                },
+                ErasureSettlement.Read,
+                cancellationToken);
+
         /// <summary>Replaces the client's token once a server has accepted the new one; a rejection
         /// changes nothing. Subscriptions continue without a gap. Embedded databases ignore the
         /// token.</summary>
@@ -1004,6 +1027,23 @@ namespace Kimberlite.Client
         };
     }
 
+    /// <summary>The result of settling an erasure request.</summary>
+    public sealed class ErasureSettlement
+    {
+        /// <summary>The number of calls that were settled.</summary>
+        public long Calls { get; init; }
+
+        /// <summary>The number of the request's events that are known to be still
+        /// readable.</summary>
+        public long Kept { get; init; }
+
+        internal static ErasureSettlement Read(RecordReader r) => new ErasureSettlement
+        {
+            Calls = r.Number(),
+            Kept = r.Number(),
+        };
+    }
+
     /// <summary>The result of an erasure. Check whether any events were kept.</summary>
     public sealed class ErasureReceipt
     {
@@ -1037,8 +1077,9 @@ namespace Kimberlite.Client
         /// <summary>The protected events.</summary>
         public IReadOnlyList<EventRange> KeptRanges { get; init; } = Array.Empty<EventRange>();
 
-        /// <summary>Whether a list omits ranges, for example because of the <c>removal_ranges</c>
-        /// limit. The counts are complete.</summary>
+        /// <summary>Whether a list may omit ranges: because of the <c>removal_ranges</c> limit,
+        /// which does not affect the counts, or because the request has a blocker
+        /// <c>interrupted</c> or <c>unknown</c>.</summary>
         public bool Truncated { get; init; }
 
         /// <summary>The position up to which events were searched.</summary>

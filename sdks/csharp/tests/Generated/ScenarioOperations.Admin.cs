@@ -28,6 +28,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "EraseStreamAsync",
             "ExpireAsync",
             "RemovalStatusAsync",
+            "SettleErasureAsync",
             "SetTokenAsync",
             "ClockStatusAsync",
             "ConfirmClockAsync",
@@ -185,6 +186,14 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.RemovalStatusAsync(options);
                 return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
             }
+            if (call == "settle_erasure")
+            {
+                var reference = given.Text("reference");
+                var reason = given.Text("reason");
+                given.Done();
+                var result = await client.SettleErasureAsync(reference, reason);
+                return NamedFields(result, "calls", "kept");
+            }
             if (call == "set_token")
             {
                 var token = given.Text("token");
@@ -226,6 +235,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ProvenEvent r => FieldValue(new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects }),
             IssuedProof r => FieldValue(new object[] { r.Proof, r.OtherEvents, r.OtherSubjects }),
             VerifiedCheckpoint r => FieldValue(new object[] { r.Origin, r.Size, r.Root, r.Witnesses }),
+            ErasureSettlement r => FieldValue(new object[] { r.Calls, r.Kept }),
             ErasureReceipt r => FieldValue(new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof }),
             ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
             MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),

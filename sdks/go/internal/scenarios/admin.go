@@ -28,6 +28,7 @@ func init() {
 	operations["erase_stream"] = operation{"reference! stream! dry_run", callEraseStream}
 	operations["expire"] = operation{"deleted_tenant dry_run", callExpire}
 	operations["removal_status"] = operation{"reference compact", callRemovalStatus}
+	operations["settle_erasure"] = operation{"reference! reason! ", callSettleErasure}
 	operations["set_token"] = operation{"token! ", callSetToken}
 	operations["clock_status"] = operation{"", callClockStatus}
 	operations["confirm_clock"] = operation{"date! ", callConfirmClock}
@@ -285,6 +286,14 @@ func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, a
 		options,
 	)
 	return namedFields(found, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
+}
+
+func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := client.SettleErasure(ctx,
+		args.text("reference", ""),
+		args.text("reason", ""),
+	)
+	return namedFields(found, "calls", "kept"), err
 }
 
 func callSetToken(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {

@@ -90,6 +90,7 @@ if TYPE_CHECKING:
         ClockConfirmation,
         ClockStatus,
         ErasureReceipt,
+        ErasureSettlement,
         EventRange,
         ExpireResult,
         HistoryReport,
@@ -121,9 +122,10 @@ else:
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
         "admin": """
-            ClockConfirmation ClockStatus ErasureReceipt EventRange ExpireResult HistoryReport
-            IssuedProof MemberRemoval PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalStatus
-            SetPolicyResult TokenIdentity VerifiedCheckpoint verify_checkpoint verify_proof
+            ClockConfirmation ClockStatus ErasureReceipt ErasureSettlement EventRange ExpireResult
+            HistoryReport IssuedProof MemberRemoval PlaceHoldResult ProvenEvent ReleaseHoldResult
+            RemovalStatus SetPolicyResult TokenIdentity VerifiedCheckpoint verify_checkpoint
+            verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -172,6 +174,7 @@ __all__ = [
     "Cursor",
     "DataClass",
     "ErasureReceipt",
+    "ErasureSettlement",
     "Event",
     "EventIdConflictError",
     "EventRange",

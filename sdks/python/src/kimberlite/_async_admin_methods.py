@@ -14,6 +14,7 @@ if TYPE_CHECKING:
         ClockConfirmation,
         ClockStatus,
         ErasureReceipt,
+        ErasureSettlement,
         ExpireResult,
         HistoryReport,
         IssuedProof,
@@ -439,6 +440,31 @@ class AsyncAdminMethods:
             call.flag("compact", compact)
         operation = call.operation("removal_status", self._handle, timeout_ms)
         return read_removal_status(await self._queue.run(operation))
+
+    async def settle_erasure(
+        self: Any,
+        reference: str,
+        reason: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> ErasureSettlement:
+        """States that a request's calls have been repeated, where the database cannot tell. It
+        clears the blockers `interrupted` and `unknown`, erases nothing, and is audited.
+
+        :param reference:
+            The erasure's reference.
+        :param reason:
+            How you know that those calls need no more work. It is kept in `_audit`, so it must not
+            name the subject.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_erasure_settlement
+
+        call = Invocation(19)
+        call.text("reference", reference)
+        call.text("reason", reason)
+        operation = call.operation("settle_erasure", self._handle, timeout_ms)
+        return read_erasure_settlement(await self._queue.run(operation))
 
     async def set_token(
         self: Any,

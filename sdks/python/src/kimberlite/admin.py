@@ -243,6 +243,23 @@ def read_verified_checkpoint(r: Reader) -> VerifiedCheckpoint:
 
 
 @dataclasses.dataclass(frozen=True)
+class ErasureSettlement:
+    """The result of settling an erasure request."""
+
+    calls: int
+    """The number of calls that were settled."""
+    kept: int
+    """The number of the request's events that are known to be still readable."""
+
+
+def read_erasure_settlement(r: Reader) -> ErasureSettlement:
+    return ErasureSettlement(
+        calls=r.number(),
+        kept=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
 class ErasureReceipt:
     """The result of an erasure. Check whether any events were kept."""
 
@@ -266,8 +283,8 @@ class ErasureReceipt:
     kept_ranges: tuple[EventRange, ...]
     """The protected events."""
     truncated: bool
-    """Whether a list omits ranges, for example because of the `removal_ranges` limit. The counts
-    are complete."""
+    """Whether a list may omit ranges: because of the `removal_ranges` limit, which does not affect
+    the counts, or because the request has a blocker `interrupted` or `unknown`."""
     position: Position
     """The position up to which events were searched."""
     proof: str
@@ -498,6 +515,7 @@ __all__ = [
     "ClockConfirmation",
     "ClockStatus",
     "ErasureReceipt",
+    "ErasureSettlement",
     "EventRange",
     "ExpireResult",
     "HistoryReport",

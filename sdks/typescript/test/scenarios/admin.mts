@@ -242,6 +242,20 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
       return named(await Promise.resolve(result), ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"]);
     },
   },
+  settle_erasure: {
+    required: ["reference", "reason"],
+    optional: [],
+    async run(given) {
+      const result = this.client(given).settleErasure(
+        given.text("reference", ''),
+        given.text("reason", ''),
+        {
+          ...given.call,
+        },
+      );
+      return named(await Promise.resolve(result), ["calls", "kept"]);
+    },
+  },
   set_token: {
     required: ["token"],
     optional: [],

@@ -223,6 +223,12 @@ pub const CALLS: &[Shape] = &[
         ],
     },
     Shape {
+        name: "settle_erasure",
+        shows: "",
+        arguments: &[("reference", Text), ("reason", Text)],
+        results: &[("calls", Number), ("kept", Number)],
+    },
+    Shape {
         name: "set_token",
         shows: "",
         arguments: &[("token", Text)],

@@ -70,8 +70,10 @@ fn check_request(node: &Node, model: &Model, reference: &str) -> Result<(), Erro
     let from = format!("FROM _erasures WHERE reference = '{reference}'");
     let sql = format!("SELECT concat(blocker, name) {from} AND blocker IN ('hold', 'period')");
     assert_eq!(BTreeSet::from_iter(node.column(&sql)?), expected, "{reference}");
-    // A restored database also waits for the backup that it came from.
     let backups = node.column(&format!("SELECT name {from} AND blocker = 'backup'"))?;
+    let mut events = model.streams.iter().flat_map(|stream| &stream.events);
+    let has_copy = events.any(|e| e.is_backed_up && e.erased_by.as_deref() == Some(reference));
+    assert!(!has_copy || !backups.is_empty(), "{reference} ignores a backup");
     let is_gone = status.members[0].is_removed && backups.is_empty();
     let state = if kept.is_empty() && is_gone { "complete" } else { "open" };
     assert_eq!(node.column(&format!("SELECT DISTINCT state {from}"))?, [state], "{reference}");

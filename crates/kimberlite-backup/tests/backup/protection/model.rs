@@ -25,6 +25,8 @@ pub struct Event {
     pub kept_by: BTreeSet<String>,
     /// Whether an erasure selected it after it had expired, so that no restore may revive it.
     pub must_stay_expired: bool,
+    /// Whether a backup certainly contains its data.
+    pub is_backed_up: bool,
 }
 
 impl Event {

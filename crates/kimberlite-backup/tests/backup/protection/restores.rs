@@ -35,6 +35,24 @@ impl World {
             let mut source = Source::folder_with(&directory, self.node.key_ring()).await.unwrap();
             back_up(&mut source, &store, small(), &mut |_, _| {}).await.unwrap();
         });
+        let is_report = |name: &&str| name.starts_with(".backup-");
+        for path in files(&directory) {
+            if let Some(name) = path.file_name().unwrap().to_str().filter(is_report) {
+                self.node.disk.set_content(name, &fs::read(&path).unwrap());
+            }
+        }
+        for stream in &mut self.model.streams {
+            for (offset, event) in stream.events.iter_mut().enumerate() {
+                let is_copied = event.erased_by.is_none() && offset >= stream.first;
+                event.is_backed_up = is_copied || (event.is_backed_up && !renews);
+            }
+        }
+        if self.random.bool() {
+            // A clean restart keeps this from expiring events as well.
+            self.node.engine.close();
+            self.node = self.node.on(self.node.disk.restart()).unwrap();
+            self.node.engine.resume_maintenance().unwrap();
+        }
         if renews {
             self.place.delete_old_generations();
             let events = self.model.streams.iter().flat_map(|stream| &stream.events);

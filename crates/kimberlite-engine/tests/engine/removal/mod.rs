@@ -7,6 +7,7 @@ mod expiry;
 mod full_disk;
 mod model;
 mod reads;
+mod report_files;
 mod requests;
 mod residue;
 mod selection;

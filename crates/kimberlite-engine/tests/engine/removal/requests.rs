@@ -8,16 +8,22 @@ use crate::state::segments_only;
 use crate::support::*;
 
 /// The same selection under the reference `r`.
-fn as_r(request: EraseRequest) -> EraseRequest {
+pub fn as_r(request: EraseRequest) -> EraseRequest {
     EraseRequest { reference: "r".into(), ..request }
 }
 
-fn status(site: &Site) -> Result<RemovalStatusResponse, Error> {
+pub fn status(site: &Site) -> Result<RemovalStatusResponse, Error> {
     call!(site, RemovalStatus, RemovalStatusRequest { reference: "r".into(), compact: false })
 }
 
+/// The number of settled calls, and of the events that are still kept.
+fn settle(site: &Site) -> (u64, u64) {
+    let request = SettleErasureRequest { reference: "r".into(), reason: "repeated".into() };
+    call!(site, SettleErasure, request).map(|done| (done.calls, done.kept)).unwrap()
+}
+
 /// The blockers of `r`, or `complete`.
-fn blockers(site: &Site) -> String {
+pub fn blockers(site: &Site) -> String {
     site.text(
         "SELECT group_concat(concat_ws(' ', coalesce(blocker, state), name, stream, events), ', ') \
          FROM _erasures WHERE coalesce(reference, 'r') = 'r'",
@@ -126,34 +132,76 @@ fn the_table_is_restricted() {
     assert_eq!(code(past), ErrorCode::InvalidArgument);
 }
 
-/// After a crash at any point, neither another scope nor another subject completes the request.
-#[test]
-fn an_interrupted_call_leaves_the_request_open() {
+/// The database after a crash at each stage of erasing `a` in two batches, with how many of the
+/// 5,500 events are left. The stream `other` has one event of `c`.
+fn interrupted() -> Vec<(Site, i64)> {
     let prepared = Site::new(1);
-    let (large, other) = (prepared.packed_stream("large"), prepared.stream("other"));
+    let large = prepared.packed_stream("large");
     (0..5).for_each(|_| prepared.visit(large, &["a b"; 1_100].join(" ")));
-    prepared.visit(other, "c");
+    prepared.visit(prepared.stream("other"), "c");
     prepared.engine.close();
-    let (mut partial, mut unstarted) = (0, 0);
+    let (mut stages, mut seen) = (Vec::new(), std::collections::HashSet::from([String::new()]));
     for operation in 0.. {
         let before = prepared.on(prepared.disk.duplicate());
         before.disk.fail_at(before.disk.operations() + operation, DiskFault::Crash);
         drop(before.erase(as_r(of_subject("a"))));
         let site = before.on(before.disk.power_cycle(UnsyncedWrites::Random));
         let left = site.count("SELECT count(*) FROM large WHERE subject = 'a'");
-        if left == 0 {
+        if status(&site).is_ok() {
+            assert_eq!(left, 0);
             break;
-        } else if left == 5_500 && blockers(&site).is_empty() {
-            continue;
+        } else if left == 0 || seen.insert(blockers(&site)) {
+            stages.push((site, left));
         }
-        site.erase(as_r(at_offsets(other, &[0]))).unwrap();
-        assert!(blockers(&site).starts_with("interrupted") && status(&site).is_err());
-        *(if left < 5_500 { &mut partial } else { &mut unstarted }) += 1;
-        assert!(site.erase(as_r(of_subject("c"))).unwrap().kept > 0);
+    }
+    stages
+}
+
+/// Only a proven repeat or an operator finishes an interrupted call: not another scope or subject,
+/// neither before its first match nor after its next event was removed separately.
+#[test]
+fn an_interrupted_call_leaves_the_request_open() {
+    let stages = interrupted();
+    let left = Vec::from_iter(stages.iter().map(|(_, left)| *left));
+    assert!(matches!(left[..], [5_500, 5_500, .., 0]), "{left:?}");
+    assert!(left.iter().any(|left| (1..5_500).contains(left)), "{left:?}");
+    let mut finished_late = 0;
+    let stays_open = |site: &Site, request| {
+        let done = site.erase(as_r(request)).unwrap();
+        let signed = lossy(&site.proven(done.audit_stream_id, done.audit_offset).unwrap().data);
+        assert!(done.truncated && signed.contains(r#""has_unfinished_calls":true"#));
+        assert!(blockers(site).starts_with("interrupted") && status(site).is_err());
+    };
+    for (stage, (site, left)) in stages.into_iter().enumerate() {
+        stays_open(&site, at_offsets(site.id_of("other").unwrap(), &[0]));
+        if left > 0 {
+            stays_open(&site, of_subject("c"));
+            let copy = site.on(site.disk.duplicate());
+            let next = copy.count("SELECT min(id) FROM large WHERE subject = 'a'") as u64;
+            copy.erase(at_offsets(copy.id_of("large").unwrap(), &[next])).unwrap();
+            reopened(&copy).iter().for_each(|copy| stays_open(copy, of_subject("c")));
+        }
         assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().erased, 5_501);
+        match left {
+            // A crash between the last batch and its note also leaves no evidence.
+            0 => finished_late += u64::from(settle(&site) == (0, 0)),
+            _ => assert_eq!(settle(&site), (u64::from(stage == 0), 0)),
+        }
         assert_eq!(blockers(&site), "member");
     }
-    assert!(partial > 0 && unstarted > 0);
+    assert!(finished_late > 0);
+}
+
+/// The same holds for a call without notes, of which the ledger has only the first batch.
+#[test]
+fn an_interruption_without_notes_needs_a_settlement() {
+    let (original, _) = protected();
+    let site = original.on(original.disk.duplicate());
+    original.erase(as_r(of_subject("a"))).unwrap();
+    site.engine.reapply_erasures(&original.engine.removal_records(0).unwrap()[..1]).unwrap();
+    site.erase(as_r(of_subject("nobody"))).unwrap();
+    assert_eq!(blockers(&site), "interrupted, member");
+    assert_eq!((settle(&site), &*blockers(&site)), ((1, 0), "member"));
 }
 
 /// A restore keeps the list of kept events, without those that it did not restore.
@@ -171,7 +219,7 @@ fn a_restore_keeps_the_state() {
     assert_eq!(status(&restored).map(|status| (status.erased, status.kept)), Ok((3, 4)));
 }
 
-/// Without notes, a count stands until a call with its scope accounts for the events.
+/// Without notes, a count stands until it is settled. Listed events stay kept even then.
 #[test]
 fn counts_without_notes_are_conservative() {
     let (original, [_, _, notes]) = protected();
@@ -184,62 +232,30 @@ fn counts_without_notes_are_conservative() {
     let narrower = EraseRequest { prefix: "notes".into(), ..as_r(of_subject("a")) };
     assert_eq!(site.erase(narrower).unwrap().kept, 4);
     site.release();
-    assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().kept, 2);
+    assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().kept, 4 + 2);
+    assert_eq!([settle(&site), settle(&site)], [(1, 2), (0, 2)]);
     assert_eq!(blockers(&site), "period bills 2, member");
 }
 
-/// A database whose request `r` counts one event of `a`, and the streams `held` and `free`.
-fn counted(is_hold_by_subject: bool) -> (Site, [u64; 2]) {
+/// Another subject with the same count and protection settles nothing. A settlement is audited and
+/// durable, and the request then waits for the backups of events that others have erased.
+#[test]
+fn only_an_operator_settles_a_count() {
     let original = Site::new(1);
-    let [held, free] = ["held", "free"].map(|name| original.stream(name));
-    original.visit(held, "a e e");
-    original.visit(free, "b c d");
-    if is_hold_by_subject {
-        original.hold(0, "a")
-    } else {
-        original.hold(held, "")
-    }
+    original.visit(original.stream("held"), "a e");
+    original.hold(0, "");
     let site = original.on(original.disk.duplicate());
     original.erase(as_r(of_subject("a"))).unwrap();
     reapply(&original, &site, false);
-    (site, [held, free])
-}
-
-/// Only the repeat settles a count, whatever else is erased before or after the hold's release.
-#[test]
-fn unrelated_removals_do_not_settle_a_count() {
-    for (by_subject, is_released) in [(false, false), (false, true), (true, false), (true, true)] {
-        let (site, [held, free]) = counted(by_subject);
-        site.visit(held, "late");
-        is_released.then(|| site.release());
-        site.erase(of_subject("b")).unwrap();
-        site.erase(as_r(at_offsets(free, &[1]))).unwrap();
-        for subject in ["nobody", "d", "late", "e"] {
-            assert!(site.erase(as_r(of_subject(subject))).unwrap().kept > 0);
-            assert!(blockers(&site).contains("unknown 1"), "{subject}");
-        }
-        let preview = site.erase(EraseRequest { dry_run: true, ..as_r(of_subject("a")) }).unwrap();
-        assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().kept, preview.kept);
-        for site in reopened(&site) {
-            assert!(!blockers(&site).contains("unknown"));
-            assert_eq!(status(&site).unwrap().kept == 0, is_released);
-        }
-    }
-}
-
-/// If another request has erased the counted event, only the operator can settle the count.
-#[test]
-fn an_operator_can_settle_a_count() {
-    let (site, _) = counted(true);
     site.release();
+    assert_eq!(site.erase(as_r(of_subject("e"))).unwrap().kept, 1);
+    assert_eq!(blockers(&site), "unknown 1, member");
+    super::report_files::leave(&site, &[(1, site.engine.last_removal())]);
     site.erase(of_subject("a")).unwrap();
-    assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().kept, 1);
-    let actor = Actor { user: "dpo".into(), purpose: "settle-unknown".into() };
-    let caller = site.caller.acting_for(actor.into()).unwrap();
-    Client { caller, ..root(&site.engine) }.erase(as_r(of_subject("a"))).unwrap();
-    assert_eq!(blockers(&site), "member");
-    site.compact();
-    assert_eq!(blockers(&site), "complete");
+    assert_eq!((settle(&site), &*blockers(&site)), ((1, 0), "member, backup generation 1 of b"));
+    let sql = "SELECT text ->> 'reason' FROM _audit WHERE event = 'erasure_settled'";
+    assert_eq!(site.text(sql), "repeated");
+    reopened(&site).iter().for_each(|site| assert_eq!(status(site).unwrap().kept, 0));
 }
 
 /// Later calls of a request keep the mentions that an earlier one has counted.

@@ -306,6 +306,10 @@ pub fn of_friendly(t: &mut Table) {
         "reference",
         blocking.removal_status(&RemovalStatusOptions::default().reference("")),
     );
+    rejects(t, "Client::settle_erasure", "reference", block_on(client.settle_erasure("", "x")));
+    rejects(t, "blocking::Client::settle_erasure", "reference", blocking.settle_erasure("", "x"));
+    rejects(t, "Client::settle_erasure", "reason", block_on(client.settle_erasure("x", "")));
+    rejects(t, "blocking::Client::settle_erasure", "reason", blocking.settle_erasure("x", ""));
     rejects(t, "Client::set_token", "token", block_on(client.set_token("")));
     rejects(t, "blocking::Client::set_token", "token", blocking.set_token(""));
     rejects(t, "Client::confirm_clock", "date", block_on(client.confirm_clock("")));
@@ -653,6 +657,25 @@ pub fn of_client(t: &mut Table) {
         "reference",
         blocking.removal_status(&RemovalStatusOptions::default().reference(""), &call),
     );
+    rejects(
+        t,
+        "Client::settle_erasure",
+        "reference",
+        block_on(client.settle_erasure("", "x", &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::settle_erasure",
+        "reference",
+        blocking.settle_erasure("", "x", &call),
+    );
+    rejects(t, "Client::settle_erasure", "reason", block_on(client.settle_erasure("x", "", &call)));
+    rejects(
+        t,
+        "blocking::Client::settle_erasure",
+        "reason",
+        blocking.settle_erasure("x", "", &call),
+    );
     rejects(t, "Client::set_token", "token", block_on(client.set_token("", &call)));
     rejects(t, "blocking::Client::set_token", "token", blocking.set_token("", &call));
     rejects(t, "Client::confirm_clock", "date", block_on(client.confirm_clock("", &call)));
@@ -762,7 +785,7 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 12, 13, 14] {
+    for number in [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

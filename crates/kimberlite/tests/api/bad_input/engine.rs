@@ -33,6 +33,10 @@ fn engine() {
     table.holds("Engine::carry_over", "no changes", || {
         engine.carry_over(&Default::default()).is_ok_and(|rules| rules.is_empty())
     });
+    table.refused("leave_backup_report", "no generations", invalid, &["generations"], || {
+        let disk = kimberlite_log::MemoryDisk::new();
+        kimberlite_engine::leave_backup_report(&disk, [0; 16], BackupState::default())
+    });
     removal(&mut table, &engine);
     membership(&mut table);
     grants(&mut table, &caller);

@@ -111,6 +111,8 @@ fn messages(table: &mut Table) {
         FollowRetainedResponse: [1; 7], "next_offset";
         EraseRequest: [1; 7], "reference";
         EraseResponse: [1; 7], "erased";
+        SettleErasureRequest: [1; 7], "reference";
+        SettleErasureResponse: [1; 7], "calls";
         ExpireRequest: [1; 7], "deleted_tenant";
         ExpireResponse: [1; 7], "expired";
         RemovalStatusRequest: [1; 7], "reference";

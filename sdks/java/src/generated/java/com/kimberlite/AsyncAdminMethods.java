@@ -262,6 +262,22 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * States that a request's calls have been repeated, where the database cannot tell. It clears
+     * the blockers {@code interrupted} and {@code unknown}, erases nothing, and is audited.
+     *
+     * @param reference The erasure's reference.
+     * @param reason How you know that those calls need no more work. It is kept in {@code _audit},
+     * so it must not name the subject.
+     * @return the result
+     */
+    public CompletableFuture<ErasureSettlement> settleErasure(String reference, String reason) {
+        Invocation call = new Invocation(19);
+        call.add("reference", reference);
+        call.add("reason", reason);
+        return start(call.operation("settle_erasure", operations(), ErasureSettlement::read));
+    }
+
+    /**
      * Replaces the client's token once a server has accepted the new one; a rejection changes
      * nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
      *

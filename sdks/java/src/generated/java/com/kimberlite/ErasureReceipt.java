@@ -17,8 +17,9 @@ package com.kimberlite;
  * @param auditRecords The number of audit records that contain the subject. They are not erased.
  * @param ranges The erased events.
  * @param keptRanges The protected events.
- * @param truncated Whether a list omits ranges, for example because of the {@code removal_ranges}
- * limit. The counts are complete.
+ * @param truncated Whether a list may omit ranges: because of the {@code removal_ranges} limit,
+ * which does not affect the counts, or because the request has a blocker {@code interrupted} or
+ * {@code unknown}.
  * @param position The position up to which events were searched.
  * @param proof A proof of the erasure's closing audit record. Empty in a dry run, or if the
  * database has no signing key.

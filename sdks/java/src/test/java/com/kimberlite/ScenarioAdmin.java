@@ -211,6 +211,13 @@ final class ScenarioAdmin {
                 var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
                 return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
             }
+            case "settle_erasure" -> {
+                var reference = given.text("reference");
+                var reason = given.text("reason");
+                given.done();
+                var result = scenario.of(client, c -> c.settleErasure(reference, reason), c -> c.settleErasure(reference, reason));
+                return named(result, "calls", "kept");
+            }
             case "set_token" -> {
                 var token = given.text("token");
                 given.done();
@@ -271,6 +278,9 @@ final class ScenarioAdmin {
         }
         if (field instanceof VerifiedCheckpoint r) {
             return value(List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses()));
+        }
+        if (field instanceof ErasureSettlement r) {
+            return value(List.<Object>of(r.calls(), r.kept()));
         }
         if (field instanceof ErasureReceipt r) {
             return value(List.<Object>of(r.erased(), r.erasedEarlier(), r.kept(), r.shared(), r.unsalted(), r.auditRecords(), r.ranges(), r.keptRanges(), r.truncated(), r.position(), r.proof()));

@@ -1,0 +1,69 @@
+//! The operation `settle_erasure`. It clears only what the database cannot know, so events that
+//! notes list as kept stay kept.
+
+use std::sync::Arc;
+
+use kimberlite_proof::{Erase, LedgerRecord, reference_hash};
+use kimberlite_wire::attributes::check_name;
+use kimberlite_wire::{Error, Operation, Response, SettleErasureRequest, SettleErasureResponse};
+use serde_json::json;
+
+use super::erase::new_note;
+use super::removal_path::RemovalPath;
+use super::request::RequestState;
+use super::task::Task;
+use crate::caller::Caller;
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::{CallProgress, Command, ErasureCall, ErasureNote};
+
+pub(crate) async fn settle_erasure(
+    path: Arc<RemovalPath>,
+    caller: Arc<Caller>,
+    request: SettleErasureRequest,
+    deadline: Deadline,
+) -> OperationResult {
+    let mut task = Task::new(path, caller, deadline);
+    task.authorize(Operation::SettleErasure)?;
+    check_name("reference", &request.reference)?;
+    check_name("reason", &request.reason)?;
+    task.needs_notes = true;
+    loop {
+        if let Some(response) = attempt(&mut task, &request).await? {
+            task.finish().await?;
+            return Ok(EngineResponse::new(Response::SettleErasure(response)));
+        }
+    }
+}
+
+/// `None` if the tenant's rules changed meanwhile.
+async fn attempt(
+    task: &mut Task,
+    SettleErasureRequest { reference, reason }: &SettleErasureRequest,
+) -> Result<Option<SettleErasureResponse>, Error> {
+    // This waits for a call that is still running.
+    task.begin().await?;
+    let (tenant_id, name) = (task.tenant_id, reference.clone());
+    let state = task.run(move |reads| RequestState::find(reads, tenant_id, &name)).await?;
+    let (calls, counted) = (state.unsettled_calls() as u64, state.counted_events());
+    let kept = state.kept_events().events - counted;
+    let mut records = Vec::new();
+    if calls > 0 {
+        let note = ErasureNote {
+            call: ErasureCall { progress: CallProgress::Finished, ..ErasureCall::default() },
+            replaced: state.unfinished.iter().map(|call| call.id).collect(),
+            settled: state.counted.iter().map(|closing| closing.position).collect(),
+            ..new_note(reference, state.started_ns)?
+        };
+        task.later_note = Some(Command::NoteErasure { tenant_id, note });
+        // The request then waits for the compaction of whatever has removed the events.
+        let closing = Erase { reference: reference_hash(reference), ..Erase::default() };
+        records.push(LedgerRecord::Erase(closing));
+    }
+    let audit = json!({
+        "event": "erasure_settled", "reference": reference, "reason": reason,
+        "calls": calls, "events": counted, "kept": kept,
+    });
+    let recorded = task.record(records, Vec::new(), audit).await?;
+    Ok(recorded.map(|_| SettleErasureResponse { calls, kept }))
+}
