@@ -5,7 +5,7 @@ use kimberlite_wire::{CompletionKind, Error, limit};
 
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -22,7 +22,7 @@ unsafe fn read_arguments<'a>(arguments: *const u8, len: usize) -> Result<&'a [u8
 }
 
 fn run(
-    call: impl Call<ResultPointer<KmbRecord>>,
+    call: Call<ResultPointer<KmbRecord>>,
     client: *mut KmbClient,
     number: u32,
     arguments: &[u8],
@@ -49,8 +49,7 @@ pub unsafe extern "C" fn kmb_invoke(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call =
-            BlockingCall::new(OutParam::new("record_out", record_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("record_out", record_out)?).with_options(call)?;
         run(call, client, number, read_arguments(arguments, arguments_len)?)
     })
 }
@@ -70,7 +69,7 @@ pub unsafe extern "C" fn kmb_submit_invoke(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Invoke;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         run(call, client, number, read_arguments(arguments, arguments_len)?)
     })
 }

@@ -3,7 +3,7 @@
 use kimberlite_wire::CompletionKind;
 
 use crate::boundary::boundary;
-use crate::calls::{Call, SubmittedCall};
+use crate::calls::Call;
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -25,7 +25,7 @@ pub unsafe extern "C" fn kmb_test_submit_panic(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = SubmittedCall::new(queue, CompletionKind::Append, tag, operation_out)?;
+        let call = Call::submitted(queue, CompletionKind::Append, tag, operation_out)?;
         call.run(client::get(client)?, async move |_, _| {
             if tag != u64::MAX {
                 panic!("a forced panic");

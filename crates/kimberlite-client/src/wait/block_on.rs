@@ -141,9 +141,19 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
 
 #[inline]
 fn run<F: Future>(wait: Wait, future: F) -> F::Output {
+    let (mut future, mut output) = (pin!(future), None);
+    poll_until_ready(wait, &mut |context| {
+        future.as_mut().poll(context).map(|ready| output = Some(ready))
+    });
+    output.expect("the future has completed")
+}
+
+/// Not generic, so that all blocking calls share one copy.
+#[inline(never)]
+fn poll_until_ready(wait: Wait, poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>) {
     // Inside a task, tokio's channels stop being ready after a budget of 128 operations, until the
     // task yields, which a blocking caller never does.
-    let mut future = pin!(tokio::task::coop::unconstrained(future));
+    let mut future = pin!(tokio::task::coop::unconstrained(poll_fn(poll)));
     ThreadWaker::with(|thread_waker, waker| {
         // A wakeup left by an earlier wait would cause a needless poll.
         thread_waker.woken.store(false, Ordering::Relaxed);
@@ -152,8 +162,8 @@ fn run<F: Future>(wait: Wait, future: F) -> F::Output {
             let scope = WaitScope(WAIT.replace(wait));
             let polled = thread_waker.poller.enter(|| future.as_mut().poll(&mut context));
             drop(scope);
-            if let Poll::Ready(output) = polled {
-                return output;
+            if polled.is_ready() {
+                return;
             }
             thread_waker.sleep();
         }

@@ -49,7 +49,12 @@ pub(crate) fn report<F>(detail_out: *mut *mut KmbDetail, body: F) -> KmbError
 where
     F: FnOnce() -> Result<(), Error>,
 {
-    let result = caught(body);
+    report_result(detail_out, caught(body))
+}
+
+/// Shared by all exports, which keeps the library small.
+#[inline(never)]
+fn report_result(detail_out: *mut *mut KmbDetail, result: Result<(), Error>) -> KmbError {
     let number = result.as_ref().map_or_else(detail::number, |()| KMB_OK);
     if !detail_out.is_null() {
         let detail = result.map_or_else(detail::into_raw, |()| std::ptr::null_mut());
@@ -103,6 +108,7 @@ where
 }
 
 /// PANIC. Only a literal message is passed on: a formatted one may hold a user's data.
+#[cold]
 pub(crate) fn panicked(place: &str, payload: &(dyn Any + Send)) -> Error {
     let place = place.trim_end_matches("::{{closure}}");
     let what = payload.downcast_ref::<&'static str>().copied().unwrap_or("see standard error");

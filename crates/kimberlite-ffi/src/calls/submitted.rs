@@ -6,15 +6,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use kimberlite_client::{CallOptions, Stop, before_blocking, runtime};
+use kimberlite_client::{Stop, before_blocking, runtime};
 use kimberlite_wire::{CompletionKind, Error, ErrorCode};
 
-use super::call_options::{KmbCallOptions, read_options};
-use super::{Call, CallResult, OperationTarget};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::panicked;
 use crate::cancellation::{register, unregister};
-use crate::objects::client::{ClientState, PendingOperation};
+use crate::objects::client::PendingOperation;
 use crate::queue::{self, Completion, CompletionPayload, KmbQueue, Queue, Task};
 use crate::sync::spawn;
 
@@ -26,15 +24,12 @@ pub(crate) struct SubmittedCall {
     kind: CompletionKind,
     tag: u64,
     operation_out: OutParam<u64>,
-    options: CallOptions,
     stop: Arc<Stop>,
     /// The operation ends by itself at the stop, because its error says more than CANCELLED.
     heeds_stop: bool,
 }
 
 impl SubmittedCall {
-    /// A call with default options.
-    ///
     /// # Safety
     /// `operation_out` must be NULL or valid for writing until the operation has started.
     pub(crate) unsafe fn new(
@@ -46,28 +41,25 @@ impl SubmittedCall {
         let queue = queue::get(queue)?;
         // SAFETY: the caller's promise.
         let operation_out = unsafe { OutParam::optional(operation_out) };
-        let (options, stop) = (CallOptions::default(), Arc::default());
-        Ok(SubmittedCall { queue, kind, tag, operation_out, options, stop, heeds_stop: false })
+        let stop = Arc::default();
+        Ok(SubmittedCall { queue, kind, tag, operation_out, stop, heeds_stop: false })
     }
 
-    /// The same with the options behind a pointer.
-    ///
-    /// # Safety
-    /// The pointer must be NULL or valid for reading.
-    pub(crate) unsafe fn with_options(
-        self,
-        options: *const KmbCallOptions,
-    ) -> Result<SubmittedCall, Error> {
-        // SAFETY: the caller's promise.
-        Ok(SubmittedCall { options: unsafe { read_options(options)? }, ..self })
+    pub(super) fn cancelled_by_stop(&mut self) -> Arc<Stop> {
+        self.heeds_stop = true;
+        Arc::clone(&self.stop)
     }
 
     /// Starts the operation. Its first step runs on the caller's thread, so that the requests of
     /// one thread leave in the order of their submission.
-    fn start(self, pending: Option<PendingOperation>, future: PayloadFuture) -> Result<(), Error> {
+    pub(super) fn start(
+        self,
+        pending: Option<PendingOperation>,
+        future: PayloadFuture,
+    ) -> Result<(), Error> {
         // Fails now if the threads that would continue the operation cannot start.
         runtime::handle()?;
-        let SubmittedCall { queue, kind, tag, operation_out, stop, heeds_stop, .. } = self;
+        let SubmittedCall { queue, kind, tag, operation_out, stop, heeds_stop } = self;
         let id = register(queue.id(), &stop);
         // The caller must know the id before the completion can arrive.
         operation_out.write(id);
@@ -98,28 +90,6 @@ impl SubmittedCall {
             Poll::Ready(result) => operation.complete(result, Queue::post_submitted),
         }
         Ok(())
-    }
-}
-
-impl<T: CallResult> Call<T> for SubmittedCall {
-    fn run<Target, Fut>(
-        self,
-        target: Target,
-        operation: impl FnOnce(Target, CallOptions) -> Fut + Send + 'static,
-    ) -> Result<(), Error>
-    where
-        Target: OperationTarget,
-        Fut: Future<Output = Result<T, Error>> + Send + 'static,
-    {
-        let pending = target.client().map(ClientState::begin).transpose()?;
-        let options = self.options;
-        let future = async move { operation(target, options).await.map(T::into_payload) };
-        self.start(pending, Box::pin(future))
-    }
-
-    fn cancelled_by_stop(&mut self) -> Option<Arc<Stop>> {
-        self.heeds_stop = true;
-        Some(Arc::clone(&self.stop))
     }
 }
 

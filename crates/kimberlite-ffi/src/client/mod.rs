@@ -17,7 +17,7 @@ pub use tenants::*;
 
 use crate::boundary::arguments::{OutParam, bounded, c_text, null, slice, text};
 use crate::boundary::{boundary, quietly};
-use crate::calls::{BlockingCall, Call, SubmittedCall, wait};
+use crate::calls::{Call, wait};
 use crate::detail::KmbDetail;
 use crate::generated::{KMB_CLOSE_TIMEOUT_MS, KMB_MAX_TIMEOUT_MS};
 use crate::library;
@@ -26,10 +26,7 @@ use crate::objects::client::{CLIENTS, ClientState, KmbClient, close_in_backgroun
 use crate::owned::ResultPointer;
 use crate::queue::{KmbQueue, in_callback};
 
-fn connect(
-    call: impl Call<ResultPointer<KmbClient>>,
-    (config, options): Settings,
-) -> Result<(), Error> {
+fn connect(call: Call<ResultPointer<KmbClient>>, (config, options): Settings) -> Result<(), Error> {
     library::start();
     call.run(config, async move |config, _| {
         let state = ClientState::new(Client::connect_with(config, options).await?);
@@ -91,7 +88,7 @@ pub unsafe extern "C" fn kmb_client_connect(
     let error = boundary!({
         let config = config(addresses, address_count, tenant_id, auth_token)?;
         let settings = (config, ConnectOptions::default());
-        connect(BlockingCall::new(OutParam::optional(client_out)), settings)
+        connect(Call::blocking(OutParam::optional(client_out)), settings)
     });
     // SAFETY: the caller passes NULL or a pointer to a number.
     unsafe { OutParam::optional(error_out) }.write(error);
@@ -153,7 +150,7 @@ pub unsafe extern "C" fn kmb_connect(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("client_out", client_out)?);
+        let call = Call::blocking(OutParam::new("client_out", client_out)?);
         connect(call, config_of(options)?)
     })
 }
@@ -209,7 +206,7 @@ pub unsafe extern "C" fn kmb_submit_connect(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = SubmittedCall::new(queue, CompletionKind::Connect, tag, operation_out)?;
+        let call = Call::submitted(queue, CompletionKind::Connect, tag, operation_out)?;
         connect(call, config_of(options)?)
     })
 }
@@ -226,7 +223,7 @@ pub unsafe extern "C" fn kmb_submit_close(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = SubmittedCall::new(queue, CompletionKind::Close, tag, operation_out)?;
+        let call = Call::submitted(queue, CompletionKind::Close, tag, operation_out)?;
         let client = CLIENTS.remove("client", client)?;
         if let Some(client) = &client {
             client.refuse();

@@ -4,7 +4,7 @@ use kimberlite_wire::{CompletionKind, Error};
 
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -12,24 +12,20 @@ use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbTenantList, OwnedTenantList};
 
-fn create_tenant(
-    call: impl Call<bool>,
-    client: *mut KmbClient,
-    tenant_id: u64,
-) -> Result<(), Error> {
+fn create_tenant(call: Call<bool>, client: *mut KmbClient, tenant_id: u64) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         client.create_tenant(tenant_id, &options).await
     })
 }
 
-fn delete_tenant(call: impl Call<()>, client: *mut KmbClient, tenant_id: u64) -> Result<(), Error> {
+fn delete_tenant(call: Call<()>, client: *mut KmbClient, tenant_id: u64) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         client.delete_tenant(tenant_id, &options).await
     })
 }
 
 fn list_tenants(
-    call: impl Call<ResultPointer<KmbTenantList>>,
+    call: Call<ResultPointer<KmbTenantList>>,
     client: *mut KmbClient,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
@@ -51,7 +47,7 @@ pub unsafe extern "C" fn kmb_create_tenant(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::optional(created_out)).with_options(call)?;
+        let call = Call::blocking(OutParam::optional(created_out)).with_options(call)?;
         create_tenant(call, client, tenant_id)
     })
 }
@@ -69,7 +65,7 @@ pub unsafe extern "C" fn kmb_submit_create_tenant(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::CreateTenant;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         create_tenant(call, client, tenant_id)
     })
 }
@@ -83,7 +79,7 @@ pub unsafe extern "C" fn kmb_delete_tenant(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::none()).with_options(call)?;
+        let call = Call::blocking(OutParam::none()).with_options(call)?;
         delete_tenant(call, client, tenant_id)
     })
 }
@@ -101,7 +97,7 @@ pub unsafe extern "C" fn kmb_submit_delete_tenant(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::DeleteTenant;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         delete_tenant(call, client, tenant_id)
     })
 }
@@ -118,7 +114,7 @@ pub unsafe extern "C" fn kmb_list_tenants(
 ) -> KmbError {
     boundary!(detail_out, {
         let list_out = OutParam::new("list_out", list_out)?;
-        list_tenants(BlockingCall::new(list_out).with_options(call)?, client)
+        list_tenants(Call::blocking(list_out).with_options(call)?, client)
     })
 }
 
@@ -134,7 +130,7 @@ pub unsafe extern "C" fn kmb_submit_list_tenants(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ListTenants;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         list_tenants(call, client)
     })
 }

@@ -8,7 +8,7 @@ use kimberlite_wire::{CompletionKind, Error};
 use super::{KmbQueryParam, Statement, at_of};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -18,7 +18,7 @@ use crate::queue::KmbQueue;
 use crate::results::{KmbQueryResult, result_pointer};
 
 fn query_cursor(
-    call: impl Call<ResultPointer<KmbCursor>>,
+    call: Call<ResultPointer<KmbCursor>>,
     client: *mut KmbClient,
     statement: Statement,
 ) -> Result<(), Error> {
@@ -30,7 +30,7 @@ fn query_cursor(
 }
 
 fn next_batch(
-    call: impl Call<ResultPointer<KmbQueryResult>>,
+    call: Call<ResultPointer<KmbQueryResult>>,
     cursor: *mut KmbCursor,
 ) -> Result<(), Error> {
     call.run(get(cursor)?, async move |cursor, _| match cursor.next().await? {
@@ -59,8 +59,7 @@ pub unsafe extern "C" fn kmb_query_cursor(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call =
-            BlockingCall::new(OutParam::new("cursor_out", cursor_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("cursor_out", cursor_out)?).with_options(call)?;
         let statement = Statement::new((sql, sql_len), (params, param_count), at_of(at_kind, at)?)?;
         query_cursor(call, client, statement)
     })
@@ -84,7 +83,7 @@ pub unsafe extern "C" fn kmb_submit_query_cursor(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::QueryCursor;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let statement = Statement::new((sql, sql_len), (params, param_count), at_of(at_kind, at)?)?;
         query_cursor(call, client, statement)
     })
@@ -118,7 +117,7 @@ pub unsafe extern "C" fn kmb_cursor_next(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        next_batch(BlockingCall::new(OutParam::new("result_out", result_out)?), cursor)
+        next_batch(Call::blocking(OutParam::new("result_out", result_out)?), cursor)
     })
 }
 
@@ -132,7 +131,7 @@ pub unsafe extern "C" fn kmb_submit_cursor_next(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = SubmittedCall::new(queue, CompletionKind::CursorNext, tag, operation_out)?;
+        let call = Call::submitted(queue, CompletionKind::CursorNext, tag, operation_out)?;
         next_batch(call, cursor)
     })
 }

@@ -12,7 +12,7 @@ pub use cursor::*;
 
 use crate::boundary::arguments::{OutParam, bounded, c_text, slice, text};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::{
     KMB_AT_NOW, KMB_AT_POSITION, KMB_AT_TIMESTAMP, KMB_PARAM_BOOL, KMB_PARAM_BYTES,
@@ -169,7 +169,7 @@ impl Statement {
 }
 
 fn query(
-    call: impl Call<ResultPointer<KmbQueryResult>>,
+    call: Call<ResultPointer<KmbQueryResult>>,
     client: *mut KmbClient,
     statement: Statement,
 ) -> Result<(), Error> {
@@ -196,7 +196,7 @@ unsafe fn query_c_text(
         let result_out = OutParam::new("result_out", result_out)?;
         let sql_len = c_text("sql", sql)?.len();
         let statement = Statement::new((sql, sql_len), (params, param_count), at)?;
-        query(BlockingCall::new(result_out), client, statement)
+        query(Call::blocking(result_out), client, statement)
     }
 }
 
@@ -268,8 +268,7 @@ pub unsafe extern "C" fn kmb_query(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call =
-            BlockingCall::new(OutParam::new("result_out", result_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("result_out", result_out)?).with_options(call)?;
         let statement = Statement::new((sql, sql_len), (params, param_count), at_of(at_kind, at)?)?;
         query(call, client, statement)
     })
@@ -293,7 +292,7 @@ pub unsafe extern "C" fn kmb_submit_query(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Query;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let statement = Statement::new((sql, sql_len), (params, param_count), at_of(at_kind, at)?)?;
         query(call, client, statement)
     })

@@ -11,7 +11,7 @@ use super::reader::open_reader;
 use super::subscription::open;
 use crate::boundary::arguments::{OutParam, text};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::{KmbClient, KmbReader, KmbSubscription};
@@ -41,7 +41,7 @@ pub unsafe extern "C" fn kmb_read_page(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("page_out", page_out)?).with_options(call)?;
         read(call, client, stream_id.into(), range(from_offset, max_events, max_bytes))
     })
 }
@@ -62,7 +62,7 @@ pub unsafe extern "C" fn kmb_submit_read_page(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ReadPage;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         read(call, client, stream_id.into(), range(from_offset, max_events, max_bytes))
     })
 }
@@ -82,7 +82,7 @@ pub unsafe extern "C" fn kmb_read_filtered(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("page_out", page_out)?).with_options(call)?;
         let selection = range(from_offset, max_events, max_bytes);
         read(call, client, stream_id.into(), selection.filter(read_filter(filter)?))
     })
@@ -105,7 +105,7 @@ pub unsafe extern "C" fn kmb_submit_read_filtered(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ReadPage;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let selection = range(from_offset, max_events, max_bytes);
         read(call, client, stream_id.into(), selection.filter(read_filter(filter)?))
     })
@@ -124,7 +124,7 @@ pub unsafe extern "C" fn kmb_subscribe_filtered(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+        let call = Call::blocking(OutParam::new("subscription_out", subscription_out)?)
             .with_options(call)?;
         let selection = SubscribeOptions::stream(StreamId(stream_id), from_offset);
         open(call, client, selection.filter(read_filter(filter)?))
@@ -146,7 +146,7 @@ pub unsafe extern "C" fn kmb_submit_subscribe_filtered(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Subscribe;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let selection = SubscribeOptions::stream(StreamId(stream_id), from_offset);
         open(call, client, selection.filter(read_filter(filter)?))
     })
@@ -167,7 +167,7 @@ pub unsafe extern "C" fn kmb_follow(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+        let call = Call::blocking(OutParam::new("subscription_out", subscription_out)?)
             .with_options(call)?;
         let selection = SubscribeOptions::all_streams(read_place("from", from)?);
         open(call, client, selection.filter(read_filter(filter)?))
@@ -188,7 +188,7 @@ pub unsafe extern "C" fn kmb_submit_follow(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Subscribe;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let selection = SubscribeOptions::all_streams(read_place("from", from)?);
         open(call, client, selection.filter(read_filter(filter)?))
     })
@@ -209,7 +209,7 @@ pub unsafe extern "C" fn kmb_subscribe(
 ) -> KmbError {
     boundary!(detail_out, {
         let subscription_out = OutParam::new("subscription_out", subscription_out)?;
-        let call = BlockingCall::new(subscription_out).with_options(call)?;
+        let call = Call::blocking(subscription_out).with_options(call)?;
         open(call, client, SubscribeOptions::stream(StreamId(stream_id), from_offset))
     })
 }
@@ -228,7 +228,7 @@ pub unsafe extern "C" fn kmb_submit_subscribe(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Subscribe;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         open(call, client, SubscribeOptions::stream(StreamId(stream_id), from_offset))
     })
 }
@@ -252,7 +252,7 @@ pub unsafe extern "C" fn kmb_named_reader_open(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+        let call = Call::blocking(OutParam::new("subscription_out", subscription_out)?)
             .with_options(call)?;
         let selection = SubscribeOptions::reader(text("name", name, name_len)?, from_position);
         open(call, client, selection.filter(read_filter(filter)?))
@@ -275,7 +275,7 @@ pub unsafe extern "C" fn kmb_submit_named_reader_open(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Subscribe;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let selection = SubscribeOptions::reader(text("name", name, name_len)?, from_position);
         open(call, client, selection.filter(read_filter(filter)?))
     })

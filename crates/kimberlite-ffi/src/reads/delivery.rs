@@ -6,7 +6,7 @@ use kimberlite_wire::{CompletionKind, Error, Place};
 
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, SubmittedCall};
+use crate::calls::Call;
 use crate::detail::KmbDetail;
 use crate::generated::{KMB_FOREVER, KMB_POLL_BUFFERED};
 use crate::numbers::KmbError;
@@ -73,7 +73,7 @@ pub unsafe extern "C" fn kmb_subscription_poll(
 }
 
 fn wait(
-    call: impl Call<()>,
+    call: Call<()>,
     subscription: *mut KmbSubscription,
     ticket: u64,
     timeout_ms: u64,
@@ -94,7 +94,7 @@ pub unsafe extern "C" fn kmb_subscription_wait(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::none());
+        let call = Call::blocking(OutParam::none());
         wait(call, subscription, ticket, timeout_ms)
     })
 }
@@ -112,7 +112,7 @@ pub unsafe extern "C" fn kmb_submit_subscription_wait(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::SubscriptionNext;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?;
         wait(call, subscription, ticket, timeout_ms)
     })
 }

@@ -7,7 +7,7 @@ use kimberlite_wire::{CompletionKind, Error, Place};
 use super::filter::{KmbPlace, read_place};
 use crate::boundary::arguments::{OutParam, text};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -16,22 +16,19 @@ use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbReaderList, reader_list_pointer};
 
-fn commit(call: impl Call<()>, reader: *mut KmbSubscription, place: Place) -> Result<(), Error> {
+fn commit(call: Call<()>, reader: *mut KmbSubscription, place: Place) -> Result<(), Error> {
     call.run(subscription::get(reader)?, async move |reader, options| {
         reader.subscription.commit_with(place, &options).await
     })
 }
 
-fn list(
-    call: impl Call<ResultPointer<KmbReaderList>>,
-    client: *mut KmbClient,
-) -> Result<(), Error> {
+fn list(call: Call<ResultPointer<KmbReaderList>>, client: *mut KmbClient) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         client.list_readers(&options).await.map(reader_list_pointer)
     })
 }
 
-fn delete(call: impl Call<()>, client: *mut KmbClient, name: &str) -> Result<(), Error> {
+fn delete(call: Call<()>, client: *mut KmbClient, name: &str) -> Result<(), Error> {
     let name = name.to_string();
     call.run(client::get(client)?, async move |client, options| {
         client.delete_reader(&name, &options).await
@@ -50,7 +47,7 @@ pub unsafe extern "C" fn kmb_named_reader_commit(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::none()).with_options(call)?;
+        let call = Call::blocking(OutParam::none()).with_options(call)?;
         commit(call, subscription, read_place("place", place)?)
     })
 }
@@ -68,7 +65,7 @@ pub unsafe extern "C" fn kmb_submit_named_reader_commit(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::CommitReader;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         commit(call, subscription, read_place("place", place)?)
     })
 }
@@ -84,7 +81,7 @@ pub unsafe extern "C" fn kmb_list_readers(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("list_out", list_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("list_out", list_out)?).with_options(call)?;
         list(call, client)
     })
 }
@@ -101,7 +98,7 @@ pub unsafe extern "C" fn kmb_submit_list_readers(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ListReaders;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         list(call, client)
     })
 }
@@ -118,7 +115,7 @@ pub unsafe extern "C" fn kmb_delete_reader(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::none()).with_options(call)?;
+        let call = Call::blocking(OutParam::none()).with_options(call)?;
         delete(call, client, text("name", name, name_len)?)
     })
 }
@@ -137,7 +134,7 @@ pub unsafe extern "C" fn kmb_submit_delete_reader(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::DeleteReader;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         delete(call, client, text("name", name, name_len)?)
     })
 }

@@ -7,7 +7,7 @@ use super::options::{KmbReadOptions, read_selection};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::boundary::stream_argument::StreamArgument;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -16,7 +16,7 @@ use crate::queue::KmbQueue;
 use crate::results::{KmbPage, page_pointer};
 
 pub(super) fn read(
-    call: impl Call<ResultPointer<KmbPage>>,
+    call: Call<ResultPointer<KmbPage>>,
     client: *mut KmbClient,
     stream: StreamArgument,
     read: ReadOptions,
@@ -44,7 +44,7 @@ pub unsafe extern "C" fn kmb_stream_read(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("page_out", page_out)?).with_options(call)?;
         let (stream, selection) = read_selection(stream_id, options)?;
         read(call, client, stream, selection)
     })
@@ -64,7 +64,7 @@ pub unsafe extern "C" fn kmb_submit_stream_read(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ReadPage;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let (stream, selection) = read_selection(stream_id, options)?;
         read(call, client, stream, selection)
     })

@@ -9,7 +9,7 @@ use super::options::{KmbReadOptions, read_selection};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::boundary::stream_argument::StreamArgument;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall, read_options};
+use crate::calls::{Call, KmbCallOptions, read_options};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -43,7 +43,7 @@ pub(super) unsafe fn open_reader(
     READERS.insert(Arc::new(reader)).map(|reader| reader_out.write(reader))
 }
 
-fn next_page(call: impl Call<ResultPointer<KmbPage>>, reader: *mut KmbReader) -> Result<(), Error> {
+fn next_page(call: Call<ResultPointer<KmbPage>>, reader: *mut KmbReader) -> Result<(), Error> {
     call.run(get(reader)?, async move |reader, _| Ok(page_pointer(reader.next().await?)))
 }
 
@@ -77,7 +77,7 @@ pub unsafe extern "C" fn kmb_reader_next(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        next_page(BlockingCall::new(OutParam::new("page_out", page_out)?), reader)
+        next_page(Call::blocking(OutParam::new("page_out", page_out)?), reader)
     })
 }
 
@@ -91,7 +91,7 @@ pub unsafe extern "C" fn kmb_submit_reader_next(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = SubmittedCall::new(queue, CompletionKind::ReaderNext, tag, operation_out)?;
+        let call = Call::submitted(queue, CompletionKind::ReaderNext, tag, operation_out)?;
         next_page(call, reader)
     })
 }

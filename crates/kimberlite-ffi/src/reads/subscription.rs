@@ -10,7 +10,7 @@ use super::options::{KmbSubscribeOptions, subscribe_selection};
 use super::subscription_watch;
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -20,7 +20,7 @@ use crate::queue::{self, KmbQueue};
 use crate::results::{KmbPage, page_pointer};
 
 pub(super) fn open(
-    call: impl Call<ResultPointer<KmbSubscription>>,
+    call: Call<ResultPointer<KmbSubscription>>,
     client: *mut KmbClient,
     selection: SubscribeOptions,
 ) -> Result<(), Error> {
@@ -31,7 +31,7 @@ pub(super) fn open(
 }
 
 fn next_page(
-    call: impl Call<ResultPointer<KmbPage>>,
+    call: Call<ResultPointer<KmbPage>>,
     subscription: Arc<SubscriptionState>,
     timeout_ms: u64,
 ) -> Result<(), Error> {
@@ -56,7 +56,7 @@ pub unsafe extern "C" fn kmb_subscription_open(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+        let call = Call::blocking(OutParam::new("subscription_out", subscription_out)?)
             .with_options(call)?;
         open(call, client, subscribe_selection(options)?)
     })
@@ -75,7 +75,7 @@ pub unsafe extern "C" fn kmb_submit_subscription_open(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Subscribe;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         open(call, client, subscribe_selection(options)?)
     })
 }
@@ -113,7 +113,7 @@ pub unsafe extern "C" fn kmb_subscription_next(
         let subscription = get(subscription)?;
         let page_out = OutParam::new("page_out", page_out)?;
         if timeout_ms > 0 {
-            return next_page(BlockingCall::new(page_out), subscription, timeout_ms);
+            return next_page(Call::blocking(page_out), subscription, timeout_ms);
         }
         // Without a wait this works within a queue's callback too.
         let page = subscription.rearmed(subscription.subscription.try_next())?;
@@ -134,7 +134,7 @@ pub unsafe extern "C" fn kmb_submit_subscription_next(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::SubscriptionNext;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?;
         next_page(call, get(subscription)?, timeout_ms)
     })
 }

@@ -10,7 +10,7 @@ use super::send_buffer::take_batch;
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
 use crate::boundary::stream_argument::StreamArgument;
-use crate::calls::{BlockingCall, Call, CallResult, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, CallResult, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, ClientState, KmbClient};
@@ -48,7 +48,7 @@ impl CallResult for KmbAppended {
 /// Appends a batch; with a key it settles an earlier append of the same events. The client comes
 /// looked up, so that no events are copied for one that is closed.
 pub(super) fn append(
-    mut call: impl Call<KmbAppended>,
+    mut call: Call<KmbAppended>,
     client: Arc<ClientState>,
     stream: StreamArgument,
     events: EventBatch,
@@ -71,7 +71,7 @@ pub(super) fn append(
     })
 }
 
-fn open_producer(call: impl Call<u64>, client: *mut KmbClient) -> Result<(), Error> {
+fn open_producer(call: Call<u64>, client: *mut KmbClient) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         client.open_producer(&options).await
     })
@@ -135,7 +135,7 @@ pub unsafe extern "C" fn kmb_stream_append(
 ) -> KmbError {
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
-        let call = BlockingCall::new(appended_out).with_options(call)?;
+        let call = Call::blocking(appended_out).with_options(call)?;
         let (stream, options, packing) = read_append_options(stream_id, options)?;
         let client = client::get(client)?;
         let events = read_batch(data, data_len, lens, count, packing)?;
@@ -163,7 +163,7 @@ pub unsafe extern "C" fn kmb_submit_stream_append(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let (stream, options, packing) = read_append_options(stream_id, options)?;
         let client = client::get(client)?;
         let events = read_batch(data, data_len, lens, count, packing)?;
@@ -185,7 +185,7 @@ pub unsafe extern "C" fn kmb_open_producer(
 ) -> KmbError {
     boundary!(detail_out, {
         let producer_id_out = OutParam::new("producer_id_out", producer_id_out)?;
-        open_producer(BlockingCall::new(producer_id_out).with_options(call)?, client)
+        open_producer(Call::blocking(producer_id_out).with_options(call)?, client)
     })
 }
 
@@ -201,7 +201,7 @@ pub unsafe extern "C" fn kmb_submit_open_producer(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::OpenProducer;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         open_producer(call, client)
     })
 }

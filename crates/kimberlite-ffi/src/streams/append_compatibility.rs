@@ -9,7 +9,7 @@ use super::append::{KmbAppended, append, packed_batch};
 use super::transact::{KmbStreamPart, transact, transaction_of};
 use crate::boundary::arguments::{OutParam, bounded, null, slice};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::KMB_ANY_OFFSET;
 use crate::numbers::KmbError;
@@ -74,7 +74,7 @@ pub unsafe extern "C" fn kmb_client_append(
         let client = client::get(client)?;
         let events = batch_from_pointers(events, event_lengths, event_count)?;
         let mut appended = MaybeUninit::uninit();
-        let call = BlockingCall::new(OutParam::optional(appended.as_mut_ptr()));
+        let call = Call::blocking(OutParam::optional(appended.as_mut_ptr()));
         append(call, client, stream_id.into(), events, options(None, expected_offset))?;
         first_offset_out.write(appended.assume_init().first_offset);
         Ok(())
@@ -103,7 +103,7 @@ pub unsafe extern "C" fn kmb_append(
 ) -> KmbError {
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
-        let call = BlockingCall::new(appended_out).with_options(call)?;
+        let call = Call::blocking(appended_out).with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
         append(call, client, stream_id.into(), events, options(None, expected_offset))
@@ -131,7 +131,7 @@ pub unsafe extern "C" fn kmb_append_with_key(
 ) -> KmbError {
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
-        let call = BlockingCall::new(appended_out).with_options(call)?;
+        let call = Call::blocking(appended_out).with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
@@ -159,7 +159,7 @@ pub unsafe extern "C" fn kmb_submit_append(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
         append(call, client, stream_id.into(), events, options(None, expected_offset))
@@ -186,7 +186,7 @@ pub unsafe extern "C" fn kmb_submit_append_with_key(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
@@ -215,7 +215,7 @@ pub unsafe extern "C" fn kmb_append_events(
 ) -> KmbError {
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
-        let call = BlockingCall::new(appended_out).with_options(call)?;
+        let call = Call::blocking(appended_out).with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
         append(call, client, stream_id.into(), events, options(None, expected_offset))
@@ -241,7 +241,7 @@ pub unsafe extern "C" fn kmb_append_events_with_key(
 ) -> KmbError {
     boundary!(detail_out, {
         let appended_out = OutParam::new("appended_out", appended_out)?;
-        let call = BlockingCall::new(appended_out).with_options(call)?;
+        let call = Call::blocking(appended_out).with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
@@ -268,7 +268,7 @@ pub unsafe extern "C" fn kmb_submit_append_events(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
         append(call, client, stream_id.into(), events, options(None, expected_offset))
@@ -296,7 +296,7 @@ pub unsafe extern "C" fn kmb_submit_append_events_with_key(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Append;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
@@ -328,8 +328,8 @@ pub unsafe extern "C" fn kmb_transact(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("transacted_out", transacted_out)?)
-            .with_options(call)?;
+        let call =
+            Call::blocking(OutParam::new("transacted_out", transacted_out)?).with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let parts = (parts, append_count, unchanged_count);
         transact(
@@ -362,7 +362,7 @@ pub unsafe extern "C" fn kmb_submit_transact(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Transact;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let parts = (parts, append_count, unchanged_count);
         transact(

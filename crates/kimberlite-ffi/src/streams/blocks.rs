@@ -8,7 +8,7 @@ use kimberlite_wire::{CompletionKind, Error};
 
 use crate::boundary::arguments::{OutParam, null, slice, text};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::KMB_HASH_BYTES;
 use crate::numbers::KmbError;
@@ -18,7 +18,7 @@ use crate::queue::KmbQueue;
 use crate::results::{KmbBlocks, OwnedBlocks};
 
 fn read_blocks(
-    call: impl Call<ResultPointer<KmbBlocks>>,
+    call: Call<ResultPointer<KmbBlocks>>,
     client: *mut KmbClient,
     stream_id: u64,
     from_offset: u64,
@@ -57,8 +57,7 @@ pub unsafe extern "C" fn kmb_read_blocks(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call =
-            BlockingCall::new(OutParam::new("blocks_out", blocks_out)?).with_options(call)?;
+        let call = Call::blocking(OutParam::new("blocks_out", blocks_out)?).with_options(call)?;
         read_blocks(call, client, stream_id, from_offset, max_events, max_bytes)
     })
 }
@@ -79,7 +78,7 @@ pub unsafe extern "C" fn kmb_submit_read_blocks(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ReadBlocks;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         read_blocks(call, client, stream_id, from_offset, max_events, max_bytes)
     })
 }

@@ -23,7 +23,7 @@ pub use verification::*;
 
 use crate::boundary::arguments::{OutParam, c_text, text};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::KMB_CREATE_EXACT_NAME;
 use crate::numbers::KmbError;
@@ -42,7 +42,7 @@ pub(crate) fn data_class(number: u8) -> Result<DataClass, Error> {
 }
 
 fn create_stream(
-    call: impl Call<u64>,
+    call: Call<u64>,
     client: *mut KmbClient,
     name: &str,
     data_class: u8,
@@ -59,7 +59,7 @@ fn create_stream(
 }
 
 fn list_streams(
-    call: impl Call<ResultPointer<KmbStreamList>>,
+    call: Call<ResultPointer<KmbStreamList>>,
     client: *mut KmbClient,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
@@ -68,7 +68,7 @@ fn list_streams(
 }
 
 fn stream_info(
-    call: impl Call<ResultPointer<KmbStreamList>>,
+    call: Call<ResultPointer<KmbStreamList>>,
     client: *mut KmbClient,
     stream_id: u64,
 ) -> Result<(), Error> {
@@ -78,7 +78,7 @@ fn stream_info(
 }
 
 fn stream_by_name(
-    call: impl Call<ResultPointer<KmbStreamList>>,
+    call: Call<ResultPointer<KmbStreamList>>,
     client: *mut KmbClient,
     name: &str,
 ) -> Result<(), Error> {
@@ -106,7 +106,7 @@ pub unsafe extern "C" fn kmb_stream_create(
 ) -> KmbError {
     boundary!(detail_out, {
         let call =
-            BlockingCall::new(OutParam::new("stream_id_out", stream_id_out)?).with_options(call)?;
+            Call::blocking(OutParam::new("stream_id_out", stream_id_out)?).with_options(call)?;
         create_stream(call, client, text("name", name, name_len)?, data_class, flags)
     })
 }
@@ -127,7 +127,7 @@ pub unsafe extern "C" fn kmb_submit_stream_create(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::CreateStream;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         create_stream(call, client, text("name", name, name_len)?, data_class, flags)
     })
 }
@@ -145,7 +145,7 @@ pub unsafe extern "C" fn kmb_client_create_stream(
     stream_id_out: *mut u64,
 ) -> KmbError {
     boundary!({
-        let call = BlockingCall::new(OutParam::new("stream_id_out", stream_id_out)?);
+        let call = Call::blocking(OutParam::new("stream_id_out", stream_id_out)?);
         create_stream(call, client, c_text("name", name)?, data_class, 0)
     })
 }
@@ -167,7 +167,7 @@ pub unsafe extern "C" fn kmb_create_stream(
 ) -> KmbError {
     boundary!(detail_out, {
         let stream_id_out = OutParam::new("stream_id_out", stream_id_out)?;
-        let call = BlockingCall::new(stream_id_out).with_options(call)?;
+        let call = Call::blocking(stream_id_out).with_options(call)?;
         create_stream(call, client, text("name", name, name_len)?, data_class, 0)
     })
 }
@@ -187,7 +187,7 @@ pub unsafe extern "C" fn kmb_submit_create_stream(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::CreateStream;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         create_stream(call, client, text("name", name, name_len)?, data_class, 0)
     })
 }
@@ -204,7 +204,7 @@ pub unsafe extern "C" fn kmb_list_streams(
 ) -> KmbError {
     boundary!(detail_out, {
         let list_out = OutParam::new("list_out", list_out)?;
-        list_streams(BlockingCall::new(list_out).with_options(call)?, client)
+        list_streams(Call::blocking(list_out).with_options(call)?, client)
     })
 }
 
@@ -220,7 +220,7 @@ pub unsafe extern "C" fn kmb_submit_list_streams(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::ListStreams;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         list_streams(call, client)
     })
 }
@@ -238,7 +238,7 @@ pub unsafe extern "C" fn kmb_stream_info(
 ) -> KmbError {
     boundary!(detail_out, {
         let list_out = OutParam::new("list_out", list_out)?;
-        stream_info(BlockingCall::new(list_out).with_options(call)?, client, stream_id)
+        stream_info(Call::blocking(list_out).with_options(call)?, client, stream_id)
     })
 }
 
@@ -255,7 +255,7 @@ pub unsafe extern "C" fn kmb_submit_stream_info(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::StreamInfo;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         stream_info(call, client, stream_id)
     })
 }
@@ -276,7 +276,7 @@ pub unsafe extern "C" fn kmb_stream_by_name(
 ) -> KmbError {
     boundary!(detail_out, {
         let list_out = OutParam::new("list_out", list_out)?;
-        let call = BlockingCall::new(list_out).with_options(call)?;
+        let call = Call::blocking(list_out).with_options(call)?;
         stream_by_name(call, client, text("name", name, name_len)?)
     })
 }
@@ -295,7 +295,7 @@ pub unsafe extern "C" fn kmb_submit_stream_by_name(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::StreamInfo;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         stream_by_name(call, client, text("name", name, name_len)?)
     })
 }

@@ -7,7 +7,7 @@ use super::append::packed_batch;
 use super::append_options::{KmbAppendOptions, read_transact_options};
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -68,7 +68,7 @@ pub(super) unsafe fn transaction_of(
 }
 
 pub(super) fn transact(
-    mut call: impl Call<ResultPointer<KmbTransacted>>,
+    mut call: Call<ResultPointer<KmbTransacted>>,
     client: *mut KmbClient,
     append: AppendOptions,
     transaction: Transaction,
@@ -103,7 +103,7 @@ pub unsafe extern "C" fn kmb_transact_with(
 ) -> KmbError {
     boundary!(detail_out, {
         let transacted_out = OutParam::new("transacted_out", transacted_out)?;
-        let call = BlockingCall::new(transacted_out).with_options(call)?;
+        let call = Call::blocking(transacted_out).with_options(call)?;
         let (options, attributes) = read_transact_options(options)?;
         let parts = (parts, append_count, unchanged_count);
         transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
@@ -129,7 +129,7 @@ pub unsafe extern "C" fn kmb_submit_transact_with(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Transact;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let (options, attributes) = read_transact_options(options)?;
         let parts = (parts, append_count, unchanged_count);
         transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)

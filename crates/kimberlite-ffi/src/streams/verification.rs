@@ -5,7 +5,7 @@ use kimberlite_wire::{CompletionKind, Error};
 
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, CallResult, KmbCallOptions, SubmittedCall};
+use crate::calls::{Call, CallResult, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -25,7 +25,7 @@ impl CallResult for KmbVerification {
 }
 
 fn verify(
-    call: impl Call<KmbVerification>,
+    call: Call<KmbVerification>,
     client: *mut KmbClient,
     stream_id: u64,
 ) -> Result<(), Error> {
@@ -35,7 +35,7 @@ fn verify(
 }
 
 fn verify_locally(
-    call: impl Call<KmbVerification>,
+    call: Call<KmbVerification>,
     client: *mut KmbClient,
     stream_id: u64,
 ) -> Result<(), Error> {
@@ -58,7 +58,7 @@ pub unsafe extern "C" fn kmb_verify(
 ) -> KmbError {
     boundary!(detail_out, {
         let verification_out = OutParam::new("verification_out", verification_out)?;
-        verify(BlockingCall::new(verification_out).with_options(call)?, client, stream_id)
+        verify(Call::blocking(verification_out).with_options(call)?, client, stream_id)
     })
 }
 
@@ -75,7 +75,7 @@ pub unsafe extern "C" fn kmb_submit_verify(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Verify;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         verify(call, client, stream_id)
     })
 }
@@ -96,7 +96,7 @@ pub unsafe extern "C" fn kmb_verify_locally(
 ) -> KmbError {
     boundary!(detail_out, {
         let verification_out = OutParam::new("verification_out", verification_out)?;
-        verify_locally(BlockingCall::new(verification_out).with_options(call)?, client, stream_id)
+        verify_locally(Call::blocking(verification_out).with_options(call)?, client, stream_id)
     })
 }
 
@@ -114,7 +114,7 @@ pub unsafe extern "C" fn kmb_submit_verify_locally(
 ) -> KmbError {
     boundary!(detail_out, {
         let kind = CompletionKind::Verify;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         verify_locally(call, client, stream_id)
     })
 }
