@@ -294,8 +294,8 @@ impl SharedState {
     }
 
     /// Counts an in-flight request, unless there are too many.
-    pub(crate) fn request_permit(&self) -> Option<Permit> {
-        Permit::acquire(&self.inflight, self.limits.total_inflight_requests)
+    pub(crate) fn request_permit(&self, bound: usize) -> Option<Permit> {
+        Permit::acquire(&self.inflight, bound)
     }
 
     /// Counts a subscription until the result is dropped.

@@ -212,9 +212,14 @@ impl Connection {
     /// Counts one more request, or refuses it.
     fn request_permit(&self, operation: Operation) -> Result<Permit, Error> {
         let limits = &self.shared.limits;
-        let bound = limits.inflight_requests;
+        // Subscriptions never end by themselves, so they must leave room for other requests.
+        let (usable, note): (fn(usize) -> usize, _) = match operation.is_endless() {
+            true => (|all| (all - all.div_ceil(64)).max(1), ", and no more may be subscriptions"),
+            false => (|all| all, ""),
+        };
+        let bound = usable(limits.inflight_requests);
         if self.inflight.len() >= bound {
-            let what = format!("{bound} requests are in flight on this connection");
+            let what = format!("{bound} requests are in flight on this connection{note}");
             return Err(self.overloaded(ServerLimit::InflightRequests, &what));
         }
         // These responses are large and built as a whole, so flow control cannot slow them down.
@@ -227,9 +232,9 @@ impl Connection {
             let what = format!("connections have buffered {total} bytes, which is the limit");
             return Err(self.overloaded(ServerLimit::TotalBufferBytes, &what));
         }
-        self.shared.request_permit().ok_or_else(|| {
-            let bound = limits.total_inflight_requests;
-            let what = format!("{bound} requests are in flight on all connections");
+        let bound = usable(limits.total_inflight_requests);
+        self.shared.request_permit(bound).ok_or_else(|| {
+            let what = format!("{bound} requests are in flight on all connections{note}");
             self.overloaded(ServerLimit::TotalInflightRequests, &what)
         })
     }

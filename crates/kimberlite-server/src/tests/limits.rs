@@ -193,3 +193,21 @@ fn every_surplus_connection_gets_an_error() {
     }
     inside.iter_mut().for_each(|raw| assert!(raw.call(&small(1)).is_ok()));
 }
+
+/// Subscriptions cannot use up the requests of a connection, or those of the server.
+#[test]
+fn subscriptions_leave_room_for_other_requests() {
+    for limits in [(128, 1000), (1000, 128)] {
+        let (server, stub) = Stub::server(|config| {
+            (config.limits.inflight_requests, config.limits.total_inflight_requests) = limits;
+        });
+        let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
+        for _ in 0..130 {
+            raw.send(&Request::Subscribe(Default::default()), &[]);
+        }
+        let id = raw.send(&small(1), &[]);
+        let response = std::iter::from_fn(|| raw.receive()).find(|f| f.header.request_id == id);
+        assert!(!response.unwrap().header.has(flag::ERROR));
+        assert_eq!(stub.started(), 126 + 1);
+    }
+}
