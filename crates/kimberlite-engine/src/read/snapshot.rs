@@ -350,6 +350,18 @@ impl StreamDirectory for TenantSnapshot {
         self.loader.index().candidate_streams(stream_ids, filter, self.position, may_continue)
     }
 
+    fn spans(&self, stream_ids: &[u64], by_name: bool) -> Vec<(u64, Range<u64>)> {
+        let mut streams: Vec<Arc<Stream>> = {
+            let catalogue = self.applied.catalogue();
+            stream_ids.iter().filter_map(|id| catalogue.stream(*id).cloned()).collect()
+        };
+        if by_name {
+            streams.sort_unstable_by(|a, b| a.identity.name.cmp(&b.identity.name));
+        }
+        let span = |s: &Stream| s.identity.created_at + 1..s.last_index().min(self.position) + 1;
+        streams.iter().map(|stream| (stream.identity.stream_id, span(stream))).collect()
+    }
+
     fn estimate_events(&self, stream_ids: &[u64]) -> u64 {
         let catalogue = self.applied.catalogue();
         stream_ids.iter().filter_map(|id| catalogue.stream(*id)).map(|stream| stream.head().0).sum()

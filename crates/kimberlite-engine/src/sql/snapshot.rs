@@ -210,6 +210,10 @@ pub trait StreamDirectory: Send + Sync {
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>>;
 
+    /// Each of these streams with a range that contains the positions of all its events. They keep
+    /// their order, or are sorted by name.
+    fn spans(&self, stream_ids: &[u64], by_name: bool) -> Vec<(u64, Range<u64>)>;
+
     /// An upper bound on the number of events in these streams.
     fn estimate_events(&self, stream_ids: &[u64]) -> u64;
 

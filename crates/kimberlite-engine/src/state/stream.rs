@@ -192,7 +192,7 @@ impl Stream {
     }
 
     /// The position of its last block; 0 without blocks.
-    pub(super) fn last_index(&self) -> u64 {
+    pub(crate) fn last_index(&self) -> u64 {
         self.blocks().last_index
     }
 

@@ -51,6 +51,7 @@ mod sql_json;
 mod sql_model;
 mod sql_numeric;
 mod sql_page;
+mod sql_position_order;
 mod sql_safety;
 mod sql_sorting;
 mod sql_subjects;

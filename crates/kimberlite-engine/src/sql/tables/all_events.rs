@@ -1,7 +1,7 @@
 //! The table `_events`: the events of all of a tenant's streams except `_audit`.
 //!
 //! A plan is a string: the columns that the statement uses, then `column:operator` for each
-//! operand, in SQLite's numbers.
+//! operand, in SQLite's numbers. The plan's number has the flags of its order.
 
 use std::cmp::Ordering;
 use std::ffi::{CStr, c_int};
@@ -14,9 +14,10 @@ use super::all_events_scan::{
     AllEventsScan, COLUMN_POSITION, COLUMN_STREAM, EventScope, FIRST_EVENT_COLUMN,
 };
 use super::bounds::{Comparison, KeyColumn, narrow_range};
-use super::columns::{COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE};
+use super::columns::{COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
+use super::position_merge::TieOrder;
 use super::scan_plan::{comparison_of, key_of};
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use super::wanted::WantedValues;
@@ -33,6 +34,22 @@ const SCHEMA: &CStr = c"CREATE TABLE x(stream TEXT, position INTEGER, \
 /// Counting would visit every stream, so plans assume a large tenant.
 const ASSUMED_EVENTS: f64 = 1e7;
 const ASSUMED_STREAMS: f64 = 1e4;
+
+const BY_POSITION: c_int = 1;
+const THEN_BY_NAME: c_int = 2;
+const DESCENDING: c_int = 4;
+
+/// The flags of a merge that returns the requested order. Without a LIMIT, sorting is faster.
+fn merged_order(request: &PlanRequest<'_>) -> Option<c_int> {
+    let is_limit = |operator| c_int::from(operator) == ffi::SQLITE_INDEX_CONSTRAINT_LIMIT;
+    request.conditions().iter().find(|(_, operator, _)| is_limit(*operator))?;
+    let terms = request.order();
+    let (_, descends) = *terms.first()?;
+    let merged = [COLUMN_POSITION, COLUMN_STREAM, FIRST_EVENT_COLUMN + COLUMN_ID];
+    let ties = if terms.len() > 1 { THEN_BY_NAME } else { 0 };
+    let flags = BY_POSITION | ties | if descends { DESCENDING } else { 0 };
+    merged.map(|column| (column, descends)).starts_with(&terms).then_some(flags)
+}
 
 /// A condition that narrows a scan.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -153,7 +170,17 @@ impl VirtualTable for AllEventsTable {
             }
         }
         request.set_plan_text(&text);
-        request.respond(0, rows.ceil() as u64, 20.0 * streams.ceil() + rows, false);
+        // A subject has few events, and a hash join on it would not keep their order.
+        let order = merged_order(request).filter(|_| !taken.contains(&Condition::Subject));
+        if order.is_some() {
+            request.consume_order();
+        }
+        request.respond(
+            order.unwrap_or(0),
+            rows.ceil() as u64,
+            20.0 * streams.ceil() + rows,
+            false,
+        );
     }
 
     fn open(&self) -> AllEventsCursor {
@@ -181,7 +208,7 @@ impl TableCursor for AllEventsCursor {
 
     fn filter(
         &mut self,
-        _: i32,
+        order: i32,
         operands: &Operands<'_>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
@@ -208,7 +235,10 @@ impl TableCursor for AllEventsCursor {
             }
         }
         let (wanted, columns) = (WantedValues::new(operands, searched), Some(columns));
-        self.0.start(ScanRequest { scope, wanted, backwards: false, columns }, may_continue)
+        let ties = if order & THEN_BY_NAME == 0 { TieOrder::Creation } else { TieOrder::Name };
+        scope.order = (order & BY_POSITION != 0).then_some(ties);
+        let backwards = order & DESCENDING != 0;
+        self.0.start(ScanRequest { scope, wanted, backwards, columns }, may_continue)
     }
 
     fn advance(&mut self) {

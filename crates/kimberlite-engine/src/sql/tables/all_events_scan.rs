@@ -1,4 +1,4 @@
-//! A scan of `_events`: the selected streams in the order of their creation, one at a time.
+//! A scan of `_events`: the selected streams in the order of their creation, or merged by position.
 
 use std::ffi::c_int;
 use std::ops::Range;
@@ -16,6 +16,7 @@ use super::event_scan::EventScan;
 use super::join_scan::RowSource;
 use super::join_table::JoinTable;
 use super::name_conditions::{NameConditions, NameFinder};
+use super::position_merge::{PositionMerge, TieOrder};
 use super::wanted::EventMatcher;
 use crate::sql::running::QueryState;
 use crate::sql::{PositionedTable, StreamDirectory};
@@ -42,12 +43,14 @@ pub(super) struct EventScope {
     pub(super) positions: Range<u64>,
     /// SQLite rechecks these.
     pub(super) times: EventTimeBounds,
+    /// Set if the rows must be ordered by position.
+    pub(super) order: Option<TieOrder>,
 }
 
 impl Default for EventScope {
     fn default() -> EventScope {
         let (names, times) = Default::default();
-        EventScope { names, times, keys: KeyBounds::new(), positions: 0..u64::MAX }
+        EventScope { names, times, order: None, keys: KeyBounds::new(), positions: 0..u64::MAX }
     }
 }
 
@@ -116,6 +119,8 @@ pub(super) struct AllEventsScan {
     backwards: bool,
     /// The ids of the remaining streams, the next one last.
     remaining: Vec<u64>,
+    /// In an ordered scan, this has the streams instead.
+    merge: Option<PositionMerge>,
     current: Option<CurrentStream>,
     /// Whether the current event's time has yet to be compared.
     is_unchecked: bool,
@@ -134,6 +139,7 @@ impl AllEventsScan {
             matcher: None,
             backwards: false,
             remaining: Vec::new(),
+            merge: None,
             current: None,
             is_unchecked: false,
             charged_bytes: 0,
@@ -149,8 +155,12 @@ impl AllEventsScan {
         self.directory.clone().ok_or_else(missing)
     }
 
-    /// Starts reading a stream, if it has events within the scope.
-    fn enter(&mut self, stream_id: u64, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+    /// Starts reading a stream, if it has events within the scope. `slot` is its number in the merge.
+    fn enter(
+        &mut self,
+        (slot, stream_id): (usize, u64),
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<(), Error> {
         let known = self.current.as_ref().filter(|current| current.stream_id == stream_id);
         let table = match known {
             Some(current) => Some(Arc::clone(&current.table)),
@@ -158,7 +168,11 @@ impl AllEventsScan {
         };
         let Some(table) = table else { return Ok(()) };
         self.cost += READ_COST;
-        let ids = self.scope.ids(&*table)?;
+        let filter = self.matcher.as_ref().map(|matcher| &matcher.filter);
+        let (ids, bytes) = match &mut self.merge {
+            Some(merge) => merge.take(slot, &*table, filter, &|| self.scope.ids(&*table))?,
+            None => (self.scope.ids(&*table)?, 0),
+        };
         if ids.is_empty() {
             return Ok(());
         }
@@ -171,7 +185,11 @@ impl AllEventsScan {
             current.events.reader.switch(table.clone());
             (current.stream_id, current.table, current.block) = (stream_id, table, None);
         }
-        current.events.start(&ids, self.matcher.clone(), self.backwards, may_continue)
+        current.events.start(&ids, self.matcher.clone(), self.backwards, may_continue)?;
+        if self.merge.is_some() && self.matcher.is_none() {
+            current.events.reader.expect_bytes(bytes);
+        }
+        Ok(())
     }
 }
 
@@ -208,11 +226,16 @@ impl RowSource for AllEventsScan {
         if let Some(matcher) = matcher.as_ref().filter(|_| ids.len() > FEW_STREAMS) {
             ids = directory.candidates(&ids, &matcher.filter, may_continue).unwrap_or(ids);
         }
+        self.merge = scope.order.map(|ties| {
+            let spans = directory.spans(&std::mem::take(&mut ids), ties == TieOrder::Name);
+            PositionMerge::new(spans, &scope.positions, backwards)
+        });
         if !backwards {
             ids.reverse();
         }
         self.state.account.release(std::mem::take(&mut self.charged_bytes));
-        let bytes = size_of_val(&ids[..]) + self.finder.bytes();
+        let merge_bytes = self.merge.as_ref().map_or(0, PositionMerge::bytes);
+        let bytes = size_of_val(&ids[..]) + merge_bytes + self.finder.bytes();
         if !self.state.account.charge(bytes) {
             return Err(self.state.memory_exceeded());
         }
@@ -237,10 +260,13 @@ impl RowSource for AllEventsScan {
             if let Some(current) = &mut self.current {
                 current.find_match(&self.scope.times, may_continue)?;
             }
-            let next = self.is_at_end().then(|| self.remaining.pop()).flatten();
-            let Some(stream_id) = next else { return Ok(()) };
+            let next = self.is_at_end().then(|| match &mut self.merge {
+                Some(merge) => merge.pop(),
+                None => self.remaining.pop().map(|stream_id| (0, stream_id)),
+            });
+            let Some(next) = next.flatten() else { return Ok(()) };
             check(may_continue())?;
-            self.enter(stream_id, may_continue)?;
+            self.enter(next, may_continue)?;
         }
     }
 

@@ -22,6 +22,7 @@ mod join_table;
 mod name_conditions;
 #[allow(unsafe_code)]
 mod operands;
+mod position_merge;
 mod removals;
 mod retention;
 mod scan_plan;
