@@ -1,11 +1,14 @@
-//! Blocks, chains, row batches and packed events: what is stored and sent to readers.
+//! Blocks, chains, runs, row batches and packed events: what is stored and sent to readers.
 
 use bytes::Bytes;
 use kimberlite_wire::block::{
     BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockDraft, BlockError, BlockView, BlockWriter, ChainVerifier,
     genesis, hide_writer_number, write_block_by,
 };
+use kimberlite_wire::constant::RUN_HEADER_BYTES;
 use kimberlite_wire::rows::{ROW_BATCH_HEADER_BYTES, RowBatch, RowBatchBuilder};
+use kimberlite_wire::run_batch::{RunBatch, RunBatchWriter};
+use kimberlite_wire::runs::RawRun;
 use kimberlite_wire::{DataClass, EventBatch, NewEvent, Origin};
 
 use crate::INJECTED;
@@ -20,7 +23,11 @@ pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     match input.below(4) {
         0 => raw_blocks(&mut input),
-        1 => chain(&mut input),
+        1 => {
+            let script = input.rest();
+            chain(&mut Input::new(script));
+            runs(&mut Input::new(script));
+        }
         2 => rows(&mut input),
         _ => events(&mut input),
     }
@@ -83,6 +90,7 @@ fn check_view(view: &BlockView<'_>, bytes: &[u8]) {
         assert!(values.count() <= header.count as usize, "more attribute values than events");
     }
     assert_eq!(header.block_len(), bytes.len());
+    assert!(header.view(bytes).is_ok() && header.view(&bytes[..bytes.len() - 1]).is_err());
     assert!(bytes.len().is_multiple_of(8) && header.count > 0);
     assert_eq!(view.events().len(), header.count as usize);
     assert_eq!(view.end_offset(), header.first_offset + u64::from(header.count));
@@ -118,6 +126,54 @@ fn chain(input: &mut Input<'_>) {
             taken += 1;
         }
     }
+}
+
+/// A run batch returns the blocks that were written. After damage with recomputed checksums, it
+/// returns only consistent runs.
+fn runs(input: &mut Input<'_>) {
+    let blocks = write_chain(input, [0; 32]);
+    let views = blocks.iter().filter_map(|block| Some(BlockView::parse(block).ok()??.0));
+    let mut writer = RunBatchWriter::new(Vec::new());
+    for (position, view) in (1..).zip(views.clone()) {
+        assert!(writer.push(
+            (position, NAME),
+            Some("writer"),
+            &view,
+            (position % 2 == 0).then_some(&[0])
+        ));
+    }
+    let mut bytes = writer.finish(u64::MAX, 0);
+    let mut batch = RunBatch::parse(&bytes).expect("it was written");
+    for view in views {
+        let run = batch.next_run().expect("it was written").expect("a run for each block");
+        assert_eq!(
+            (run.place.offset, run.timestamp_ns),
+            (view.header.first_offset, view.header.timestamp_ns)
+        );
+        assert_eq!(run.events.event(0), view.event(0));
+        assert_eq!(run.source().map(|s| (s.stream, s.origin.written_by)), Ok((NAME, "writer")));
+    }
+    damage(input, &mut bytes, &[]);
+    if let Some((head, body)) = bytes.split_at_mut_checked(RUN_HEADER_BYTES) {
+        head[8..12].copy_from_slice(&(body.len() as u32).to_le_bytes());
+        head[12..16].copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+        let crc = crc32c::crc32c(&head[4..]);
+        head[..4].copy_from_slice(&crc.to_le_bytes());
+    }
+    if let Ok(Some((run, _))) = RawRun::parse(&bytes) {
+        check_run(&run);
+    }
+    let Ok(mut batch) = RunBatch::parse(&bytes) else { return };
+    while let Ok(Some(run)) = batch.next_run() {
+        check_run(&run);
+    }
+}
+
+fn check_run(run: &RawRun<'_>) {
+    assert!(run.offsets().is_sorted_by(|a, b| a < b), "offsets do not ascend");
+    assert_eq!(run.offsets().count(), run.events.iter().count());
+    assert!(run.attributes.columns().all(|(_, values)| values.count() <= run.offsets().count()));
+    std::hint::black_box(run.source().is_ok());
 }
 
 fn check(verifier: &mut ChainVerifier, view: &BlockView<'_>) -> Result<(), BlockError> {

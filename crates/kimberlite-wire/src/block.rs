@@ -232,6 +232,13 @@ impl BlockHeader {
         Ok(body)
     }
 
+    /// Reads the block at the start of `bytes`, from which this header was decoded.
+    #[inline]
+    pub fn view<'a>(&self, bytes: &'a [u8]) -> Result<BlockView<'a>, BlockError> {
+        let truncated = BlockError::new("it is truncated").at(self.first_offset);
+        BlockView::with_header(*self, bytes.get(..self.block_len()).ok_or(truncated)?)
+    }
+
     /// How many bytes the whole block takes.
     pub const fn block_len(&self) -> usize {
         block_len(self.body_len as usize)

@@ -21,6 +21,7 @@ pub mod pem;
 mod place;
 pub mod producer;
 pub mod rows;
+pub mod run_batch;
 pub mod runs;
 pub mod session;
 pub mod sha256;

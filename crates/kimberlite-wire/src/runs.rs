@@ -71,7 +71,7 @@ pub fn write_progress_at(out: &mut Vec<u8>, place: Place, timestamp_ns: u64) {
     seal(&mut out[start..], [0; 4], [place.position, place.stream_id, place.offset, timestamp_ns]);
 }
 
-fn seal(head: &mut [u8], halves: [u32; 4], words: [u64; 4]) {
+pub(crate) fn seal(head: &mut [u8], halves: [u32; 4], words: [u64; 4]) {
     let head_len = head.len() as u32;
     head[4..8].copy_from_slice(&head_len.to_le_bytes());
     head[8..24].copy_from_slice(halves.map(u32::to_le_bytes).as_flattened());
@@ -168,41 +168,34 @@ impl<'a> RawRun<'a> {
         let (Some(header), Some(run)) = (bytes.first_chunk(), bytes.get(..len)) else {
             return Ok(None);
         };
-        let (head, body) = run.split_at(half(header, 1) as usize);
-        if crc32c::crc32c(&head[4..]) != half(header, 0) || crc32c::crc32c(body) != half(header, 3)
-        {
-            return Err(malformed("does not fit its checksums"));
-        }
-        let count = half(header, 4);
-        let (packed, section) = PackedEvents::split_body(body, count);
-        let attributes = AttributeSection::parse(section, count)?;
-        let view = RawRun::of_parts(header, &head[RUN_HEADER_BYTES..], packed, attributes);
-        Ok(Some((view.ok_or_else(|| malformed("is malformed"))?, len)))
+        let (head, body) = checked_parts(header, run)?;
+        let (texts, indexes) = head
+            .split_at_checked(half(header, 5) as usize)
+            .ok_or_else(|| malformed("is malformed"))?;
+        let run =
+            RawRun::of_parts(place_and_time(header), half(header, 4), [texts, indexes, body])?;
+        Ok(Some((run, len)))
     }
 
     #[inline]
-    fn of_parts(
-        header: &[u8; RUN_HEADER_BYTES],
-        rest: &'a [u8],
-        packed: &'a [u8],
-        attributes: AttributeSection<'a>,
-    ) -> Option<RawRun<'a>> {
-        let word = |at: usize| u64::from_le_bytes(header.as_chunks().0[at]);
-        let place = Place { position: word(3), stream_id: word(4), offset: word(5) };
-        let count = half(header, 4);
-        let events = PackedEvents::parse(packed, count, limit::EVENT_BYTES as u32).ok()?;
-        let (texts, indexes) = rest.split_at_checked(half(header, 5) as usize)?;
-        let (indexes, []) = indexes.as_chunks() else { return None };
-        let rise = indexes.is_sorted_by(|a, b| u32::from_le_bytes(*a) < u32::from_le_bytes(*b));
-        place.offset.checked_add(1 << 32)?;
-        (rise && (indexes.is_empty() || indexes.len() == count as usize)).then_some(RawRun {
-            place,
-            timestamp_ns: word(6),
-            texts,
-            events,
-            attributes,
-            indexes,
-        })
+    pub(crate) fn of_parts(
+        (place, timestamp_ns): (Place, u64),
+        count: u32,
+        [texts, indexes, body]: [&'a [u8]; 3],
+    ) -> Result<RawRun<'a>, Error> {
+        let (packed, section) = PackedEvents::split_body(body, count);
+        let attributes = AttributeSection::parse(section, count)?;
+        let (indexes, rest) = indexes.as_chunks();
+        let is_valid = rest.is_empty()
+            && indexes.is_sorted_by(|a, b| u32::from_le_bytes(*a) < u32::from_le_bytes(*b))
+            && (indexes.is_empty() || indexes.len() == count as usize)
+            && place.offset.checked_add(1 << 32).is_some();
+        match PackedEvents::parse(packed, count, limit::EVENT_BYTES as u32) {
+            Ok(events) if is_valid => {
+                Ok(RawRun { place, timestamp_ns, texts, events, attributes, indexes })
+            }
+            _ => Err(malformed("is malformed")),
+        }
     }
 
     /// Decodes the strings. PROTOCOL if they are malformed.
@@ -243,11 +236,30 @@ impl std::fmt::Debug for RunView<'_> {
 }
 
 #[inline]
-fn half(header: &[u8; RUN_HEADER_BYTES], at: usize) -> u32 {
+pub(crate) fn half(header: &[u8; RUN_HEADER_BYTES], at: usize) -> u32 {
     u32::from_le_bytes(header.as_chunks().0[at])
 }
 
+/// The rest of a complete run's head, and its body, after validating their checksums.
+#[inline]
+pub(crate) fn checked_parts<'a>(
+    header: &[u8; RUN_HEADER_BYTES],
+    run: &'a [u8],
+) -> Result<(&'a [u8], &'a [u8]), Error> {
+    let (head, body) = run.split_at(half(header, 1) as usize);
+    if crc32c::crc32c(&head[4..]) != half(header, 0) || crc32c::crc32c(body) != half(header, 3) {
+        return Err(malformed("does not fit its checksums"));
+    }
+    Ok((&head[RUN_HEADER_BYTES..], body))
+}
+
+#[inline]
+pub(crate) fn place_and_time(header: &[u8; RUN_HEADER_BYTES]) -> (Place, u64) {
+    let word = |at: usize| u64::from_le_bytes(header.as_chunks().0[at]);
+    (Place { position: word(3), stream_id: word(4), offset: word(5) }, word(6))
+}
+
 #[cold]
-fn malformed(what: &str) -> Error {
+pub(crate) fn malformed(what: &str) -> Error {
     Error::protocol(format!("a run of events in the response {what}"))
 }

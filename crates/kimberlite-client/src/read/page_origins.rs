@@ -1,8 +1,5 @@
 //! Where the events of a page are and who wrote them, as columns.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
-
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::runs::{RawRun, RunSource};
 use kimberlite_wire::{Attribute, Error, Origin, Place};
@@ -11,8 +8,8 @@ use crate::types::StreamId;
 
 /// A stream's name, the principal, the person and the purpose.
 const TEXTS_OF_A_SOURCE: usize = 4;
-/// Stream ids are consecutive, so about this many streams can alternate without a search.
-const RECENT_SOURCES: usize = 512;
+/// The smallest size of the table that finds a stream's last source.
+const MIN_SLOTS: usize = 16;
 
 /// Where an event is, and who wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,13 +115,9 @@ impl OriginColumns {
 #[derive(Default)]
 pub(super) struct OriginsBuilder {
     columns: OriginColumns,
-    /// By stream: its last source, which its next run is likely to have too.
-    last_sources: BTreeMap<u64, u32>,
-    /// A direct-mapped cache of `last_sources`.
-    recent_sources: Vec<u32>,
-    /// The strings of all sources as runs encode them, and the range of each source.
-    encoded: Vec<u8>,
-    encoded_ranges: Vec<Range<usize>>,
+    /// A direct-mapped table of each stream's last source, which its next run is likely to have too.
+    /// A collision only repeats a source.
+    last_sources: Vec<u32>,
 }
 
 impl OriginsBuilder {
@@ -135,23 +128,29 @@ impl OriginsBuilder {
     /// The number of a run's source, which is added if it is new.
     #[inline]
     pub(super) fn source_of(&mut self, run: &RawRun<'_>) -> Result<u32, Error> {
-        let slot = run.place.stream_id as usize % RECENT_SOURCES;
-        if let Some(source) = self.recent_sources.get(slot).filter(|s| self.matches(**s, run)) {
-            return Ok(*source);
+        match self.last_sources.get(self.slot_of(run.place.stream_id)) {
+            Some(source) if self.matches(*source, run) => Ok(*source),
+            _ => self.add_source(run),
         }
-        let source = match self.last_sources.get(&run.place.stream_id) {
-            Some(source) if self.matches(*source, run) => *source,
-            _ => self.add_source(run)?,
-        };
-        self.recent_sources.resize(RECENT_SOURCES, source);
-        self.recent_sources[slot] = source;
-        Ok(source)
     }
 
+    /// Stream ids are mostly consecutive, so their low bits rarely collide.
+    fn slot_of(&self, stream_id: u64) -> usize {
+        stream_id as usize & self.last_sources.len().wrapping_sub(1)
+    }
+
+    /// Whether the run's encoded strings are those of a source.
     #[inline]
     fn matches(&self, source: u32, run: &RawRun<'_>) -> bool {
+        let mut rest = run.texts;
+        let is_next = |text: &&str| {
+            let Some((len, after)) = rest.split_first_chunk() else { return text.is_empty() };
+            let Some(after) = after.strip_prefix(text.as_bytes()) else { return false };
+            rest = after;
+            usize::from(u16::from_le_bytes(*len)) == text.len()
+        };
         self.columns.stream_ids[source as usize] == run.place.stream_id
-            && self.encoded[self.encoded_ranges[source as usize].clone()] == *run.texts
+            && self.columns.texts(source).iter().all(is_next)
     }
 
     fn add_source(&mut self, run: &RawRun<'_>) -> Result<u32, Error> {
@@ -164,9 +163,15 @@ impl OriginsBuilder {
             columns.text.push_str(text);
             columns.text_ends.push(columns.text.len() as u32);
         }
-        self.encoded_ranges.push(self.encoded.len()..self.encoded.len() + run.texts.len());
-        self.encoded.extend_from_slice(run.texts);
-        self.last_sources.insert(run.place.stream_id, source);
+        let mut unlisted = source;
+        if self.last_sources.len() <= 2 * source as usize {
+            (self.last_sources, unlisted) =
+                (vec![0; MIN_SLOTS.max(4 * self.last_sources.len())], 0);
+        }
+        for listed in unlisted..=source {
+            let slot = self.slot_of(self.columns.stream_ids[listed as usize]);
+            self.last_sources[slot] = listed;
+        }
         Ok(source)
     }
 

@@ -1,6 +1,7 @@
 //! Finds runs in the chunks of a response, and checks their order.
 
 use bytes::Bytes;
+use kimberlite_wire::run_batch::RunBatch;
 use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::{Error, Place};
 
@@ -51,6 +52,10 @@ impl RunOrder {
                 .inspect_err(|_| page.discard())?;
             (self.withheld, self.withheld_bytes) = (complete, 0);
         }
+        if self.withheld.is_empty() && RunBatch::is_at(run) {
+            self.add_batch(run, page).inspect_err(|_| page.discard())?;
+            return Ok(Some(run.len()));
+        }
         // Within one stream, an append never spans runs.
         if self.stream_id != 0 || (count == 0 && self.withheld.is_empty()) {
             return self.add_all(run, page).map(|()| Some(run.len()));
@@ -69,6 +74,15 @@ impl RunOrder {
         while let Some((run, len)) = RawRun::parse(runs)? {
             self.add(&run, page)?;
             runs = &runs[len..];
+        }
+        Ok(())
+    }
+
+    /// Nothing is withheld, because a batch ends with a complete transaction.
+    fn add_batch(&mut self, bytes: &[u8], page: &mut PageBuilder) -> Result<(), Error> {
+        let mut batch = RunBatch::parse(bytes)?;
+        while let Some(run) = batch.next_run()? {
+            self.add(&run, page)?;
         }
         Ok(())
     }

@@ -48,6 +48,7 @@ impl<'a> Origin<'a> {
 }
 
 /// Appends a text behind its length in 16 bits, which is more than any name may have.
+#[inline]
 pub(crate) fn put_text(text: &str, out: &mut Vec<u8>) {
     let mut ends = (0..=text.len().min(u16::MAX.into())).rev();
     let text = ends.find_map(|end| text.get(..end)).unwrap_or_default();

@@ -91,6 +91,7 @@ impl EmbeddedBackend {
                 tracing::warn!(%error, "due events could not be expired after opening");
             }
             let caller = engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true);
+            let caller = caller.speaking(kimberlite_wire::PROTOCOL_VERSION);
             Ok(Arc::new(EmbeddedBackend {
                 log_id: engine.log_id(),
                 caller: Arc::new(caller.allowing_removal(parameters.allow_removal)),

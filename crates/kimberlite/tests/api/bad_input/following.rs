@@ -7,6 +7,7 @@ use kimberlite::{
 };
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::block::hide_writer_number;
+use kimberlite_wire::run_batch::RunBatch;
 use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::session::NamedStream;
 use kimberlite_wire::{AppendKey, ErrorCode, EventBatch, EventFilter, Place, limit};
@@ -18,7 +19,7 @@ const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale
 const JUDGED: &str = "takes every value; the call judges it";
 
 /// Why functions of kimberlite-wire have no row.
-pub const WIRE_EXEMPT: [(&str, &str); 19] = [
+pub const WIRE_EXEMPT: [(&str, &str); 23] = [
     ("EventFilter::data_class", JUDGED),
     ("EventFilter::event_type", JUDGED),
     ("EventFilter::stream_prefix", JUDGED),
@@ -34,6 +35,10 @@ pub const WIRE_EXEMPT: [(&str, &str); 19] = [
     ("TransactRequest::is_refused_for_good", "takes every error"),
     ("block::BlockWriter::digests", "hashes every body"),
     ("block::write_block_by", "as write_block"),
+    ("block::BlockHeader::view", "the fuzz target `blocks` gives it truncated blocks"),
+    ("run_batch::RunBatchWriter::new", "takes every buffer"),
+    ("run_batch::RunBatchWriter::push", "as write_run"),
+    ("run_batch::RunBatchWriter::finish", "takes every position and time"),
     ("runs::write_progress", "takes every place"),
     ("runs::write_progress_at", "takes every place and time"),
     ("runs::write_run", "takes a block that was parsed; tests/runs.rs gives it wrong indexes"),
@@ -99,6 +104,10 @@ pub fn of_wire(t: &mut Table) {
     let protocol = ErrorCode::Protocol;
     t.refused("runs::RunView::min_len", "huge lengths", protocol, &["lengths"], || {
         RunView::min_len(&[255; 56])
+    });
+    t.holds("run_batch::RunBatch::is_at", "a short header", || !RunBatch::is_at(&[255; 55]));
+    t.refused("run_batch::RunBatch::parse", "nothing", protocol, &["malformed"], || {
+        RunBatch::parse(&[])
     });
     t.refused("runs::RawRun::parse", "zeros", protocol, &["lengths"], || RawRun::parse(&[0; 56]));
     t.refused("runs::RunView::parse", "zeros", protocol, &["lengths"], || RunView::parse(&[0; 56]));
