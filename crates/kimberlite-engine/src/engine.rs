@@ -454,7 +454,10 @@ impl Engine {
         let change_reader = |change| write(checks::change_reader(applied, caller, change));
         let removals = || self.removals().clone();
         let follow = |request, as_operation| {
-            ready(read::follow(reads.clone(), caller.clone(), request, as_operation))
+            let queue = writes.queue.clone();
+            let timer: crate::state::Timer =
+                Arc::new(move |at, waker| queue.wake_at(at, &mut None, waker));
+            ready(read::follow(reads.clone(), caller.clone(), request, as_operation, timer))
         };
         let retain = |change| write(change_retention(applied, caller, change));
         match request {

@@ -85,7 +85,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-pub use block_scan::BlockScan;
+pub use block_scan::{BlockScan, ScanOutcome, ScanVisitor};
 pub use committed::CommittedEntries;
 pub use compaction::compactor::{CompactionStatus, CompactionStep, Compactor};
 pub use compaction::removals::{Removal, Removals, StreamRemovals};

@@ -57,6 +57,35 @@ fn a_follower_resumes_at_its_place() {
     assert!(proxy.accepted() > 2);
 }
 
+/// Run batches become pages of whole transactions with the right sources, even if a connection
+/// ends within one.
+#[test]
+fn interleaved_streams_arrive_in_whole_transactions() {
+    let server = server();
+    let (client, proxy) = (connect(&server), Proxy::start(server.local_addr()));
+    let streams = Vec::from_iter((0..70).map(|n| stream(&client, &format!("s{n}"))));
+    for round in 0..60 {
+        let event = |n| NewEvent::new(format!("s{n} {round}")).subject(format!("s{n}"));
+        let add = |all: Transaction, n: usize| all.append(streams[n], [event(n)]);
+        client.transact((0..70).rev().fold(Transaction::new(), add), &NONE).expect("done");
+    }
+    let (remote, mut count) = (through(&proxy), 0);
+    proxy.cut_after(100_000);
+    let follower = remote.follow(0, all(), &NONE).expect("follows");
+    while count < 70 * 60 {
+        let page = follower.next(Some(TIMEOUT)).expect("no error").expect("a page");
+        assert_eq!((page.count() % 70, page.origin_columns().stream_ids().len()), (0, 70));
+        for (event, attributes, source) in page.events_with_sources() {
+            assert_eq!((source.stream_id, event.offset), (streams[count % 70], count as u64 / 70));
+            assert_eq!(event.data, format!("{} {}", source.stream, event.offset).as_bytes());
+            assert_eq!(attributes.subject, Some(source.stream));
+            assert!(source.written_by.is_some());
+            count += 1;
+        }
+    }
+    assert!(proxy.accepted() > 1);
+}
+
 /// The largest event passes, and so do many times the window of a subscription.
 #[test]
 fn large_events_are_followed_and_filtered() {

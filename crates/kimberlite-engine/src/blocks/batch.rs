@@ -1,7 +1,7 @@
 //! Stored bytes of several blocks, each of which is validated when it is accessed.
 
 use bytes::Bytes;
-use kimberlite_log::{BlockLocation, BlockScan};
+use kimberlite_log::BlockLocation;
 use kimberlite_wire::Error;
 use kimberlite_wire::block::{BlockView, hide_writer_number};
 use kimberlite_wire::stored_block::StoredBlock;
@@ -19,17 +19,6 @@ impl BlockBatch {
     /// Reads blocks one after the other. Damage fails only the access to the damaged block.
     pub(crate) fn read(loader: &BlockLoader, blocks: &[BlockLocation]) -> Result<Self, Error> {
         Ok(BlockBatch { bytes: loader.read(blocks, |_| ())? })
-    }
-
-    /// Reads a scan's next entries up to a position, and lists their blocks with their stream ids.
-    pub(crate) fn scan(
-        loader: &BlockLoader,
-        scan: &mut BlockScan,
-        (position, max_bytes): (u64, usize),
-        found: &mut Vec<(u64, BlockLocation)>,
-    ) -> Result<Self, Error> {
-        let read = |buffer: &mut [u8]| Ok(scan.read(buffer, position, found));
-        Ok(BlockBatch { bytes: loader.buffers.fill(max_bytes, read)? })
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -290,7 +290,7 @@ impl CommitQueue {
     }
 
     /// Wakes a task at a given time. The id cancels that or, passed again, replaces it.
-    pub(super) fn wake_at(&self, at: Instant, id: &mut Option<u64>, waker: &Waker) {
+    pub(crate) fn wake_at(&self, at: Instant, id: &mut Option<u64>, waker: &Waker) {
         let mut state = lock(&self.state);
         let id = *id.get_or_insert_with(|| {
             state.next_deadline_id += 1;

@@ -99,6 +99,11 @@ impl AppliedState {
         self.position.load(Ordering::SeqCst)
     }
 
+    /// [`AppliedState::position`], and the newest entry that the committer has begun to apply.
+    pub(crate) fn visible_and_applied(&self) -> (u64, u64) {
+        (self.position(), self.times().last_index())
+    }
+
     /// The newest position whose timestamp is at most `timestamp_ns`.
     pub(crate) fn position_at(&self, index: &LogIndex, timestamp_ns: u64) -> Result<u64, Error> {
         let applied = self.position();
@@ -165,7 +170,7 @@ impl AppliedState {
         for tenant_id in tenant_ids {
             let catalogue = self.catalogue();
             if let Some(tenant) = catalogue.tenant(tenant_id) {
-                tenant.changes.waiters.wake_all();
+                tenant.changes.subscribers.wake_all();
                 tenant.streams_after(0).for_each(|stream| stream.waiters.wake_all());
             }
         }

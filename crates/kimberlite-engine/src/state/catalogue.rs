@@ -215,7 +215,7 @@ impl Catalogue {
             self.streams.remove(&stream.identity.stream_id);
             stream.mark_deleted();
         }
-        tenant.changes.waiters.wake_all();
+        tenant.changes.subscribers.wake_all();
         self.tenants.insert(tenant_id, TenantState::Deleted { position, audit: tenant.audit });
     }
 

@@ -143,7 +143,7 @@ impl EngineStateMachine {
     pub(crate) fn publish(&mut self, position: u64) {
         self.applied.publish(position);
         self.changed.drain(..).for_each(|stream| stream.waiters.wake_all());
-        self.changed_tenants.drain(..).for_each(|changes| changes.waiters.wake_all());
+        self.changed_tenants.drain(..).for_each(|changes| changes.subscribers.wake_matched());
     }
 
     fn apply_append<R>(&mut self, entry: EntryToApply<'_, R>) -> Result<(), Error>
@@ -181,11 +181,15 @@ impl EngineStateMachine {
             {
                 records.extend(ledger.apply(&entry.blocks[at..], entry.index)?);
             }
-            if added.previous_index != entry.index
-                && !stream.is_internal()
-                && let Some(tenant) = catalogue.tenant(stream.identity.tenant_id)
-            {
-                tenant.changes.note(stream, added.previous_index, entry.index);
+            if let Some(tenant) = catalogue.tenant(stream.identity.tenant_id) {
+                if added.previous_index != entry.index && !stream.is_internal() {
+                    tenant.changes.note(stream, added.previous_index, entry.index);
+                }
+                tenant.changes.subscribers.note(
+                    stream,
+                    (&header, &entry.blocks[at..]),
+                    entry.index,
+                );
                 if !self.changed_tenants.last().is_some_and(|c| Arc::ptr_eq(c, &tenant.changes)) {
                     self.changed_tenants.push(tenant.changes.clone());
                 }

@@ -33,6 +33,7 @@ mod stream;
 mod stream_changes;
 mod stream_info;
 pub(crate) mod stream_names;
+mod subscribers;
 mod tail_cache;
 mod time_doubts;
 mod time_gaps;
@@ -64,5 +65,6 @@ pub(crate) use self::retention::{DAY_NS, Hold, NANOS_PER_MILLI, Policy, PolicySc
 pub(crate) use self::retention_time::{RetentionTime, Suspension};
 pub(crate) use self::stream::{Stream, StreamIdentity};
 pub(crate) use self::stream_changes::StreamChanges;
+pub(crate) use self::subscribers::{Subscriber, Timer};
 pub(crate) use self::tail_cache::{TailCache, parse_block};
 pub(crate) use self::value_window::{ValueHash, ValueWindow, column_values};

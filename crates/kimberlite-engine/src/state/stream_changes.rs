@@ -8,16 +8,15 @@ use std::sync::Arc;
 use kimberlite_wire::EventFilter;
 
 use super::stream::Stream;
+use super::subscribers::Subscribers;
 use crate::sync::{Mutex, lock};
-use crate::waiters::Waiters;
 
 /// The streams of one tenant that have events, without its audit stream.
 #[derive(Debug, Default)]
 pub(crate) struct StreamChanges {
     /// By the position of their last block, and their id.
     streams: Mutex<BTreeMap<(u64, u64), Arc<Stream>>>,
-    /// Woken after blocks were added, and when the tenant is deleted.
-    pub(crate) waiters: Waiters,
+    pub(crate) subscribers: Arc<Subscribers>,
 }
 
 impl StreamChanges {

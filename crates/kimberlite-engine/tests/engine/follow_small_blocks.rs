@@ -1,7 +1,8 @@
 //! Subscriptions to thousands of small blocks that are interleaved with another tenant's.
 
 use kimberlite_log::FaultyDisk;
-use kimberlite_wire::runs::RunView;
+use kimberlite_wire::run_batch::RunBatch;
+use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::*;
 
 use crate::damage::flip;
@@ -52,24 +53,47 @@ pub fn follow(
     receive(client, request, upto)
 }
 
-fn receive(client: &Client, request: Request, upto: u64) -> (Vec<ModelEvent>, Option<ErrorCode>) {
-    let (mut payload, mut found) = (client.call(request).unwrap().payload.unwrap(), Vec::new());
-    loop {
-        let chunk = match next_chunk(&mut *payload, 1 << 20).unwrap() {
-            Ok(chunk) => chunk,
-            Err(error) => return (found, Some(error.code)),
-        };
-        let mut rest = &chunk[..];
-        while let Some((run, len)) = RunView::parse(rest).unwrap() {
-            for (offset, data) in run.offsets().zip(run.events.iter()) {
-                found.push((Place { offset, ..run.place }, run.stream.into(), data.to_vec()));
-            }
-            if run.place.position > upto {
-                return (found, None);
-            }
-            rest = &rest[len..];
+/// The runs of a chunk, which may contain batches.
+pub fn runs_in(mut chunk: &[u8]) -> Vec<RawRun<'_>> {
+    let mut runs = Vec::new();
+    while !chunk.is_empty() {
+        if RunBatch::is_at(chunk) {
+            let mut batch = RunBatch::parse(chunk).unwrap();
+            runs.extend(std::iter::from_fn(|| batch.next_run().unwrap()));
+        } else {
+            runs.push(RawRun::parse(chunk).unwrap().unwrap().0);
         }
+        chunk = &chunk[RunView::min_len(chunk).unwrap()..];
     }
+    runs
+}
+
+/// Also checks that versions 3 and 4 of the protocol get the same runs, and only 4 gets batches.
+fn receive(client: &Client, request: Request, upto: u64) -> (Vec<ModelEvent>, Option<ErrorCode>) {
+    let [old, new] = [3, 4].map(|version| {
+        let client = Client { caller: client.caller.speaking(version).into(), ..client.clone() };
+        let mut payload = client.call(request.clone()).unwrap().payload.unwrap();
+        let (mut found, mut origins) = (Vec::new(), Vec::new());
+        loop {
+            let chunk = match next_chunk(&mut *payload, 1 << 20).unwrap() {
+                Ok(chunk) => chunk,
+                Err(error) => return (found, Some(error.code), origins),
+            };
+            assert!(version == 4 || !RunBatch::is_at(&chunk));
+            for run in runs_in(&chunk) {
+                for (offset, data) in run.offsets().zip(run.events.iter()) {
+                    let stream = run.source().unwrap().stream.into();
+                    found.push((Place { offset, ..run.place }, stream, data.to_vec()));
+                    origins.push((run.texts.to_vec(), run.timestamp_ns));
+                }
+                if run.place.position > upto {
+                    return (found, None, origins);
+                }
+            }
+        }
+    });
+    assert!(old == new);
+    (new.0, new.1)
 }
 
 /// Whatever share of the log a subscription wants, it gets exactly its events. Damage ends it at

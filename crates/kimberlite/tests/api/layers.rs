@@ -175,7 +175,7 @@ fn only_the_block_reader_reads_stored_blocks() {
             continue;
         }
         let source = std::fs::read_to_string(&path).unwrap().replace("file.read_at(", "");
-        if source.contains(".read_at(") || source.contains(".scan_blocks(") {
+        if [".read_at(", ".scan_blocks(", ".scan_segments("].iter().any(|c| source.contains(c)) {
             readers.push(path);
         }
     }

@@ -1,40 +1,67 @@
 //! Decides when a subscription wants so much of the log that a scan is faster than the indexes.
+//!
+//! Costs are in bytes of a scan. Returning to the indexes takes a search in every stream, so both
+//! decisions need evidence in proportion to the number of streams.
 
 use kimberlite_log::BlockLocation;
 
-/// The number of consecutive blocks on which a decision is based.
+/// The cost of finding and reading one block through the index.
+const BLOCK_COST: usize = 4 << 10;
+/// The cost of a stream's first search.
+const STREAM_COST: usize = 8 << 10;
+/// The smallest number of consecutive blocks that can start a scan.
 const SAMPLE_BLOCKS: usize = 256;
-/// The indexes cost little per byte of larger blocks.
-const MAX_AVERAGE_BYTES: usize = 2 << 10;
-
-/// Whether this share of a range justifies reading all of it. Frames, entry headers and request
-/// rows alone can take more than half.
-pub(super) fn is_dense(wanted_bytes: usize, range_bytes: usize) -> bool {
-    wanted_bytes > range_bytes / 3
-}
+/// With this many streams, trying a scan is cheaper than searching each for a sample.
+pub(super) const MANY_STREAMS: usize = 64;
 
 /// The blocks that the indexes have returned since the last decision.
 #[derive(Default)]
 pub(super) struct DensitySample {
-    first_and_last: Option<(BlockLocation, BlockLocation)>,
+    min_blocks: usize,
+    last: Option<BlockLocation>,
     blocks: usize,
-    bytes: usize,
+    /// The distance in the log from the first block to the last.
+    span_bytes: i64,
 }
 
 impl DensitySample {
+    pub(super) fn after_scan(streams: usize) -> DensitySample {
+        DensitySample { min_blocks: streams, ..DensitySample::default() }
+    }
+
     /// Adds the next block. If a scan should start at its entry, returns the previous block.
     pub(super) fn add(&mut self, next: &BlockLocation) -> Option<BlockLocation> {
-        let (first, last) = self.first_and_last.unwrap_or((*next, *next));
-        if self.blocks < SAMPLE_BLOCKS || next.index == last.index {
-            self.first_and_last = Some((first, *next));
-            self.blocks += 1;
-            self.bytes += next.len();
+        let last = self.last.replace(*next)?;
+        self.blocks += 1;
+        self.span_bytes += match next.segment.saturating_sub(last.segment) {
+            0 => i64::from(next.start) - i64::from(last.start),
+            1 => i64::from(next.start),
+            _ => i64::from(u32::MAX),
+        };
+        let can_start = next.index != last.index && next.segment == last.segment;
+        if !can_start || self.blocks < self.min_blocks.max(SAMPLE_BLOCKS) {
             return None;
         }
-        let DensitySample { blocks, bytes, .. } = std::mem::take(self);
-        let pays = first.segment == next.segment
-            && bytes / blocks <= MAX_AVERAGE_BYTES
-            && is_dense(bytes, next.start.saturating_sub(first.start) as usize);
-        pays.then_some(last)
+        let index_cost = std::mem::take(&mut self.blocks) * BLOCK_COST;
+        (2 * std::mem::take(&mut self.span_bytes) <= index_cost as i64).then_some(last)
+    }
+}
+
+/// How much more a scan may cost than the indexes would have.
+pub(super) struct ScanAllowance {
+    left: usize,
+    max: usize,
+}
+
+impl ScanAllowance {
+    pub(super) fn new(streams: usize) -> ScanAllowance {
+        let max = streams.saturating_mul(STREAM_COST);
+        ScanAllowance { left: max, max }
+    }
+
+    /// Accounts for a step that found so many matching blocks. Returns whether to continue.
+    pub(super) fn charge(&mut self, cost: usize, blocks: usize) -> bool {
+        self.left = (self.left + blocks * BLOCK_COST).saturating_sub(cost).min(self.max);
+        self.left > 0
     }
 }

@@ -1,27 +1,30 @@
 //! Finds the blocks of many streams in the order of the log.
 //!
 //! It works in rounds. Each takes the streams that have changed since the last one, and merges
-//! their blocks up to the position that was applied when it began. While most of the log is small
-//! blocks of these streams, a round scans the log instead.
+//! their blocks up to the position that was applied when it began. While matching blocks are
+//! close together, a round scans the log instead.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap, VecDeque};
+use std::collections::{BinaryHeap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_log::{AttributeFilter, BlockLocation, BlockScan};
+use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::{Error, EventFilter, Place};
 
-use super::density::{DensitySample, is_dense};
-use crate::blocks::{BlockBatch, BlockSearch};
+use super::density::{DensitySample, MANY_STREAMS};
+use super::runs::{MergedBlock, MergedBlocks, RunWriter, WrittenRuns};
+use super::scan::{LogScan, StreamOffset};
+use crate::blocks::BlockSearch;
 use crate::grants::{Action, Grants};
 use crate::permissions;
 use crate::read::read_path::ReadPath;
-use crate::state::{Stream, StreamChanges};
-use crate::waiters::Waiters;
+use crate::state::{Stream, StreamChanges, Subscriber};
 
 /// How many locations all streams of a round hold together, unless there are more streams.
 const HELD_LOCATIONS: usize = 16_384;
+/// Busy streams get more than an equal share of those while the round holds fewer than this.
+const MAX_EXTRA_LOCATIONS: usize = 4 * HELD_LOCATIONS;
 /// The most that one stream holds.
 const LOCATIONS_OF_ONE: usize = 256;
 /// How many searches one step makes at most, so that other requests get their turn.
@@ -48,29 +51,28 @@ impl Followed {
     }
 }
 
-/// A block that may have events which pass, from an offset on.
-pub(super) struct MergedBlock {
-    pub(super) stream: Arc<Stream>,
-    pub(super) location: BlockLocation,
-    pub(super) from_offset: u64,
-}
-
-/// The blocks of one step.
-#[derive(Default)]
-pub(super) struct MergedBlocks {
-    pub(super) queue: VecDeque<MergedBlock>,
-    /// If a scan found them: the bytes that contain them all, and their position in the segment.
-    pub(super) scanned: Option<(BlockBatch, usize)>,
-}
-
 /// One stream in a round.
 struct StreamCursor {
     stream: Arc<Stream>,
     /// The offsets that were not searched yet; `None` before the first search.
     unsearched: Option<Range<u64>>,
-    /// In a round that may scan, this advances with each block.
-    from_offset: u64,
+    /// The offset after the events that were returned; `None` if it must be looked up.
+    from_offset: Option<u64>,
     blocks: VecDeque<BlockLocation>,
+    /// How many blocks the last search found, and how many the round had returned by then.
+    last_search: (usize, usize),
+}
+
+impl StreamCursor {
+    fn new((stream, from_offset): StreamOffset) -> StreamCursor {
+        let blocks = VecDeque::new();
+        StreamCursor { stream, unsearched: None, from_offset, blocks, last_search: (0, 0) }
+    }
+
+    fn within(stream: Arc<Stream>, offsets: Range<u64>) -> StreamCursor {
+        let cursor = StreamCursor::new((stream, Some(offsets.start)));
+        StreamCursor { unsearched: Some(offsets), ..cursor }
+    }
 }
 
 #[derive(Default)]
@@ -86,10 +88,11 @@ struct Round {
     /// The others, by the position of their next block and their stream's id.
     order: BinaryHeap<Reverse<(u64, u64, usize)>>,
     density: DensitySample,
-    /// A scan advances `from`, and the cursors catch up after it has stopped.
-    scan: Option<BlockScan>,
-    /// The cursors by stream id; empty until the first scan.
-    by_stream: HashMap<u64, usize>,
+    /// The number of blocks that searches have found, and how many of them were returned.
+    found: usize,
+    returned: usize,
+    /// While there is a scan, it has the streams, and there are no cursors.
+    scan: Option<Box<LogScan>>,
 }
 
 /// The blocks from a place on.
@@ -103,6 +106,8 @@ pub(super) struct BlockMerge {
     /// The position at which a read ends.
     pub(super) ends_at: Option<u64>,
     pub(super) skips_expired: bool,
+    /// Tells a subscription which new entries may match.
+    pub(super) subscriber: Option<Subscriber>,
     round: Option<Round>,
 }
 
@@ -121,6 +126,7 @@ impl BlockMerge {
             looked_upto: None,
             ends_at,
             skips_expired: false,
+            subscriber: None,
             round: None,
         }
     }
@@ -134,25 +140,14 @@ impl BlockMerge {
     ) -> BlockMerge {
         let from = Place::default();
         let merge = BlockMerge::new(Followed::Stream(stream.clone()), from, filter, Some(upto));
-        let (from_offset, unsearched) = (offsets.start, Some(offsets));
-        let cursors =
-            vec![StreamCursor { stream, unsearched, from_offset, blocks: VecDeque::new() }];
-        let round =
-            Round { from, upto, backwards: true, cursors, unknown: vec![0], ..Round::default() };
+        let cursors = vec![StreamCursor::within(stream, offsets)];
+        let round = Round { backwards: true, ..Round::new(from, upto, cursors) };
         BlockMerge { looked_upto: Some(upto), round: Some(round), ..merge }
     }
 
     /// The stream, if it follows only one.
     pub(super) fn stream(&self) -> Option<&Stream> {
         if let Followed::Stream(stream) = &self.followed { Some(stream) } else { None }
-    }
-
-    /// Who is woken when there may be more.
-    pub(super) fn waiters(&self) -> &Waiters {
-        match &self.followed {
-            Followed::Stream(stream) => &stream.waiters,
-            Followed::Tenant(changes, _) => &changes.waiters,
-        }
     }
 
     /// Whether it has given all blocks up to the applied position, or to the end of a read.
@@ -189,45 +184,84 @@ impl BlockMerge {
             None => self.begin_round(reads, filter)?,
         };
         round.skips_expired = self.skips_expired;
-        let stepped = match round.scan.take() {
-            Some(scan) => round.scan(reads, scan, max_bytes, found),
-            None => round.step(reads, &self.attributes, max_bytes, &mut found.queue),
-        };
-        if stepped.is_err() || !(round.unknown.is_empty() && round.order.is_empty()) {
+        let stepped = round.step(reads, &self.attributes, max_bytes, &mut found.queue);
+        let is_through = round.unknown.is_empty() && round.order.is_empty() && round.scan.is_none();
+        if stepped.is_err() || !is_through {
             self.round = Some(round);
         }
         stepped
     }
 
+    /// If the round is scanning the log, returns the next runs and the place after them.
+    pub(super) fn scan(
+        &mut self,
+        reads: &ReadPath,
+        writer: &mut RunWriter,
+    ) -> Option<(WrittenRuns, Place)> {
+        let round = self.round.as_mut()?;
+        let scan = round.scan.as_mut()?;
+        let (runs, place) = (scan.step(reads, writer), scan.place);
+        // Even after a complete scan, the indexes confirm that no stream has further blocks.
+        if let Some(scan) = round.scan.take_if(|scan| scan.has_ended) {
+            let density = DensitySample::after_scan(scan.streams.len());
+            let cursors = scan.streams.into_iter().map(StreamCursor::new).collect();
+            *round = Round { density, ..Round::new(place, round.upto, cursors) };
+        }
+        Some((runs, place))
+    }
+
     fn begin_round(&mut self, reads: &ReadPath, filter: &EventFilter) -> Result<Round, Error> {
         // The position first: the streams are at least as new.
-        let upto = self.ends_at.unwrap_or_else(|| reads.applied.position());
-        let from = self.next_round;
-        let cursor = |stream, unsearched| StreamCursor {
-            stream,
-            unsearched,
-            from_offset: from.offset,
-            blocks: VecDeque::new(),
+        let (first_match, upto) = match &self.subscriber {
+            Some(subscriber) => subscriber.take_matches(&|| reads.applied.visible_and_applied()),
+            None => (0, self.ends_at.unwrap_or_else(|| reads.applied.position())),
         };
-        let cursors: Vec<StreamCursor> = match &self.followed {
+        let (from, index) = (self.next_round, reads.loader.index());
+        let round = match &self.followed {
             Followed::Stream(stream) => {
-                self.next_round.offset = stream.end_at(reads.loader.index(), upto)?;
-                vec![cursor(stream.clone(), Some(from.offset..self.next_round.offset))]
+                let start = from.offset.max(stream.offset_at(index, Place::before(first_match))?);
+                self.next_round.offset = stream.end_at(index, upto)?;
+                let cursor = StreamCursor::within(stream.clone(), start..self.next_round.offset);
+                Round::new(from, upto, vec![cursor])
             }
             Followed::Tenant(changes, grants) => {
+                let from = from.max(Place::before(first_match));
                 self.next_round = from.max(Place::before(upto + 1));
                 let mut streams = changes.since(from.position, filter);
                 streams.retain(|stream| permissions::allows(grants.as_ref(), Action::Read, stream));
-                streams.into_iter().map(|s| cursor(s, None)).collect()
+                Round::of_tenant(reads, (from, upto), streams, self.skips_expired)
             }
         };
         self.looked_upto = Some(upto);
-        let unknown = (0..cursors.len()).collect();
-        Ok(Round { from, upto, cursors, unknown, ..Round::default() })
+        Ok(round)
     }
 }
 
 impl Round {
+    fn new(from: Place, upto: u64, cursors: Vec<StreamCursor>) -> Round {
+        let unknown = (0..cursors.len()).collect();
+        Round { from, upto, cursors, unknown, ..Round::default() }
+    }
+
+    /// Many streams that are all read from their start begin with a scan, which needs no index.
+    fn of_tenant(
+        reads: &ReadPath,
+        (from, upto): (Place, u64),
+        streams: Vec<Arc<Stream>>,
+        skips_expired: bool,
+    ) -> Round {
+        let oldest = streams.iter().map(|stream| stream.identity.created_at).min().unwrap_or(0);
+        if streams.len() >= MANY_STREAMS
+            && from.position <= oldest
+            && (skips_expired || streams.iter().all(|stream| stream.first_offset() == 0))
+        {
+            let streams = streams.into_iter().map(|stream| (stream, Some(0))).collect();
+            let scan = LogScan::new(reads.loader.start_scan_before(oldest), (from, upto), streams);
+            return Round { scan: Some(Box::new(scan)), ..Round::new(from, upto, Vec::new()) };
+        }
+        Round::new(from, upto, streams.into_iter().map(|s| StreamCursor::new((s, None))).collect())
+    }
+
     fn step(
         &mut self,
         reads: &ReadPath,
@@ -236,32 +270,36 @@ impl Round {
         found: &mut VecDeque<MergedBlock>,
     ) -> Result<(), Error> {
         let (mut searches, mut bytes) = (0, 0);
-        let may_scan = self.cursors.len() > 1 && filter.allows_all();
-        while self.scan.is_none() && searches < SEARCHES_PER_STEP && bytes < max_bytes {
+        let may_scan = self.cursors.len() > 1;
+        while searches < SEARCHES_PER_STEP && bytes < max_bytes {
             let at = if let Some(&at) = self.unknown.last() {
                 searches += if filter.allows_all() { 1 } else { COST_OF_A_FILTER };
                 self.search(reads, filter, at)?;
                 self.unknown.pop();
+                let cursor = &mut self.cursors[at];
+                cursor.last_search = (cursor.blocks.len(), self.returned);
+                self.found += cursor.blocks.len();
                 at
             } else if let Some(Reverse((.., at))) = self.order.pop() {
-                let StreamCursor { stream, blocks, from_offset, unsearched } =
-                    &mut self.cursors[at];
-                let scanned = blocks.iter().take_while(|b| b.index < self.from.position).count();
-                if scanned > 0 {
-                    searches += 1;
-                    blocks.drain(..scanned);
-                    unsearched.take_if(|rest| blocks.is_empty() && !Range::is_empty(rest));
-                } else if let Some(next) = blocks.front().filter(|_| may_scan)
-                    && let Some(previous) = self.density.add(next)
-                {
-                    self.scan = Some(reads.loader.start_scan(&previous, next));
-                } else if let Some(location) = blocks.pop_front() {
-                    bytes += location.len();
-                    let next = if may_scan { location.end_offset() } else { *from_offset };
-                    let (stream, from_offset) =
-                        (stream.clone(), std::mem::replace(from_offset, next));
-                    found.push_back(MergedBlock { stream, location, from_offset });
+                let cursor = &mut self.cursors[at];
+                let Some(location) = cursor.blocks.pop_front() else { continue };
+                if may_scan && let Some(previous) = self.density.add(&location) {
+                    self.start_scan(reads, filter, [previous, location]);
+                    break;
                 }
+                (bytes, self.returned) = (bytes + location.len(), self.returned + 1);
+                let from_offset = cursor.from_offset.unwrap_or(0);
+                if !self.backwards {
+                    cursor.from_offset = Some(location.end_offset());
+                }
+                if cursor.blocks.is_empty() {
+                    cursor.blocks = VecDeque::new();
+                }
+                found.push_back(MergedBlock {
+                    stream: cursor.stream.clone(),
+                    location,
+                    from_offset,
+                });
                 at
             } else {
                 break;
@@ -278,54 +316,32 @@ impl Round {
         Ok(())
     }
 
-    /// Reads the next entries, and keeps the scan if enough of their blocks are wanted.
-    fn scan(
+    /// Hands the streams to a scan that starts at the entry of `next`.
+    fn start_scan(
         &mut self,
         reads: &ReadPath,
-        mut scan: BlockScan,
-        max_bytes: usize,
-        found: &mut MergedBlocks,
-    ) -> Result<(), Error> {
-        if self.by_stream.is_empty() {
-            let ids = self.cursors.iter().map(|cursor| cursor.stream.identity.stream_id);
-            self.by_stream = ids.zip(0..).collect();
-        }
-        let (start, mut blocks) = (scan.position() as usize, Vec::with_capacity(max_bytes / 256));
-        self.from = Place::before(scan.next_index());
-        let bytes =
-            BlockBatch::scan(&reads.loader, &mut scan, (self.upto, max_bytes), &mut blocks)?;
-        for entry in blocks.chunk_by_mut(|(_, a), (_, b)| a.index == b.index) {
-            entry.sort_by_key(|(stream_id, _)| *stream_id);
-        }
-        let mut wanted_bytes = 0;
-        for (stream_id, location) in blocks {
-            let Some(&at) = self.by_stream.get(&stream_id) else { continue };
-            let StreamCursor { stream, from_offset: next, .. } = &mut self.cursors[at];
-            let from_offset = std::mem::replace(next, location.end_offset());
-            if location.first_offset != from_offset && from_offset >= stream.first_offset() {
-                // A block is misplaced. The indexes know which, so the step is repeated with them.
-                found.queue.clear();
-                self.restart();
-                return Ok(());
-            }
-            wanted_bytes += location.len();
-            found.queue.push_back(MergedBlock { stream: stream.clone(), location, from_offset });
-        }
-        self.from = Place::before(scan.next_index());
-        if scan.next_index() > self.upto {
-            self.order.clear();
-        }
-        self.scan = is_dense(wanted_bytes, bytes.len()).then_some(scan);
-        found.scanned = (wanted_bytes > 0).then_some((bytes, start));
-        Ok(())
+        filter: &AttributeFilter,
+        [previous, next]: [BlockLocation; 2],
+    ) {
+        let streams = self.cursors.drain(..).map(|StreamCursor { stream, from_offset, .. }| {
+            // Searches leave out unmatched and expired blocks, but a scan meets them all.
+            let exact =
+                from_offset.filter(|at| filter.allows_all() && *at >= stream.first_offset());
+            (stream, exact)
+        });
+        let (log, from) = (reads.loader.start_scan(&previous, &next), Place::before(next.index));
+        let scan = LogScan::new(log, (from, self.upto), streams.collect());
+        *self = Round { scan: Some(Box::new(scan)), ..Round::new(from, self.upto, Vec::new()) };
     }
 
-    /// Makes every stream search again at `from`.
-    fn restart(&mut self) {
-        for cursor in &mut self.cursors {
-            (cursor.unsearched, cursor.blocks) = (None, VecDeque::new());
-        }
-        (self.unknown, self.order) = ((0..self.cursors.len()).collect(), BinaryHeap::new());
+    /// How many locations a stream may hold: in proportion to its share of the recent blocks, so
+    /// that a busy stream among many quiet ones does not search again for every block.
+    fn share_of(&self, at: usize) -> usize {
+        let (count, returned_then) = self.cursors[at].last_search;
+        let has_room = self.found - self.returned < MAX_EXTRA_LOCATIONS + self.cursors.len();
+        let by_rate = HELD_LOCATIONS * count / (self.returned - returned_then).max(1);
+        let earned = if has_room { by_rate.min(4 * count) } else { 0 };
+        earned.max(HELD_LOCATIONS / self.cursors.len()).clamp(1, LOCATIONS_OF_ONE)
     }
 
     /// Looks for the next blocks of one stream.
@@ -335,13 +351,14 @@ impl Round {
         filter: &AttributeFilter,
         at: usize,
     ) -> Result<(), Error> {
-        let most = (HELD_LOCATIONS / self.cursors.len()).clamp(1, LOCATIONS_OF_ONE);
+        let most = self.share_of(at);
         let (index, cursor) = (reads.loader.index(), &mut self.cursors[at]);
         let offsets = match cursor.unsearched.clone() {
             Some(offsets) => offsets,
             None => {
-                cursor.from_offset = cursor.stream.offset_at(index, self.from)?;
-                cursor.from_offset..cursor.stream.end_at(index, self.upto)?
+                let look_up = || cursor.stream.offset_at(index, self.from);
+                let from = cursor.from_offset.map_or_else(look_up, Ok)?;
+                *cursor.from_offset.insert(from)..cursor.stream.end_at(index, self.upto)?
             }
         };
         let (wanted, skips_expired) = (offsets, self.skips_expired);

@@ -8,6 +8,7 @@ mod density;
 mod merge;
 mod payload;
 mod runs;
+mod scan;
 
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult};
+use crate::state::Timer;
 
 pub(crate) async fn read_filtered(
     reads: Arc<ReadPath>,
@@ -85,15 +87,17 @@ pub(crate) fn follow(
     caller: Arc<Caller>,
     request: FollowRequest,
     operation: Operation,
+    timer: Timer,
 ) -> OperationResult {
     reads.check(&caller, operation)?;
     request.filter.check(request.stream_id != 0)?;
     let position = reads.applied.position();
+    let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
+    let subscriber = changes.subscribers.add(request.stream_id, &request.filter, timer);
     let (followed, from, next_offset) = if request.stream_id == 0 {
         let is_from_now = request.from.position == FROM_NOW;
         let from = if is_from_now { Place::before(position + 1) } else { request.from };
         check_place(&reads, &caller, from, position)?;
-        let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
         (Followed::Tenant(changes, caller.grants().cloned()), from, 0)
     } else {
         one_stream(&reads, &caller, request.stream_id, request.from.offset, position)?
@@ -103,8 +107,10 @@ pub(crate) fn follow(
         followed.check_retained(from)?;
     }
     let mut merge = BlockMerge::new(followed, from, &request.filter, None);
-    merge.skips_expired = skips_expired;
-    let writer = RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
+    (merge.skips_expired, merge.subscriber) = (skips_expired, Some(subscriber));
+    let mut writer =
+        RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
+    writer.may_batch = caller.knows_run_batches();
     let body = match skips_expired {
         true => Response::FollowRetained(FollowRetainedResponse { next_offset, position }),
         false => Response::Follow(FollowResponse { next_offset, position }),

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kimberlite_wire::runs::write_progress_at;
 use kimberlite_wire::{Error, ErrorCode, Place};
 
-use super::merge::{BlockMerge, MergedBlocks};
-use super::runs::{RunWriter, WrittenRuns};
+use super::merge::BlockMerge;
+use super::runs::{MergedBlocks, RunWriter, WrittenRuns};
 use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess};
 use crate::caller::Caller;
 use crate::read::events::stream_access;
@@ -19,7 +19,6 @@ use crate::read::history::time_before;
 use crate::read::read_path::ReadPath;
 use crate::response::{BoxFuture, PayloadStream};
 use crate::state::Stream;
-use crate::waiters::WaiterId;
 
 /// How many bytes of blocks are read at a time; with the last block they fit a reused buffer.
 const STEP_BYTES: usize = 192 << 10;
@@ -48,7 +47,6 @@ pub(super) struct RunsPayload {
     end: Option<Result<(), Error>>,
     /// The last step found no event, so other work gets a turn before the next.
     must_yield: bool,
-    waiter: WaiterId,
 }
 
 impl RunsPayload {
@@ -71,7 +69,6 @@ impl RunsPayload {
             tickets: HashMap::new(),
             end: None,
             must_yield: false,
-            waiter: WaiterId::default(),
         }
     }
 
@@ -82,9 +79,11 @@ impl RunsPayload {
     /// Ready once there are bytes that may leave, or with `false` at the end.
     fn poll_unsent(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Error>> {
         loop {
-            if !self.is_read() && self.unsent.is_empty() {
+            if let Some(subscriber) =
+                self.merge.subscriber.as_ref().filter(|_| self.unsent.is_empty())
+            {
                 // Before all checks, so that no change after them is missed.
-                self.merge.waiters().register(&mut self.waiter, cx.waker());
+                subscriber.set_waker(cx.waker());
             }
             self.reads.applied.check_open()?;
             self.reads.applied.catalogue().live(self.caller.tenant_id())?;
@@ -112,6 +111,15 @@ impl RunsPayload {
 
     /// Makes the runs of the next blocks.
     fn step(&mut self) {
+        if self.blocks.queue.is_empty()
+            && let Some((runs, place)) = self.merge.scan(&self.reads, &mut self.writer)
+        {
+            self.told = if runs.bytes.is_empty() { self.told } else { Some(place) };
+            self.must_yield = runs.count == 0;
+            self.record(runs.audited);
+            self.unsent = runs.bytes.into();
+            return;
+        }
         let mut runs = WrittenRuns::default();
         let mut result = Ok(());
         if self.blocks.queue.is_empty() {
@@ -153,7 +161,8 @@ impl RunsPayload {
         if let Some(next) = self.blocks.queue.front() {
             place = place.max(Place::before(self.merge.place_of(next, 0).position));
         }
-        if self.told.replace(place) != Some(place) {
+        if self.told < Some(place) {
+            self.told = Some(place);
             let time = match &runs.last {
                 _ if self.is_read() => None,
                 Some((block, _)) if after_last == Some(place) => Some(block.location.timestamp_ns),
@@ -223,11 +232,5 @@ impl PayloadStream for RunsPayload {
                 Some(Err(error))
             }
         })
-    }
-}
-
-impl Drop for RunsPayload {
-    fn drop(&mut self) {
-        self.merge.waiters().remove(&mut self.waiter);
     }
 }

@@ -3,14 +3,30 @@
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
+use kimberlite_log::BlockLocation;
 use kimberlite_wire::block::BlockView;
+use kimberlite_wire::run_batch::RunBatchWriter;
 use kimberlite_wire::runs::{RunSource, write_run};
 use kimberlite_wire::{Attribute, DataClass, Error, ErrorCode, EventFilter, Origin};
 
-use super::merge::{MergedBlock, MergedBlocks};
 use crate::blocks::BlockBatch;
 use crate::read::read_path::ReadPath;
 use crate::state::Stream;
+
+/// A block that may have events which pass, from an offset on.
+pub(super) struct MergedBlock {
+    pub(super) stream: Arc<Stream>,
+    pub(super) location: BlockLocation,
+    pub(super) from_offset: u64,
+}
+
+/// The blocks of one step.
+#[derive(Default)]
+pub(super) struct MergedBlocks {
+    pub(super) queue: VecDeque<MergedBlock>,
+    /// If they are loaded already: the bytes that contain them all, and their position in the segment.
+    pub(super) scanned: Option<(BlockBatch, usize)>,
+}
 
 /// How much may still be sent.
 pub(super) struct RunBounds {
@@ -22,10 +38,32 @@ pub(super) struct RunBounds {
 #[derive(Default)]
 pub(super) struct WrittenRuns {
     pub(super) bytes: Vec<u8>,
+    /// If it is set, it takes the runs instead of `bytes`.
+    pub(super) batch: Option<RunBatchWriter>,
+    pub(super) count: usize,
     /// The offsets in them that belong to streams of health data, run by run.
     pub(super) audited: Vec<(Arc<Stream>, std::ops::Range<u64>)>,
     /// The last block that was looked at, and the offset up to which.
     pub(super) last: Option<(MergedBlock, u64)>,
+}
+
+impl WrittenRuns {
+    /// See [`RunBatchWriter::push`].
+    fn push(
+        &mut self,
+        (position, stream): (u64, &str),
+        principal: Option<&str>,
+        view: &BlockView<'_>,
+        indexes: Option<&[u32]>,
+    ) -> bool {
+        self.count += 1;
+        if let Some(batch) = &mut self.batch {
+            return batch.push((position, stream), principal, view, indexes);
+        }
+        let origin = |principal| view.attributes().origin().unwrap_or(Origin::new(principal, None));
+        let origin = principal.map(origin).unwrap_or_default();
+        write_run(&mut self.bytes, &RunSource { position, stream, origin }, view, indexes)
+    }
 }
 
 pub(super) struct RunWriter {
@@ -36,6 +74,8 @@ pub(super) struct RunWriter {
     /// The exclusive upper bound of a backward read, which prefers the newest events of a block.
     pub(super) before_offset: Option<u64>,
     pub(super) skips_expired: bool,
+    /// Whether the client can read run batches.
+    pub(super) may_batch: bool,
     has_written: bool,
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
@@ -54,6 +94,7 @@ impl RunWriter {
             bounds,
             before_offset: None,
             skips_expired: false,
+            may_batch: false,
             has_written: false,
             principal,
         }
@@ -70,6 +111,11 @@ impl RunWriter {
 
     pub(super) fn has_written(&self) -> bool {
         self.has_written
+    }
+
+    /// The memory to reserve for the runs of so many stored bytes.
+    pub(super) fn estimate_bytes(&self, stored_bytes: usize) -> usize {
+        if self.wanted.is_empty() { stored_bytes } else { 0 }
     }
 
     /// Takes blocks from the front, at least one, and writes their runs. Those before an error are
@@ -109,9 +155,7 @@ impl RunWriter {
         starts: Vec<usize>,
         runs: &mut WrittenRuns,
     ) -> Result<(), Error> {
-        if self.wanted.is_empty() {
-            runs.bytes.reserve(bytes.len());
-        }
+        runs.bytes.reserve(self.estimate_bytes(bytes.len()));
         for start in starts {
             let Some(block) = blocks.front().filter(|_| !self.is_full()) else { break };
             let upto = self.write_block(reads, block, (bytes, start), runs)?;
@@ -128,28 +172,42 @@ impl RunWriter {
         (batch, at): (&BlockBatch, usize),
         runs: &mut WrittenRuns,
     ) -> Result<u64, Error> {
-        let (identity, location) = (&block.stream.identity, &block.location);
-        let damaged = |why| reads.loader.damage().note(location, identity.stream_id, why);
+        let location = &block.location;
         let (retained, mut tombstone) =
             (block.stream.check_retained(location.first_offset), Vec::new());
         let visible = retained.and_then(|()| {
             batch.visible(&reads.loader, &block.stream, (at, location), &mut tombstone)
         });
-        let view = match visible {
+        match visible {
             Err(error) if error.code == ErrorCode::Removed && self.skips_expired => {
-                return Ok(location.end_offset());
+                Ok(location.end_offset())
             }
-            view => view?,
-        };
+            view => {
+                self.write_view(reads, (&block.stream, location, block.from_offset), &view?, runs)
+            }
+        }
+    }
+
+    /// Writes the run of a validated block from an offset on, and returns the offset up to which it
+    /// has looked.
+    pub(super) fn write_view(
+        &mut self,
+        reads: &ReadPath,
+        (stream, location, from_offset): (&Arc<Stream>, &BlockLocation, u64),
+        view: &BlockView<'_>,
+        runs: &mut WrittenRuns,
+    ) -> Result<u64, Error> {
+        let identity = &stream.identity;
+        let damaged = |why| reads.loader.damage().note(location, identity.stream_id, why);
         let header = &view.header;
-        let skipped = block.from_offset.saturating_sub(header.first_offset) as u32;
+        let skipped = from_offset.saturating_sub(header.first_offset) as u32;
         let fits = u64::from(header.count) <= self.bounds.events
             && u64::from(header.body_len) <= self.bounds.bytes
             && self.before_offset.is_none_or(|before| view.end_offset() <= before);
         let (indexes, looked) = match self.wanted.is_empty() && skipped == 0 && fits {
             true => (None, header.count),
             false => {
-                let picked = self.pick(&view, skipped);
+                let picked = self.pick(view, skipped);
                 let (indexes, looked) = picked.ok_or_else(|| damaged("a column is malformed"))?;
                 (Some(indexes), looked)
             }
@@ -160,13 +218,12 @@ impl RunWriter {
             Some(indexes) => (indexes[0], indexes[indexes.len() - 1]),
         };
         let count = indexes.as_ref().map_or(header.count as usize, Vec::len);
-        let is_erased = block.stream.has_removals()
-            && indexes.as_deref().is_some_and(|indexes| are_erased(&view, indexes));
+        let is_erased = stream.has_removals()
+            && indexes.as_deref().is_some_and(|indexes| are_erased(view, indexes));
         let before = runs.bytes.len();
-        let origin = if is_erased { Origin::default() } else { self.origin(reads, &view) };
-        let source = RunSource { position: location.index, stream: &identity.name, origin };
+        let principal = (!is_erased).then(|| self.principal(reads, view.writer_number()));
         let picked = indexes.as_deref().filter(|_| count < header.count as usize);
-        if !write_run(&mut runs.bytes, &source, &view, picked) {
+        if !runs.push((location.index, &identity.name), principal, view, picked) {
             return Err(damaged("a column is malformed"));
         }
         self.has_written = true;
@@ -174,7 +231,7 @@ impl RunWriter {
         self.bounds.bytes = self.bounds.bytes.saturating_sub((runs.bytes.len() - before) as u64);
         if identity.data_class == DataClass::Phi {
             let offset = |index: u32| header.first_offset + u64::from(index);
-            runs.audited.push((block.stream.clone(), offset(first)..offset(last) + 1));
+            runs.audited.push((stream.clone(), offset(first)..offset(last) + 1));
         }
         Ok(header.first_offset + u64::from(looked))
     }
@@ -212,13 +269,12 @@ impl RunWriter {
         Some((indexes, looked))
     }
 
-    fn origin<'a>(&'a mut self, reads: &ReadPath, view: &BlockView<'a>) -> Origin<'a> {
-        let number = view.writer_number();
+    fn principal(&mut self, reads: &ReadPath, number: u32) -> &str {
         if number != self.principal.0 {
             let name = reads.applied.catalogue().principals.name(number).cloned();
             self.principal = (number, name.unwrap_or_default());
         }
-        view.attributes().origin().unwrap_or(Origin::new(&self.principal.1, None))
+        &self.principal.1
     }
 }
 

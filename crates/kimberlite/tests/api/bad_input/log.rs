@@ -77,6 +77,8 @@ fn log() {
     });
     table.finish(&[
         ("BlockScan::read", "takes every buffer and index, and returns 0 if it finds nothing"),
+        ("BlockScan::step", "as BlockScan::read"),
+        ("LogIndex::scan_segments", "takes every index; the scan validates what it reads"),
         ("LogReader::scan_blocks", "takes every location; the scan validates what it reads"),
         ("CompactionStep::pause", "takes every duration"),
         ("Compactor::new", "takes every log; the fuzz target `compaction` alters its files"),
