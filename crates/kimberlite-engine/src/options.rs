@@ -75,8 +75,9 @@ pub struct EngineOptions {
     /// one stream, or runs of one statement.
     pub audit_window_ms: u64,
     /// How much memory the recently used parts of the index may take, in bytes. The locations of
-    /// the blocks in the newest segments are in memory besides that. Idempotent and conditional
-    /// appends cache event ids and subjects in up to 16 times as much.
+    /// the blocks in the newest segments are in memory besides that. The layouts of large blocks
+    /// are cached in as much again, and the event ids and subjects of conditional appends in 16
+    /// times as much, up to 256 MiB.
     pub index_cache_bytes: u64,
     /// How many streams a tenant may have besides its audit stream. Each takes about 1 KB of memory
     /// for as long as the tenant exists.
@@ -102,7 +103,7 @@ impl Default for EngineOptions {
             query_threads: 2,
             query_slow_threads: 0,
             audit_window_ms: 60_000,
-            index_cache_bytes: 16 << 20,
+            index_cache_bytes: 32 << 20,
             streams_per_tenant: 200_000,
             clock: Arc::new(SystemClock),
         }

@@ -53,6 +53,7 @@
 //! damaged.
 
 mod block_scan;
+mod bounded_cache;
 mod committed;
 mod compaction;
 mod damage;
@@ -86,6 +87,7 @@ use std::sync::Arc;
 use kimberlite_wire::{Error, ErrorCode};
 
 pub use block_scan::{BlockScan, ScanOutcome, ScanVisitor};
+pub use bounded_cache::BoundedCache;
 pub use committed::CommittedEntries;
 pub use compaction::compactor::{CompactionStatus, CompactionStep, Compactor};
 pub use compaction::removals::{Removal, Removals, StreamRemovals};
@@ -114,8 +116,8 @@ pub use format::log_entry::LogEntry;
 pub use format::sequencer::SequencerPosition;
 pub use format::vote::Vote;
 pub use index::attribute_filter::{AttributeFilter, Candidates};
+pub use index::recent_search::RecentSearch;
 pub use index::state_machine::{Database, StateMachine};
-pub use index::window_list::WindowMatches;
 pub use index::{BlockPage, LogIndex};
 pub use integrity::{LogIntegrity, PossibleLoss};
 pub use kimberlite_crypto::KeyRing;

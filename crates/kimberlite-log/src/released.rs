@@ -14,6 +14,8 @@ use crate::format::block_location::{
 };
 use crate::format::entry::EntryLocation;
 use crate::format::sequencer::SequencerPosition;
+use crate::index::attribute_filter::AttributeFilter;
+use crate::index::recent_search::RecentSearch;
 use crate::index::state_machine::StateMachine;
 use crate::index::{BlockPage, LogIndex};
 use crate::writer::LogWriter;
@@ -91,5 +93,47 @@ impl LogWriter {
     #[deprecated(note = "use `mark_clean_shutdown`")]
     pub fn prove_end(&mut self) -> Result<(), Error> {
         self.mark_clean_shutdown()
+    }
+}
+
+/// The candidates among a stream's blocks in one [window](BlockLocation::window).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WindowMatches {
+    /// How many of the window's first blocks were searched. Any later one may match.
+    pub covered: usize,
+    /// The numbers of the candidates among them, from 0, in order.
+    pub numbers: Vec<u32>,
+}
+
+impl BlockLocation {
+    /// Its segment, and the MiB of it in which it begins.
+    pub fn window(&self) -> (u32, u32) {
+        (self.segment, self.start >> 20)
+    }
+}
+
+impl LogIndex {
+    /// Covers no blocks, because windows are not cached. Use [`LogIndex::recent_candidates`].
+    pub fn search_window(
+        &self,
+        _stream_id: u64,
+        _filter: &AttributeFilter,
+        _first: &BlockLocation,
+    ) -> WindowMatches {
+        WindowMatches::default()
+    }
+
+    /// Searches a window's blocks, and covers none if they cannot be read.
+    /// [`LogIndex::recent_candidates`] reads them only once.
+    pub fn read_window(
+        &self,
+        stream_id: u64,
+        filter: &AttributeFilter,
+        blocks: &[BlockLocation],
+    ) -> WindowMatches {
+        let (offsets, numbers, locate) = (0..u64::MAX, 0..blocks.len() as u32, &|_| None);
+        let search = RecentSearch { stream_id, filter, offsets, backwards: false, numbers, locate };
+        let (numbers, searched) = search.select_among(&self.segments, blocks).unwrap_or_default();
+        WindowMatches { covered: searched.len(), numbers }
     }
 }

@@ -62,10 +62,10 @@ mod token;
 mod truncate;
 
 pub use config::{
-    AdminConfig, AuditConfig, ClusterConfig, ConfigText, ConsoleConfig, EncryptionConfig,
-    LimitsConfig, LogConfig, LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig,
-    ServerConfig, ServerSettings, SigningConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig,
-    parse_role,
+    AdminConfig, AuditConfig, CacheConfig, ClusterConfig, ConfigText, ConsoleConfig,
+    EncryptionConfig, LimitsConfig, LogConfig, LogFormat, OidcConfig, Purpose, QueryConfig,
+    RemovalConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig, TEMPLATE, TlsConfig,
+    TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -376,7 +376,9 @@ fn log_notes(config: &ServerConfig) {
 }
 
 fn options_with_keys(config: &ServerSettings) -> Result<EngineOptions, Error> {
-    let options = engine_options(config).with_keys(config.encryption.load(config)?.as_ref())?;
+    let index_cache_bytes = config.cache.index_bytes;
+    let options = EngineOptions { index_cache_bytes, ..engine_options(config) };
+    let options = options.with_keys(config.encryption.load(config)?.as_ref())?;
     if let Some(disk) = options.encrypted_disk() {
         disk.set_rate(config.encryption.bytes_per_second);
     }

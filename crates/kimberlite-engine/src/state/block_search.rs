@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, LogIndex, WindowMatches};
+use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, LogIndex, RecentSearch};
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -10,10 +10,6 @@ use super::stream::Stream;
 
 /// How many blocks a step returns that has no index to ask.
 const UNFILTERED_BLOCKS: usize = 256;
-/// So little at the end of a stream is cheaper to return than to add to the list of its window. A
-/// subscription asks for that much after every append.
-const UNLISTED_BLOCKS: usize = 16;
-const UNLISTED_BYTES: usize = 32 << 10;
 
 impl Stream {
     /// One step of a search from the start of `offsets` or, if `backwards`, from their end, which
@@ -49,7 +45,7 @@ impl SearchStep<'_> {
         {
             return self.unfiltered();
         }
-        if let Some(found) = self.in_window() {
+        if let Some(found) = self.in_recent_segment() {
             return Ok(found);
         }
         let stream_id = self.stream.identity.stream_id;
@@ -61,42 +57,16 @@ impl SearchStep<'_> {
         }
     }
 
-    /// The offset at which the step begins.
-    fn first_offset(&self) -> u64 {
-        if self.backwards { self.offsets.end - 1 } else { self.offsets.start }
-    }
-
-    /// Searches the window with the first offset; `None` if its segment has a footer.
-    fn in_window(&self) -> Option<Candidates> {
-        let (stream_id, at) = (self.stream.identity.stream_id, self.first_offset());
-        let first = self.stream.blocks().recent.window(at)?.get(0)?;
-        let mut matches = self.index.search_window(stream_id, self.filter, &first);
+    /// `None` if the segment in which the step begins has a footer.
+    fn in_recent_segment(&self) -> Option<Candidates> {
+        let SearchStep { stream, filter, backwards, .. } = *self;
+        let (stream_id, offsets) = (stream.identity.stream_id, self.offsets.clone());
+        let at = if backwards { offsets.end - 1 } else { offsets.start };
+        let (segment, numbers) = stream.blocks().recent.numbers(at, &offsets)?;
         // The lock is not held while blocks are read, because the committer waits for it.
-        if let Some(blocks) = self.window_to_read(&matches) {
-            matches = self.index.read_window(stream_id, self.filter, &blocks);
-        }
-        let blocks = self.stream.blocks();
-        let window = blocks.recent.window(at)?;
-        let listed = matches.numbers.iter().map(|number| *number as usize);
-        let numbers = listed.chain(matches.covered..window.count());
-        let mut found: Vec<BlockLocation> = numbers.filter_map(|n| window.get(n)).collect();
-        if self.backwards {
-            found.reverse();
-        }
-        let searched = first.first_offset..window.get(window.count() - 1)?.end_offset();
-        Some(Candidates::new(found, searched, &self.offsets, self.backwards))
-    }
-
-    /// The blocks of the window, if its list lacks enough of them to be worth extending.
-    fn window_to_read(&self, matches: &WindowMatches) -> Option<Vec<BlockLocation>> {
-        let blocks = self.stream.blocks();
-        let window = blocks.recent.window(self.first_offset())?;
-        let from = |first: usize| (first..window.count()).filter_map(|number| window.get(number));
-        let is_growing = window.get(window.count() - 1)?.end_offset() == blocks.next_offset;
-        let unlisted = window.count().checked_sub(matches.covered).filter(|count| *count > 0)?;
-        let is_little = unlisted <= UNLISTED_BLOCKS
-            && from(matches.covered).map(|block| block.len()).sum::<usize>() <= UNLISTED_BYTES;
-        (!is_growing || !is_little).then(|| from(0).collect())
+        let locate = &|number| stream.blocks().recent.get(segment, number);
+        let search = RecentSearch { stream_id, filter, offsets, backwards, numbers, locate };
+        self.index.recent_candidates(&search)
     }
 
     /// Takes the next blocks, whatever they hold.

@@ -20,22 +20,6 @@ struct SegmentBlocks {
     blocks: ChunkedList<BlockLocation>,
 }
 
-/// The blocks in one [window](BlockLocation::window); at least one.
-pub(super) struct WindowBlocks<'a> {
-    segment: &'a ChunkedList<BlockLocation>,
-    numbers: Range<usize>,
-}
-
-impl WindowBlocks<'_> {
-    pub(super) fn count(&self) -> usize {
-        self.numbers.len()
-    }
-
-    pub(super) fn get(&self, number: usize) -> Option<BlockLocation> {
-        self.segment.get(self.numbers.clone().nth(number)?)
-    }
-}
-
 impl RecentBlocks {
     /// Adds the next block; returns whether it is the first of its segment.
     pub(super) fn push(&mut self, block: BlockLocation) -> bool {
@@ -66,14 +50,20 @@ impl RecentBlocks {
         segment.blocks.get(segment.blocks.partition_point(&holds).checked_sub(1)?)
     }
 
-    /// The window with the block that holds an offset.
-    pub(super) fn window(&self, offset: u64) -> Option<WindowBlocks<'_>> {
-        let found = self.last_where(|block| block.first_offset <= offset)?;
-        let found = Some(found).filter(|block| offset < block.end_offset())?;
-        let segment = &self.segments.iter().find(|s| s.number == found.segment)?.blocks;
-        let start = segment.partition_point(|block| block.window() < found.window());
-        let end = segment.partition_point(|block| block.window() <= found.window());
-        Some(WindowBlocks { segment, numbers: start..end })
+    /// The segment that holds the offset `at`, and the numbers of its blocks that hold `offsets`.
+    pub(super) fn numbers(&self, at: u64, offsets: &Range<u64>) -> Option<(u32, Range<u32>)> {
+        self.segments.iter().find_map(|SegmentBlocks { number, blocks }| {
+            let held = blocks.get(0)?.first_offset..blocks.last()?.end_offset();
+            held.contains(&at).then(|| {
+                let start = blocks.partition_point(|block| block.end_offset() <= offsets.start);
+                let end = blocks.partition_point(|block| block.first_offset < offsets.end);
+                (*number, start as u32..end as u32)
+            })
+        })
+    }
+
+    pub(super) fn get(&self, segment: u32, number: u32) -> Option<BlockLocation> {
+        self.segments.iter().find(|found| found.number == segment)?.blocks.get(number as usize)
     }
 
     /// The block that holds an offset, and those after it.

@@ -54,6 +54,10 @@ impl FsFile {
     }
 
     fn shared(file: File) -> Arc<dyn DiskFile> {
+        // Otherwise, the first read after each commit journals a new access time. Only the file's
+        // owner may set the flag, and it is not essential.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::NOATIME);
         Arc::new(FsFile::new(file))
     }
 }

@@ -1,6 +1,5 @@
 //! The open files of segments and footers, shared by the writer and all readers.
 
-use std::collections::HashMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -8,6 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use super::packing::PackingDisk;
 use super::reserve::Reserve;
 use super::{Disk, DiskFile};
+use crate::bounded_cache::NumberMap;
 use crate::format::file_names;
 use crate::format::footer::FooterId;
 
@@ -19,7 +19,7 @@ const MAX_OPEN_FILES: usize = 128;
 pub(crate) struct OpenFiles {
     disk: PackingDisk,
     pub reserve: Arc<Reserve>,
-    files: RwLock<HashMap<FileId, OpenFile>>,
+    files: RwLock<NumberMap<FileId, OpenFile>>,
     /// Counts uses, as a clock for `last_use`.
     uses: AtomicU64,
 }

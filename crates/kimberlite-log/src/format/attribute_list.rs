@@ -10,10 +10,13 @@
 //! directory: pages 4; for each page: first_posting 8, len 4, crc 4
 //! ```
 
+use std::ops::Range;
+
 use super::bytes::{u32_at, u64_at};
 use super::varint::{put_varint, take_varint};
 
 const POSTINGS_PER_PAGE: usize = 2048;
+const POSTINGS_PER_MARK: usize = 64;
 const PAGE_COUNT_BYTES: usize = 4;
 const PAGE_REF_BYTES: usize = 16;
 
@@ -192,14 +195,58 @@ pub(crate) fn decode_postings(bytes: &[u8]) -> Option<Vec<Posting>> {
 /// Like [`decode_postings`], without collecting them.
 #[inline]
 pub(crate) fn visit_postings(mut bytes: &[u8], mut visit: impl FnMut(Posting)) -> Option<()> {
-    let (mut key, mut number) = (0u32, 0u32);
+    let mut last = 0;
     while !bytes.is_empty() {
-        let (key_step, step) = take_steps(&mut bytes)?;
-        key = key.checked_add(key_step)?;
-        number = if key_step == 0 { number.checked_add(step)? } else { step };
-        visit(posting(key, number));
+        last = take_posting(&mut bytes, last)?;
+        visit(last);
     }
     Some(())
+}
+
+#[inline(always)]
+fn take_posting(bytes: &mut &[u8], previous: Posting) -> Option<Posting> {
+    let (key_step, step) = take_steps(bytes)?;
+    let base = if key_step == 0 { previous as u32 } else { 0 };
+    Some(posting(key_of(previous).checked_add(key_step)?, base.checked_add(step)?))
+}
+
+/// A valid page that is searched in its encoded form, which takes half the memory.
+#[derive(Debug)]
+pub(crate) struct PostingPage {
+    encoded: Vec<u8>,
+    /// Positions at which decoding can start, each with the posting before it.
+    marks: Vec<(Posting, usize)>,
+}
+
+impl PostingPage {
+    pub(crate) fn new(encoded: Vec<u8>) -> Option<PostingPage> {
+        let (mut rest, mut last, mut count) = (&encoded[..], 0, 0);
+        let mut marks = Vec::with_capacity(POSTINGS_PER_PAGE / POSTINGS_PER_MARK);
+        while !rest.is_empty() {
+            if count % POSTINGS_PER_MARK == 0 {
+                marks.push((last, encoded.len() - rest.len()));
+            }
+            (last, count) = (take_posting(&mut rest, last)?, count + 1);
+        }
+        Some(PostingPage { encoded, marks })
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.encoded.len() + self.marks.capacity() * size_of::<(Posting, usize)>()
+    }
+
+    /// Adds the numbers of the postings in a range to `found`.
+    pub(crate) fn find(&self, wanted: &Range<Posting>, found: &mut Vec<u32>) {
+        let after = self.marks.partition_point(|(before, _)| *before < wanted.start);
+        let (mut last, at) = self.marks[..after].last().copied().unwrap_or_default();
+        let mut rest = &self.encoded[at..];
+        while let Some(next) = take_posting(&mut rest, last).filter(|next| *next < wanted.end) {
+            if next >= wanted.start {
+                found.push(next as u32);
+            }
+            last = next;
+        }
+    }
 }
 
 #[cfg(test)]

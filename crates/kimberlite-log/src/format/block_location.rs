@@ -47,12 +47,6 @@ impl BlockLocation {
         BlockKey { first_offset, timestamp_ns, index }
     }
 
-    /// Its segment, and the MiB of it in which it begins. Until a segment has a footer, a stream's
-    /// blocks in one such window are searched together.
-    pub fn window(&self) -> (u32, u32) {
-        (self.segment, self.start >> 20)
-    }
-
     /// The offset that follows its last event.
     pub fn end_offset(&self) -> u64 {
         self.first_offset.saturating_add(u64::from(self.count))
@@ -64,49 +58,115 @@ impl BlockLocation {
     }
 }
 
+/// The values from which the next location's differences count.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LocationCoder {
+    pub next_offset: u64,
+    timestamp_ns: u64,
+    index: u64,
+    pub start: u64,
+}
+
+impl LocationCoder {
+    #[inline]
+    pub(crate) fn after(location: &BlockLocation) -> LocationCoder {
+        let BlockLocation { timestamp_ns, index, .. } = *location;
+        let start = u64::from(location.start) + location.len() as u64;
+        LocationCoder { next_offset: location.end_offset(), timestamp_ns, index, start }
+    }
+
+    pub(crate) fn put(&mut self, location: &BlockLocation, out: &mut Vec<u8>) {
+        put_varint(location.first_offset.wrapping_sub(self.next_offset), out);
+        put_varint(location.timestamp_ns.wrapping_sub(self.timestamp_ns), out);
+        put_varint(location.index.wrapping_sub(self.index), out);
+        put_varint(u64::from(location.start).wrapping_sub(self.start), out);
+        put_varint(u64::from(location.count), out);
+        put_varint(u64::from(location.body_len), out);
+        *self = LocationCoder::after(location);
+    }
+
+    #[inline]
+    pub(crate) fn take(&mut self, segment: u32, from: &mut &[u8]) -> Option<BlockLocation> {
+        let location = BlockLocation {
+            first_offset: self.next_offset.wrapping_add(take_varint(from)?),
+            timestamp_ns: self.timestamp_ns.wrapping_add(take_varint(from)?),
+            index: self.index.wrapping_add(take_varint(from)?),
+            segment,
+            start: u32::try_from(self.start.wrapping_add(take_varint(from)?)).ok()?,
+            count: u32::try_from(take_varint(from)?).ok()?,
+            body_len: u32::try_from(take_varint(from)?).ok()?,
+        };
+        *self = LocationCoder::after(&location);
+        Some(location)
+    }
+}
+
 /// Appends the locations of the blocks that a stream has in a segment, in order.
 pub fn encode_block_locations(
     locations: impl IntoIterator<Item = BlockLocation>,
     out: &mut Vec<u8>,
 ) {
-    let (mut next_offset, mut timestamp_ns, mut index, mut start) = (0u64, 0u64, 0u64, 0u64);
-    for location in locations {
-        put_varint(location.first_offset.wrapping_sub(next_offset), out);
-        put_varint(location.timestamp_ns.wrapping_sub(timestamp_ns), out);
-        put_varint(location.index.wrapping_sub(index), out);
-        put_varint(u64::from(location.start).wrapping_sub(start), out);
-        put_varint(u64::from(location.count), out);
-        put_varint(u64::from(location.body_len), out);
-        next_offset = location.end_offset();
-        (timestamp_ns, index) = (location.timestamp_ns, location.index);
-        start = u64::from(location.start) + location.len() as u64;
-    }
+    let mut coder = LocationCoder::default();
+    locations.into_iter().for_each(|location| coder.put(&location, out));
 }
 
 /// Decodes a list of locations; `None` if the bytes are not a valid list.
 pub fn decode_block_locations(segment: u32, mut bytes: &[u8]) -> Option<Vec<BlockLocation>> {
     // A location takes at least six bytes.
     let mut locations = Vec::with_capacity(bytes.len() / 6);
-    let (mut next_offset, mut timestamp_ns, mut index, mut start) = (0u64, 0u64, 0u64, 0u64);
+    let mut coder = LocationCoder::default();
     while !bytes.is_empty() {
-        let from = &mut bytes;
-        let first_offset = next_offset.wrapping_add(take_varint(from)?);
-        timestamp_ns = timestamp_ns.wrapping_add(take_varint(from)?);
-        index = index.wrapping_add(take_varint(from)?);
-        let location = BlockLocation {
-            first_offset,
-            timestamp_ns,
-            index,
-            segment,
-            start: u32::try_from(start.wrapping_add(take_varint(from)?)).ok()?,
-            count: u32::try_from(take_varint(from)?).ok()?,
-            body_len: u32::try_from(take_varint(from)?).ok()?,
-        };
-        next_offset = location.end_offset();
-        start = u64::from(location.start) + location.len() as u64;
-        locations.push(location);
+        locations.push(coder.take(segment, &mut bytes)?);
     }
     Some(locations)
+}
+
+const LOCATIONS_PER_MARK: usize = 32;
+
+/// A valid list of locations that is kept encoded, which takes a quarter of the memory.
+#[derive(Debug)]
+pub(crate) struct LocationPage {
+    segment: u32,
+    encoded: Vec<u8>,
+    /// Positions at which decoding can start.
+    marks: Vec<(LocationCoder, usize)>,
+}
+
+impl LocationPage {
+    /// `None` if the list is invalid or empty.
+    pub(crate) fn new(segment: u32, encoded: Vec<u8>) -> Option<LocationPage> {
+        let (mut rest, mut coder) = (&encoded[..], LocationCoder::default());
+        let (mut marks, mut count) = (Vec::new(), 0);
+        while !rest.is_empty() {
+            if count % LOCATIONS_PER_MARK == 0 {
+                marks.push((coder, encoded.len() - rest.len()));
+            }
+            coder.take(segment, &mut rest)?;
+            count += 1;
+        }
+        (count > 0).then_some(LocationPage { segment, encoded, marks })
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.encoded.len() + self.marks.capacity() * size_of::<(LocationCoder, usize)>()
+    }
+
+    /// The locations with these strictly ascending numbers, as far as they exist.
+    pub(crate) fn pick(
+        &self,
+        numbers: impl Iterator<Item = usize>,
+    ) -> impl Iterator<Item = BlockLocation> {
+        let (mut coder, mut rest, mut next) = (LocationCoder::default(), &self.encoded[..], 0);
+        numbers.map_while(move |number| {
+            let marked = number - number % LOCATIONS_PER_MARK;
+            if next < marked {
+                let (mark, at) = *self.marks.get(number / LOCATIONS_PER_MARK)?;
+                (coder, rest, next) = (mark, &self.encoded[at..], marked);
+            }
+            let skipped = number - std::mem::replace(&mut next, number + 1);
+            std::iter::from_fn(|| coder.take(self.segment, &mut rest)).nth(skipped)
+        })
+    }
 }
 
 /// Appends the timestamps of entries, in order.

@@ -19,5 +19,5 @@ pub(crate) mod placement;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;
-mod varint;
+pub(crate) mod varint;
 pub(crate) mod vote;

@@ -5,10 +5,21 @@ use std::ops::Range;
 use kimberlite_wire::Attribute;
 
 use crate::format::attribute_key::{hash_value, key_in};
+use crate::format::attribute_list::{Posting, posting};
 use crate::format::block_location::BlockLocation;
+use crate::format::footer::FooterId;
 
 /// The most blocks that one step of a search returns.
-const MAX_BLOCKS: usize = 1024;
+pub(super) const MAX_BLOCKS: usize = 1024;
+/// How many blocks a step searches for values that more than [`MAX_BLOCKS`] have.
+const COMMON_VALUE_BLOCKS: u32 = 8192;
+/// Types are looked up together for candidates that are at most this far apart.
+const MAX_GAP_BLOCKS: u32 = 64;
+
+/// Adds the numbers of the postings in a range to a list. It may stop once the list exceeds the
+/// given length.
+pub(super) type FindPostings<'a> =
+    dyn Fn(Range<Posting>, usize, &mut Vec<u32>) -> Result<(), FooterId> + 'a;
 
 /// Asks for events with any of some types and any of some subjects. It keeps hashes, so a search
 /// finds candidates, whose values the reader still compares.
@@ -47,31 +58,56 @@ impl AttributeFilter {
         if self.subjects.is_empty() { &self.types } else { &self.subjects }
     }
 
-    /// Those of `numbers` that are listed for a wanted subject and for a wanted type, in order.
-    /// `listed` adds the numbers that a key has within a range.
-    pub(super) fn select<E>(
+    /// Those of `numbers` that are listed for a wanted subject and for a wanted type, in ascending
+    /// order. If there are many, it shortens `numbers` to the part that it has searched.
+    pub(super) fn select(
         &self,
         stream_id: u64,
-        mut numbers: Range<u32>,
-        mut listed: impl FnMut(u32, Range<u32>, &mut Vec<u32>) -> Result<(), E>,
-    ) -> Result<Vec<u32>, E> {
-        let mut selected: Option<Vec<u32>> = None;
-        // Subjects come first: they are rarer, and leave less to look up among the types.
-        for hashes in [&self.subjects, &self.types].into_iter().filter(|list| !list.is_empty()) {
+        (numbers, backwards): (&mut Range<u32>, bool),
+        find: &FindPostings<'_>,
+    ) -> Result<Vec<u32>, FooterId> {
+        let listed = |hashes: &[u32], numbers: &Range<u32>, limit: usize| {
             let mut found = Vec::new();
-            for hash in hashes {
-                listed(key_in(stream_id, *hash), numbers.clone(), &mut found)?;
+            for key in hashes.iter().map(|hash| key_in(stream_id, *hash)) {
+                find(posting(key, numbers.start)..posting(key, numbers.end), limit, &mut found)?;
+                if found.len() > limit {
+                    return Ok::<_, FooterId>(found);
+                }
             }
             found.sort_unstable();
             found.dedup();
-            if let Some(selected) = &selected {
-                found.retain(|number| selected.binary_search(number).is_ok());
-            }
-            let (Some(first), Some(last)) = (found.first(), found.last()) else { return Ok(found) };
-            numbers = *first..last + 1;
-            selected = Some(found);
+            Ok(found)
+        };
+        let limit =
+            if numbers.len() > COMMON_VALUE_BLOCKS as usize { MAX_BLOCKS } else { usize::MAX };
+        let mut found = listed(self.selective_hashes(), numbers, limit)?;
+        if found.len() > limit {
+            shorten(numbers, COMMON_VALUE_BLOCKS, backwards);
+            found = listed(self.selective_hashes(), numbers, usize::MAX)?;
         }
-        Ok(selected.unwrap_or_else(|| numbers.collect()))
+        if !self.subjects.is_empty() && !self.types.is_empty() {
+            for close in std::mem::take(&mut found).chunk_by(|a, b| b - a <= MAX_GAP_BLOCKS) {
+                let typed =
+                    listed(&self.types, &(close[0]..close[close.len() - 1] + 1), usize::MAX)?;
+                found.extend(close.iter().filter(|number| typed.binary_search(number).is_ok()));
+            }
+        }
+        if found.len() > MAX_BLOCKS {
+            match backwards {
+                false => numbers.end = found[MAX_BLOCKS],
+                true => numbers.start = found[found.len() - MAX_BLOCKS],
+            }
+            found.retain(|number| numbers.contains(number));
+        }
+        Ok(found)
+    }
+}
+
+/// Keeps at most `len` numbers, at the end at which a search begins.
+pub(super) fn shorten(numbers: &mut Range<u32>, len: u32, backwards: bool) {
+    match backwards {
+        false => numbers.end = numbers.end.min(numbers.start.saturating_add(len)),
+        true => numbers.start = numbers.start.max(numbers.end.saturating_sub(len)),
     }
 }
 

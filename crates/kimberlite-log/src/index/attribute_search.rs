@@ -4,15 +4,16 @@ use std::ops::Range;
 
 use kimberlite_wire::Error;
 
-use super::attribute_filter::{AttributeFilter, Candidates};
+use super::attribute_filter::{AttributeFilter, Candidates, MAX_BLOCKS, shorten};
 use super::footer_parts::FooterResult;
 use super::segment_index::SegmentIndex;
-use crate::format::attribute_list::{ListRef, StreamAttributes, posting};
+use crate::format::attribute_list::StreamAttributes;
+use crate::format::block_location::BlockLocation;
 use crate::format::footer::{BLOCKS_PER_PAGE, FooterId, PageRef, StreamSummary};
 
-/// How many pages of block locations one step covers. That bounds the postings which it reads for
-/// a value that nearly every block has.
-const PAGES_PER_STEP: usize = 32;
+/// A step enters no further footer after this many lookups of a value, or this many blocks.
+const LOOKUPS_PER_STEP: usize = 32;
+const ENOUGH_BLOCKS: usize = 32;
 
 /// One step of a search. `offsets` is not empty.
 pub(super) struct AttributeSearch<'a> {
@@ -23,135 +24,178 @@ pub(super) struct AttributeSearch<'a> {
     pub(super) backwards: bool,
 }
 
+struct SearchProgress {
+    blocks: Vec<BlockLocation>,
+    rest: Range<u64>,
+    lookups: usize,
+}
+
 impl AttributeSearch<'_> {
     /// `None` if no indexed segment has the offset at which the step begins.
     pub(super) fn run(&self) -> Result<Option<Candidates>, Error> {
         self.index.with_rebuilds(|| {
-            let mut roots = self.index.roots().to_vec();
-            if !self.backwards {
-                roots.reverse();
+            let mut step =
+                SearchProgress { blocks: Vec::new(), rest: self.offsets.clone(), lookups: 0 };
+            let searched = self.in_roots(&mut step);
+            if step.rest == self.offsets {
+                return searched.map(|()| None);
             }
-            for footer in roots {
-                let stream = self.index.stream(footer, self.stream_id)?;
-                let holds = |s: &StreamSummary| offsets_of(s).contains(&self.first_offset());
-                if let Some(stream) = stream.filter(holds) {
-                    return self.in_footer(footer, stream).map(Some);
-                }
-            }
-            Ok(None)
+            // A damaged footer is left to the next step, which may never be needed.
+            let edge = if self.backwards { step.rest.end } else { step.rest.start };
+            Ok(Some(Candidates::new(step.blocks, edge..edge, &self.offsets, self.backwards)))
         })
     }
 
-    /// The offset at which the step begins.
-    fn first_offset(&self) -> u64 {
-        if self.backwards { self.offsets.end - 1 } else { self.offsets.start }
+    fn in_roots(&self, step: &mut SearchProgress) -> FooterResult<()> {
+        let roots = self.index.roots();
+        for at in self.in_order(0..roots.len()) {
+            let footer = roots[roots.len() - 1 - at];
+            let stream = self.index.stream(footer, self.stream_id)?;
+            if let Some(stream) = stream.filter(|s| self.is_within(step, &offsets_of(s))) {
+                self.in_footer(footer, stream, step)?;
+                if self.is_done(step) || self.is_within(step, &offsets_of(&stream)) {
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
-    fn nothing_in(&self, searched: Range<u64>) -> Candidates {
-        Candidates::new(Vec::new(), searched, &self.offsets, self.backwards)
+    fn in_order(&self, mut range: Range<usize>) -> impl Iterator<Item = usize> {
+        std::iter::from_fn(move || if self.backwards { range.next_back() } else { range.next() })
     }
 
-    fn in_footer(&self, footer: FooterId, mut stream: StreamSummary) -> FooterResult<Candidates> {
-        let is_outdated = footer.level == 0 && stream.attributes == StreamAttributes::Unknown;
-        if is_outdated && self.index.add_attribute_list(footer) {
-            stream = self.index.stream(footer, self.stream_id)?.ok_or(footer)?;
+    /// Whether the search continues at one of these offsets.
+    fn is_within(
+        &self,
+        SearchProgress { rest, .. }: &SearchProgress,
+        offsets: &Range<u64>,
+    ) -> bool {
+        !rest.is_empty()
+            && offsets.contains(&if self.backwards { rest.end - 1 } else { rest.start })
+    }
+
+    fn is_done(&self, step: &SearchProgress) -> bool {
+        // Most backward searches want only the newest event.
+        let enough = if self.backwards { 1 } else { ENOUGH_BLOCKS };
+        step.rest.is_empty() || step.lookups >= LOOKUPS_PER_STEP || step.blocks.len() >= enough
+    }
+
+    fn pass(&self, step: &mut SearchProgress, searched: Range<u64>) {
+        match self.backwards {
+            false => step.rest.start = step.rest.start.max(searched.end),
+            true => step.rest.end = step.rest.end.min(searched.start),
+        }
+    }
+
+    fn in_footer(
+        &self,
+        footer: FooterId,
+        mut stream: StreamSummary,
+        step: &mut SearchProgress,
+    ) -> FooterResult<()> {
+        if footer.level == 0 && stream.attributes == StreamAttributes::Unknown {
+            // Adding a list reads the whole segment, which is work for a step of its own.
+            if step.rest != self.offsets {
+                return Ok(());
+            }
+            if self.index.add_attribute_list(footer) {
+                stream = self.index.stream(footer, self.stream_id)?.ok_or(footer)?;
+            }
         }
         if stream.attributes == StreamAttributes::Absent {
-            return Ok(self.nothing_in(offsets_of(&stream)));
+            self.pass(step, offsets_of(&stream));
+            return Ok(());
         }
+        step.lookups += self.filter.selective_hashes().len();
         let refs = self.index.page_refs(footer, &stream)?;
-        let ref_of = |offset: u64| {
-            let after = refs.partition_point(|page| page.first_block.first_offset <= offset);
-            after.saturating_sub(1)
+        let ref_of = |offset: u64| match offset {
+            _ if offset <= stream.first_block.first_offset => 0,
+            _ if offset >= stream.end_offset => refs.len() - 1,
+            _ => refs.partition_point(|p| p.first_block.first_offset <= offset).saturating_sub(1),
         };
-        let wanted = ref_of(self.offsets.start)..ref_of(self.offsets.end - 1) + 1;
+        let wanted = ref_of(step.rest.start)..ref_of(step.rest.end - 1) + 1;
         match footer.level {
-            0 => self.in_segment(footer, &stream, &refs, wanted),
-            _ => self.in_merged(footer, &stream, &refs, wanted),
+            0 => self.in_segment(footer, &stream, (&refs, wanted), step),
+            _ => self.in_merged(footer, &stream, (&refs, wanted), step),
         }
     }
 
-    /// Continues in the next footer of the level below that may have a candidate.
+    /// Continues in the footers of the level below that may have a candidate.
     fn in_merged(
         &self,
         footer: FooterId,
         stream: &StreamSummary,
-        refs: &[PageRef],
-        mut wanted: Range<usize>,
-    ) -> FooterResult<Candidates> {
+        (refs, wanted): (&[PageRef], Range<usize>),
+        step: &mut SearchProgress,
+    ) -> FooterResult<()> {
         let children: Vec<FooterId> = footer.children().collect();
-        let selected = self.select(footer, stream, 0..children.len() as u32)?;
-        let child_of = |at: usize| {
+        let selected = self.select(footer, stream, &mut (0..children.len() as u32))?;
+        for at in self.in_order(wanted) {
+            let end = refs.get(at + 1).map_or(stream.end_offset, |r| r.first_block.first_offset);
+            let offsets = refs[at].first_block.first_offset..end;
             let mut selected = selected.iter().map(|number| children[*number as usize]);
-            selected.find(|child| child.number == refs[at].at)
-        };
-        let next = match self.backwards {
-            false => wanted.find_map(child_of),
-            true => wanted.rev().find_map(child_of),
-        };
-        let Some(child) = next else { return Ok(self.nothing_in(offsets_of(stream))) };
-        self.in_footer(child, self.index.stream(child, self.stream_id)?.ok_or(footer)?)
+            let Some(child) = selected.find(|child| child.number == refs[at].at) else {
+                self.pass(step, offsets);
+                continue;
+            };
+            self.in_footer(child, self.index.stream(child, self.stream_id)?.ok_or(footer)?, step)?;
+            if self.is_done(step) || self.is_within(step, &offsets) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn in_segment(
         &self,
         footer: FooterId,
         stream: &StreamSummary,
-        refs: &[PageRef],
-        mut pages: Range<usize>,
-    ) -> FooterResult<Candidates> {
-        match self.backwards {
-            false => pages.end = pages.end.min(pages.start + PAGES_PER_STEP),
-            true => pages.start = pages.start.max(pages.end.saturating_sub(PAGES_PER_STEP)),
-        }
+        (refs, pages): (&[PageRef], Range<usize>),
+        step: &mut SearchProgress,
+    ) -> FooterResult<()> {
         let first_number = |page: usize| (page * BLOCKS_PER_PAGE) as u32;
-        let numbers = first_number(pages.start)..first_number(pages.end);
-        let selected = self.select(footer, stream, numbers)?;
-        let mut blocks = Vec::new();
         let page_of = |number: &u32| *number as usize / BLOCKS_PER_PAGE;
+        let mut numbers = first_number(pages.start)..first_number(pages.end);
+        let mut selected = self.select(footer, stream, &mut numbers)?;
+        // Only the first offsets of pages are known, so a step ends between two.
+        let pages = (numbers.start as usize).div_ceil(BLOCKS_PER_PAGE)..page_of(&numbers.end);
+        selected.retain(|number| pages.contains(&page_of(number)));
+        let known = step.blocks.len();
         for numbers in selected.chunk_by(|a, b| page_of(a) == page_of(b)) {
-            let page = self.index.blocks(footer, &refs[page_of(&numbers[0])])?;
+            let page = self.index.locations(footer, &refs[page_of(&numbers[0])]);
+            let page = page.inspect_err(|_| step.blocks.truncate(known))?;
             // Another stream with the same key may have more blocks than this one.
-            blocks.extend(numbers.iter().filter_map(|n| page.get(*n as usize % BLOCKS_PER_PAGE)));
+            step.blocks.extend(page.pick(numbers.iter().map(|n| *n as usize % BLOCKS_PER_PAGE)));
         }
         if self.backwards {
-            blocks.reverse();
+            step.blocks[known..].reverse();
         }
         let offset_of =
             |page: usize| refs.get(page).map_or(stream.end_offset, |r| r.first_block.first_offset);
-        let searched = offset_of(pages.start)..offset_of(pages.end);
-        Ok(Candidates::new(blocks, searched, &self.offsets, self.backwards))
+        self.pass(step, offset_of(pages.start)..offset_of(pages.end));
+        Ok(())
     }
 
-    /// Those of `numbers` that the footer's list does not rule out.
+    /// See [`AttributeFilter::select`]. Without a list, every number may match.
     fn select(
         &self,
         footer: FooterId,
         stream: &StreamSummary,
-        numbers: Range<u32>,
+        numbers: &mut Range<u32>,
     ) -> FooterResult<Vec<u32>> {
-        match stream.attributes.list() {
-            Some(list) => self.select_listed(footer, list, numbers),
-            None => Ok(numbers.collect()),
-        }
-    }
-
-    fn select_listed(
-        &self,
-        footer: FooterId,
-        list: ListRef,
-        numbers: Range<u32>,
-    ) -> FooterResult<Vec<u32>> {
+        let Some(list) = stream.attributes.list() else {
+            shorten(numbers, MAX_BLOCKS as u32, self.backwards);
+            return Ok(numbers.clone().collect());
+        };
         let directory = self.index.posting_pages(footer, list)?;
-        self.filter.select(self.stream_id, numbers, |key, numbers, found| {
-            let wanted = posting(key, numbers.start)..posting(key, numbers.end);
+        self.filter.select(self.stream_id, (numbers, self.backwards), &|wanted, limit, found| {
             let after = directory.partition_point(|page| page.first <= wanted.start);
-            let pages = directory[after.saturating_sub(1)..].iter();
-            for page in pages.take_while(|page| page.first < wanted.end) {
-                let postings = self.index.postings(footer, page)?;
-                let from = postings.partition_point(|posting| *posting < wanted.start);
-                let within = postings[from..].iter().take_while(|posting| **posting < wanted.end);
-                found.extend(within.map(|posting| *posting as u32));
+            for page in &directory[after.saturating_sub(1)..] {
+                if page.first >= wanted.end || found.len() > limit {
+                    break;
+                }
+                self.index.postings(footer, page)?.find(&wanted, found);
             }
             Ok(())
         })

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::footer_cache::{CachedPart, FooterPart};
-use super::footer_reader::{DamagedFooter, FooterReader};
+use super::footer_reader::{DamagedFooter, FooterReader, read_from};
 use super::segment_index::{SegmentIndex, lock};
 use super::stream_lists::ListCoverage;
-use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
-use crate::format::block_location::BlockLocation;
+use crate::format::attribute_list::{ListRef, PostingPage, PostingPageRef};
+use crate::format::block_location::{BlockLocation, LocationPage};
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 
 /// A part of a footer, or the footer that must be rebuilt first.
@@ -36,13 +36,7 @@ impl SegmentIndex {
         let is_segment = footer.level == 0;
         let unwritten = is_segment.then(|| lock(&self.unwritten).get(&footer.number).cloned());
         if let Some(bytes) = unwritten.flatten() {
-            let read = |at: u64, buffer: &mut [u8]| {
-                let from = bytes.get(usize::try_from(at).unwrap_or(usize::MAX)..).unwrap_or(&[]);
-                let count = from.len().min(buffer.len());
-                buffer[..count].copy_from_slice(&from[..count]);
-                Ok(count)
-            };
-            return work(&FooterReader { read: &read });
+            return work(&FooterReader { read: &read_from(&bytes) });
         }
         let file = self.files.footer(footer).map_err(|_| DamagedFooter)?;
         let read = |at: u64, buffer: &mut [u8]| file.read_at(at, buffer).map_err(|_| DamagedFooter);
@@ -111,6 +105,18 @@ impl SegmentIndex {
         cached!(self, footer, part, Blocks, |reader| reader.blocks(footer.number, page))
     }
 
+    pub(super) fn locations(
+        &self,
+        footer: FooterId,
+        page: &PageRef,
+    ) -> FooterResult<Arc<LocationPage>> {
+        cached!(self, footer, FooterPart::Locations(page.at), Locations, |reader| {
+            let encoded = reader.checked(page.at, page.len as usize, page.crc)?;
+            let segment = u32::try_from(footer.number).map_err(|_| DamagedFooter)?;
+            LocationPage::new(segment, encoded).ok_or(DamagedFooter)
+        })
+    }
+
     pub(super) fn coverage(&self, footer: FooterId) -> FooterResult<Arc<ListCoverage>> {
         let root = self.root(footer)?;
         let part = FooterPart::Coverage;
@@ -130,9 +136,12 @@ impl SegmentIndex {
         &self,
         footer: FooterId,
         page: &PostingPageRef,
-    ) -> FooterResult<Arc<Vec<Posting>>> {
+    ) -> FooterResult<Arc<PostingPage>> {
         let part = FooterPart::Postings(page.at, page.crc);
-        cached!(self, footer, part, Postings, |reader| reader.postings(page))
+        cached!(self, footer, part, Postings, |reader| {
+            let encoded = reader.checked(page.at, page.len as usize, page.crc)?;
+            PostingPage::new(encoded).ok_or(DamagedFooter)
+        })
     }
 
     pub(super) fn timestamps(&self, footer: FooterId, page: usize) -> FooterResult<Arc<Vec<u64>>> {

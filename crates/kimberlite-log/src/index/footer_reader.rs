@@ -21,6 +21,16 @@ pub(crate) struct DamagedFooter;
 /// Fills a buffer from a position; returns the number of bytes, which is smaller at the end.
 pub(crate) type ReadAt<'a> = dyn Fn(u64, &mut [u8]) -> Result<usize, DamagedFooter> + 'a;
 
+/// Reads a footer that is in memory.
+pub(super) fn read_from(bytes: &[u8]) -> impl Fn(u64, &mut [u8]) -> Result<usize, DamagedFooter> {
+    |at, buffer| {
+        let from = bytes.get(usize::try_from(at).unwrap_or(usize::MAX)..).unwrap_or(&[]);
+        let count = from.len().min(buffer.len());
+        buffer[..count].copy_from_slice(&from[..count]);
+        Ok(count)
+    }
+}
+
 pub(crate) struct FooterReader<'a> {
     pub read: &'a ReadAt<'a>,
 }
@@ -47,7 +57,7 @@ impl FooterReader<'_> {
         }
     }
 
-    fn checked(&self, at: u64, len: usize, crc: u32) -> Result<Vec<u8>, DamagedFooter> {
+    pub(super) fn checked(&self, at: u64, len: usize, crc: u32) -> Result<Vec<u8>, DamagedFooter> {
         let mut bytes = vec![0; len];
         let read = (self.read)(at, &mut bytes)?;
         if read < len || crc32c::crc32c(&bytes) != crc { Err(DamagedFooter) } else { Ok(bytes) }

@@ -6,10 +6,16 @@ use std::sync::Arc;
 use kimberlite_wire::Error;
 
 use super::BlockPage;
+use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_parts::FooterResult;
+use super::footer_reader::{DamagedFooter, FooterReader, read_from};
 use super::segment_index::SegmentIndex;
+use super::short_stream::{MAX_SHORT_BLOCKS, ShortStream};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{BlockKey, FooterId, TIMESTAMPS_PER_PAGE};
+
+/// Stands for all footers, in the cache and in pages. No footer has this id.
+const ALL_FOOTERS: FooterId = FooterId { level: 0, number: 0 };
 
 /// A block that was found.
 pub(super) struct FoundBlock {
@@ -25,6 +31,49 @@ impl FoundBlock {
 }
 
 impl SegmentIndex {
+    fn short_stream(&self, stream_id: u64) -> ShortStream {
+        match self.cache.get(ALL_FOOTERS, FooterPart::ShortStream(stream_id)) {
+            Some(CachedPart::ShortStream(stream)) => stream,
+            _ => ShortStream::default(),
+        }
+    }
+
+    /// The cached first blocks of a stream, if they hold the offset.
+    pub(super) fn short_page(&self, stream_id: u64, offset: u64) -> Option<BlockPage> {
+        let stream = Some(self.short_stream(stream_id)).filter(|s| offset < s.end_offset)?;
+        let mut blocks =
+            Vec::with_capacity(stream.end_offset.min(MAX_SHORT_BLOCKS as u64) as usize);
+        blocks.extend(stream.blocks());
+        let (blocks, page_refs) = (Arc::new(blocks), Arc::default());
+        Some(BlockPage { blocks, stream_id, footer: ALL_FOOTERS, page_refs, number: 0 })
+    }
+
+    pub(super) fn extend_short_stream(&self, stream_id: u64, blocks: &[BlockLocation]) {
+        if let Some(stream) = self.short_stream(stream_id).extended(blocks) {
+            let part = FooterPart::ShortStream(stream_id);
+            self.cache.insert(ALL_FOOTERS, part, CachedPart::ShortStream(stream));
+        }
+    }
+
+    /// Keeps the locations of a new footer's short streams in memory.
+    pub(super) fn cache_short_streams(&self, footer: &[u8]) -> Result<(), DamagedFooter> {
+        let reader = FooterReader { read: &read_from(footer) };
+        let root = reader.root()?;
+        for chunk in 0..root.stream_chunks.len() {
+            for stream in reader.streams(&root, chunk)? {
+                if let [page] = &reader.page_refs(&stream)?[..] {
+                    self.extend_short_stream(
+                        stream.stream_id,
+                        &reader.blocks(root.id.number, page)?,
+                    );
+                }
+            }
+            // Commits must not wait for a core.
+            std::thread::yield_now();
+        }
+        Ok(())
+    }
+
     /// The page before or after `near` in the same segment, if it holds the offset.
     pub(super) fn neighbour(
         &self,

@@ -16,13 +16,14 @@ mod footer_parts;
 pub(crate) mod footer_reader;
 mod lookup;
 mod rebuild;
+mod recent_list;
+pub(crate) mod recent_search;
 pub(crate) mod segment_index;
 pub(crate) mod segment_indexer;
+mod short_stream;
 pub(crate) mod state_machine;
 mod stream_lists;
 mod stream_search;
-pub(crate) mod window_list;
-mod window_search;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -33,8 +34,8 @@ use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, PageRef};
 use attribute_filter::{AttributeFilter, Candidates};
 use attribute_search::AttributeSearch;
+use recent_search::RecentSearch;
 use segment_index::SegmentIndex;
-use window_list::WindowMatches;
 
 /// The index of a log's complete segments. Cheap to clone; safe to use from every thread.
 #[derive(Clone, Debug)]
@@ -92,8 +93,14 @@ impl LogIndex {
                 return Ok(Some(page));
             }
         }
+        if let Some(page) = self.segments.short_page(stream_id, offset) {
+            return Ok(Some(page));
+        }
         match self.segments.last_where(stream_id, &|key| key.first_offset <= offset) {
-            Ok(found) => Ok(found.map(|f| f.page).filter(|page| page.holds(stream_id, offset))),
+            Ok(found) => {
+                let page = found.map(|f| f.page).filter(|page| page.holds(stream_id, offset));
+                Ok(page.inspect(|page| self.segments.extend_short_stream(stream_id, &page.blocks)))
+            }
             Err(error) if error.code == ErrorCode::Corruption => {
                 self.segments.page_beside_damage(stream_id, offset).map(Some).ok_or(error)
             }
@@ -148,28 +155,9 @@ impl LogIndex {
         stream_search::search_streams(&self.segments, stream_ids, hashes, position, may_continue)
     }
 
-    /// The candidates in a [window](BlockLocation::window) of a segment without a footer, as far as
-    /// [`LogIndex::read_window`] has read it. `first` is the stream's first block there.
-    pub fn search_window(
-        &self,
-        stream_id: u64,
-        filter: &AttributeFilter,
-        first: &BlockLocation,
-    ) -> WindowMatches {
-        let list = self.segments.cached_window(first);
-        list.map(|list| list.matches(stream_id, filter)).unwrap_or_default()
-    }
-
-    /// The same after reading what is not known of `blocks`, which are all that the stream has
-    /// committed in the window. It covers none if they cannot be read.
-    pub fn read_window(
-        &self,
-        stream_id: u64,
-        filter: &AttributeFilter,
-        blocks: &[BlockLocation],
-    ) -> WindowMatches {
-        let list = self.segments.read_window(stream_id, blocks);
-        list.map(|list| list.matches(stream_id, filter)).unwrap_or_default()
+    /// [`LogIndex::candidates`] in a segment without a footer. `None` if a block cannot be located.
+    pub fn recent_candidates(&self, search: &RecentSearch<'_>) -> Option<Candidates> {
+        search.run(&self.segments)
     }
 
     /// The total length of a stream's events in blocks that begin before an offset, in indexed

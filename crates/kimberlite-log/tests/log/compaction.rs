@@ -190,7 +190,9 @@ fn footers_forget_erased_subjects() {
     let log = RemovingLog::open(disk.clone(), SMALL, &Arc::default());
     (0..20).for_each(|n| log.append(2 * n..2 * n + 2, 1500));
     let found = |offset| {
-        let filter = AttributeFilter::new(&[""; 0], &[marker(offset)]);
+        // With this many subjects, a step ends after the first segment that it enters.
+        let subjects = Vec::from_iter((100..140).chain([offset]).map(marker));
+        let filter = AttributeFilter::new(&[""; 0], &subjects);
         let found = log.reader.index().candidates(STREAM, &filter, 0..32, false).unwrap().unwrap();
         (found.blocks.len(), found.rest.start)
     };

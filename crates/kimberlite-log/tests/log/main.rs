@@ -2,6 +2,7 @@
 
 mod backlog;
 mod block_scan;
+mod bounded_cache;
 mod checkpoints;
 mod common;
 mod compaction;

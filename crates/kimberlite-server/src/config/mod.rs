@@ -4,6 +4,7 @@
 
 pub(crate) mod addresses;
 mod bounds;
+mod cache;
 mod check;
 mod cluster;
 pub(crate) mod console;
@@ -35,6 +36,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::token::{Tenants, TokenHash};
 
+pub use cache::CacheConfig;
 pub use cluster::ClusterConfig;
 pub use console::ConsoleConfig;
 pub use encryption::EncryptionConfig;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
+use super::cache::CacheConfig;
 use super::console::ConsoleConfig;
 use super::encryption::EncryptionConfig;
 use super::oidc::OidcConfig;
@@ -37,6 +38,8 @@ pub struct ServerSettings {
     pub console: ConsoleConfig,
     /// Single sign-on.
     pub oidc: OidcConfig,
+    /// Cache sizes. Changes need a restart.
+    pub cache: CacheConfig,
 }
 
 #[derive(Default, Deserialize)]
@@ -98,6 +101,7 @@ impl ServerSettings {
         self.oidc.find_problems(&self.base, problems);
         self.base.find_problems(problems);
         self.console.find_problems(self.oidc.is_on(), problems);
+        self.cache.find_problems(problems);
         self.removal.find_problems(problems);
         self.encryption.find_problems(&self.base, problems);
         for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {

@@ -363,6 +363,31 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
         t.holds("LogIndex::candidates", "another stream", || {
             index.candidates(7, &filter, 1..u64::from(n), true).is_ok_and(|found| found.is_none())
         });
+        t.holds("LogIndex::recent_candidates", "invented blocks", || {
+            let (filter, offsets, numbers, locate) = (&filter, 0..5, 0..n, &|_| Some(block));
+            let search = kimberlite_log::RecentSearch {
+                stream_id: 7,
+                filter,
+                offsets,
+                backwards: false,
+                numbers,
+                locate,
+            };
+            index.recent_candidates(&search).is_none_or(|found| found.blocks.is_empty())
+        });
+        for name in [
+            "BoundedCache::new",
+            "BoundedCache::insert",
+            "BoundedCache::get",
+            "BoundedCache::retain",
+        ] {
+            t.holds(name, "an oversized value", || {
+                let mut cache = kimberlite_log::BoundedCache::new(n as usize);
+                cache.insert(n, (), usize::MAX);
+                cache.retain(|_| true);
+                cache.get(&n).is_none()
+            });
+        }
         t.holds("LogIndex::search_window", "an invented block", || {
             index.search_window(7, &filter, &block).covered == 0
         });
