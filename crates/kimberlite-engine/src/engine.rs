@@ -42,6 +42,7 @@ const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
 
 /// The size limit of the tail cache, as a multiple of `index_cache_bytes`.
 const TAIL_CACHE_FACTOR: u64 = 16;
+const MAX_TAIL_CACHE_BYTES: u64 = 256 << 20;
 
 /// An open database. Clones are the same engine; dropping the last one closes it. The payload of a
 /// response does not keep it open.
@@ -141,7 +142,7 @@ impl Engine {
             (false, true) => LogRole::Member,
             (false, false) => LogRole::Owner,
         };
-        let loader = BlockLoader::new(log.clone(), role, &applied);
+        let loader = BlockLoader::new(log.clone(), role, &applied, options.index_cache_bytes);
         let reads = Arc::new(ReadPath { applied, audit, loader, pool });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
         let ledgers = Arc::new(LedgerPath {
@@ -154,7 +155,7 @@ impl Engine {
         let removals = Arc::new(RemovalPath::new(&ledgers, log, clock.clone(), options));
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock, &removals));
         let tail_bytes = options.index_cache_bytes.saturating_mul(TAIL_CACHE_FACTOR);
-        lock(&reads.applied.tails).max_bytes = usize::try_from(tail_bytes).unwrap_or(usize::MAX);
+        lock(&reads.applied.tails).max_bytes = tail_bytes.min(MAX_TAIL_CACHE_BYTES) as usize;
         let commit_thread = Mutex::new(None);
         let inner = EngineInner {
             log_id,
@@ -401,7 +402,8 @@ impl Engine {
     /// `may_block` lets the engine block this thread for an append: the thread then commits it by
     /// itself if it is small and no other request waits, which saves waking two threads. Such a
     /// call exceeds its deadline by as long as the disk takes. If the disk was slow before, the
-    /// commit thread waits for it instead.
+    /// commit thread waits for it instead. The future's first poll does the same for the audit
+    /// record of a read.
     pub fn handle_blocking(
         &self,
         caller: &Arc<Caller>,
@@ -442,7 +444,8 @@ impl Engine {
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
         let EngineInner { writes, lookups, reads, queries, allows_deletions, .. } = &*self.inner;
         let (applied, ledgers) = (&reads.applied, &self.inner.ledgers);
-        let deadline = Deadline::after(timeout, &writes.queue);
+        let mut deadline = Deadline::after(timeout, &writes.queue);
+        deadline.may_block = may_block;
         let write = |checked| match checked {
             Ok(operation) => lookups.submit(operation, deadline.at(), may_block),
             Err(error) => ready(Err(error)),

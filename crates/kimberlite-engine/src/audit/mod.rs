@@ -16,6 +16,6 @@ mod windows;
 pub use self::acts::{AdminAct, AuditedToken};
 pub(crate) use self::deliveries::Delivery;
 pub(crate) use self::outcomes::AuditedCall;
-pub(crate) use self::recorder::{AuditRecorder, AuditTicket};
+pub(crate) use self::recorder::{AuditRecorder, AuditTicket, InlineCommitter};
 pub(crate) use self::records::{RecordedFilter, StatementAccess, StreamAccess};
 pub(crate) use self::refusals::Attempt;

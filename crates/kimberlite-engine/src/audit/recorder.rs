@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -41,10 +41,20 @@ use crate::sync::{Mutex, lock};
 /// How many records one call queues before it waits for them.
 const RECORDS_AT_ONCE: usize = 256;
 
+/// Ended windows wait up to this fraction of their length, so that they share a wakeup and a commit.
+const SWEEPS_PER_WINDOW: u32 = 64;
+
+/// Commits on the calling thread while nothing else waits, and queues the job otherwise.
+pub(crate) trait InlineCommitter: Send + Sync {
+    fn commit_or_queue(&self, job: CommitJob) -> Result<(), Error>;
+}
+
 /// Writes the audit records that are not part of a change.
 #[derive(Debug)]
 pub(crate) struct AuditRecorder {
     queue: Arc<CommitQueue>,
+    /// Not set on a member of a cluster.
+    pub(crate) committer: OnceLock<Weak<dyn InlineCommitter>>,
     applied: Arc<AppliedState>,
     clock: Arc<CommitClock>,
     window: Duration,
@@ -106,6 +116,7 @@ struct NewAccess<'a> {
     /// What is sent first; empty for a statement.
     delivery: Delivery,
     extent: Extent,
+    may_block: bool,
 }
 
 /// How far a start record reaches.
@@ -150,6 +161,7 @@ impl AuditRecorder {
     ) -> AuditRecorder {
         AuditRecorder {
             queue: queue.clone(),
+            committer: OnceLock::new(),
             applied: applied.clone(),
             clock: clock.clone(),
             window: Duration::from_millis(options.audit_window_ms),
@@ -170,7 +182,8 @@ impl AuditRecorder {
         let (id, operation, filter) = (access.stream_id, access.operation, access.filter.cloned());
         let key = WindowKey::new(caller, WindowSubject::Stream { id, operation, filter });
         let extent = if access.is_open_ended { Extent::Window } else { Extent::Delivery };
-        let new = NewAccess { stream: access.stream, delivery: access.delivery.clone(), extent };
+        let StreamAccess { stream, may_block, .. } = *access;
+        let new = NewAccess { stream, delivery: access.delivery.clone(), extent, may_block };
         self.request(key, new, |terms| records::access_started(caller.origin(), access, terms))
             .await
     }
@@ -184,7 +197,7 @@ impl AuditRecorder {
         let statement = AuditedStatement::of(access);
         let key = WindowKey::new(caller, WindowSubject::Statement(statement));
         let extent = Extent::Snapshot { newest_ns: access.newest_ns };
-        let new = NewAccess { stream: "", delivery: Delivery::default(), extent };
+        let new = NewAccess { stream: "", delivery: Delivery::default(), extent, may_block: false };
         let record = |terms: &StartTerms<'_>| {
             records::query_started(caller.origin(), access, &statement, terms)
         };
@@ -205,7 +218,12 @@ impl AuditRecorder {
         let record = async |&(trail, tenant_id): &(u64, u64)| {
             let mut key = WindowKey::new(caller, WindowSubject::Log { tenant_id });
             key.tenant_id = trail;
-            let new = NewAccess { stream: "", delivery: delivery.clone(), extent: Extent::Window };
+            let new = NewAccess {
+                stream: "",
+                delivery: delivery.clone(),
+                extent: Extent::Window,
+                may_block: false,
+            };
             let record = |terms: &StartTerms<'_>| {
                 records::log_read(caller.origin(), tenant_id, (&delivery, from_ns), terms)
             };
@@ -344,6 +362,8 @@ impl AuditRecorder {
         if let Some(joined) = windows.join(key, &new.offsets(), &new.delivery, newest_ns) {
             return Ok(joined);
         }
+        // The commit thread must wake for the first window, to learn when it ends.
+        let may_block = new.may_block && windows.next_end().is_some();
         let open_name = windows.current(key).map(|window| window.name.clone());
         let until_ns = self.until_ns(new.extent, open_name.is_some(), log_ns);
         let id = windows.next_id();
@@ -371,9 +391,13 @@ impl AuditRecorder {
             return Ok(JoinedWindow { id, records: vec![record] });
         };
         let job = CommitJob { reply: ReplyTo::AuditedReaders(sender), ..job };
-        for job in end_record.into_iter().chain([job]) {
-            self.queue.push(job, false).inspect_err(|_| self.forget_record(key, id, record.id))?;
-        }
+        let queue = |job| self.queue.push(job, false).map(drop);
+        let committer = self.committer.get().filter(|_| may_block).and_then(Weak::upgrade);
+        let submitted = end_record.map_or(Ok(()), queue).and_then(|()| match committer {
+            Some(committer) => committer.commit_or_queue(job),
+            None => queue(job),
+        });
+        submitted.inspect_err(|_| self.forget_record(key, id, record.id))?;
         Ok(JoinedWindow { id, records: vec![record] })
     }
 
@@ -393,9 +417,10 @@ impl AuditRecorder {
         }
     }
 
-    /// When the next window ends.
+    /// When [`AuditRecorder::end_windows`] is due next.
     pub(crate) fn next_end(&self) -> Option<Instant> {
-        let of_reads = lock(&self.windows).next_end();
+        let of_reads =
+            lock(&self.windows).next_end().map(|at| at + self.window / SWEEPS_PER_WINDOW);
         of_reads.into_iter().chain(lock(&self.refusals).next_end()).min()
     }
 

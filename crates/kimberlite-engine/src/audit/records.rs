@@ -112,6 +112,8 @@ pub(crate) struct StreamAccess<'a> {
     pub(crate) is_open_ended: bool,
     /// `None` if whole blocks are sent.
     pub(crate) filter: Option<&'a RecordedFilter>,
+    /// Whether the thread that first polls the request may commit the record itself.
+    pub(crate) may_block: bool,
 }
 
 /// The values of an attribute that a record names. Without any, the record covers all.

@@ -12,7 +12,7 @@ use crate::state::{Stream, parse_block};
 
 /// The blocks may belong to different streams. `at` is a block's position in the batch.
 pub(crate) struct BlockBatch {
-    bytes: Bytes,
+    pub(super) bytes: Bytes,
 }
 
 impl BlockBatch {

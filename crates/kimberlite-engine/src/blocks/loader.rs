@@ -47,9 +47,14 @@ pub(crate) struct BlockLoader {
 }
 
 impl BlockLoader {
-    pub(crate) fn new(log: LogReader, role: LogRole, applied: &AppliedState) -> BlockLoader {
+    pub(crate) fn new(
+        log: LogReader,
+        role: LogRole,
+        applied: &AppliedState,
+        cache_bytes: u64,
+    ) -> BlockLoader {
         let damage = Arc::new(Damage::new(log.clone()));
-        let partial_reads = Arc::new(PartialReads::new(log.clone()));
+        let partial_reads = Arc::new(PartialReads::new(log.clone(), cache_bytes));
         let later_removals = Arc::new(LaterRemovals::new(log.watch(), applied));
         let (buffers, held) = (Arc::default(), Arc::new(Semaphore::new(HELD_BYTES)));
         BlockLoader { damage, later_removals, partial_reads, log, role, buffers, held }
@@ -160,7 +165,7 @@ impl BlockLoader {
     }
 
     /// An unreadable block becomes zeroes, so that validation reports it like any other damage.
-    fn read_one(&self, block: &BlockLocation, bytes: &mut [u8]) -> Result<(), Error> {
+    pub(super) fn read_one(&self, block: &BlockLocation, bytes: &mut [u8]) -> Result<(), Error> {
         if !is_readable(self.log.read_at(block.segment.into(), block.start.into(), bytes))? {
             bytes.fill(0);
         }

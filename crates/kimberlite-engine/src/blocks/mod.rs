@@ -7,6 +7,8 @@
 mod batch;
 mod buffers;
 mod damage;
+mod event_directory;
+mod excerpts;
 mod later_removals;
 mod loader;
 mod page_end;
@@ -19,6 +21,7 @@ mod validation;
 
 pub(crate) use self::batch::BlockBatch;
 pub use self::damage::{Damage, DamagedPlace};
+pub(crate) use self::excerpts::Excerpts;
 pub(crate) use self::later_removals::removed_ranges;
 pub(crate) use self::loader::{BlockLoader, LogRole, missing_block};
 pub(crate) use self::page_end::page_end;

@@ -5,22 +5,19 @@
 //! Later lookups read single pages and verify them against the outline. The cache holds no event
 //! data. Blocks never move, and those with removed events are always read whole.
 
-use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kimberlite_log::{BlockLocation, LogReader};
+use kimberlite_log::{BlockLocation, BoundedCache, LogReader};
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::BLOCK_BODY_BYTES;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
+use super::event_directory::EventDirectory;
+
 const PAGE_BYTES: usize = 2 << 10;
 /// A smaller block is read faster with one call than its parts are with three.
 const MIN_BLOCK_BYTES: usize = 16 << 10;
-/// The limit for all outlines of a database.
-const CACHE_BYTES: usize = 32 << 20;
-/// What the cache's table and the allocator use for each outline.
-const OVERHEAD_BYTES: usize = 64;
 /// After this many partial reads of a block, the rest is read at once.
 const MAX_READS: u32 = 12;
 
@@ -63,40 +60,30 @@ impl BlockOutline {
     }
 
     fn bytes(&self) -> usize {
-        OVERHEAD_BYTES + size_of::<BlockOutline>() + size_of_val(&*self.page_crcs)
+        size_of::<BlockOutline>() + size_of_val(&*self.page_crcs)
     }
 }
 
-/// Outlines by the segment and start of their blocks.
-#[derive(Debug, Default)]
-struct OutlineCache {
-    outlines: HashMap<(u32, u32), Arc<BlockOutline>>,
-    bytes: usize,
+#[derive(Clone, Debug)]
+enum BlockLayout {
+    Outline(Arc<BlockOutline>),
+    Directory(Arc<EventDirectory>),
 }
 
-impl OutlineCache {
-    fn insert(&mut self, key: (u32, u32), outline: BlockOutline, max_bytes: usize) {
-        self.bytes += outline.bytes();
-        self.bytes -= self.outlines.insert(key, Arc::new(outline)).map_or(0, |old| old.bytes());
-        if self.bytes > max_bytes {
-            // The table's order is random, and random eviction suits lookups of unrelated subjects.
-            let mut is_evicted = [true, false, false, false].into_iter().cycle();
-            let evicted = self.outlines.extract_if(|_, _| is_evicted.next() == Some(true));
-            self.bytes -= evicted.map(|(_, outline)| outline.bytes()).sum::<usize>();
-        }
-    }
-}
+/// By the segment and start of a block, and whether the value is its directory.
+type LayoutCache = BoundedCache<(u32, u32, bool), BlockLayout>;
 
-/// A database's log, and the outlines of its blocks.
+/// A database's log, and the outlines and event directories of its blocks.
 #[derive(Debug)]
 pub struct PartialReads {
     log: LogReader,
-    cache: Mutex<OutlineCache>,
+    cache: Mutex<LayoutCache>,
 }
 
 impl PartialReads {
-    pub(super) fn new(log: LogReader) -> PartialReads {
-        PartialReads { log, cache: Mutex::default() }
+    pub(super) fn new(log: LogReader, cache_bytes: u64) -> PartialReads {
+        let cache = BoundedCache::new(usize::try_from(cache_bytes).unwrap_or(usize::MAX));
+        PartialReads { log, cache: Mutex::new(cache) }
     }
 
     /// Whether one event is a small enough part of a block to be read separately.
@@ -104,22 +91,47 @@ impl PartialReads {
         block.count >= 4 && (MIN_BLOCK_BYTES..=2 * BLOCK_BODY_BYTES).contains(&block.len())
     }
 
-    fn cache(&self) -> MutexGuard<'_, OutlineCache> {
+    fn cache(&self) -> MutexGuard<'_, LayoutCache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Drops all checksums, which could confirm a guess of removed data.
+    /// Drops all attributes, and all checksums, which could confirm a guess of removed data.
     pub(crate) fn clear(&self) {
-        *self.cache() = OutlineCache::default();
+        self.cache().retain(|_| false);
     }
 
     pub(crate) fn remember(&self, block: &BlockLocation, outline: BlockOutline) {
-        self.cache().insert((block.segment, block.start), outline, CACHE_BYTES);
+        let (key, bytes) = ((block.segment, block.start, false), outline.bytes());
+        self.cache().insert(key, BlockLayout::Outline(Arc::new(outline)), bytes);
+    }
+
+    /// `is_retained` is called under the lock, so that no directory of removed events can follow
+    /// the [`PartialReads::clear`] of their removal.
+    pub(super) fn remember_directory(
+        &self,
+        block: &BlockLocation,
+        directory: Arc<EventDirectory>,
+        is_retained: impl FnOnce() -> bool,
+    ) {
+        let (mut cache, bytes) = (self.cache(), directory.bytes());
+        if is_retained() {
+            cache.insert(
+                (block.segment, block.start, true),
+                BlockLayout::Directory(directory),
+                bytes,
+            );
+        }
+    }
+
+    pub(super) fn directory(&self, block: &BlockLocation) -> Option<Arc<EventDirectory>> {
+        let layout = self.cache().get(&(block.segment, block.start, true))?.clone();
+        if let BlockLayout::Directory(directory) = layout { Some(directory) } else { None }
     }
 
     /// A block of which nothing is read yet; `None` if it has no outline.
     pub(crate) fn open(self: &Arc<Self>, block: &BlockLocation) -> Option<PartialBlock> {
-        let outline = Arc::clone(self.cache().outlines.get(&(block.segment, block.start))?);
+        let layout = self.cache().get(&(block.segment, block.start, false))?.clone();
+        let BlockLayout::Outline(outline) = layout else { return None };
         let is_read = vec![false; outline.page_crcs.len()];
         Some(PartialBlock { source: Arc::clone(self), block: *block, outline, is_read, reads: 0 })
     }
@@ -164,22 +176,5 @@ impl PartialBlock {
         let is_intact = bytes.chunks(PAGE_BYTES).map(crc32c::crc32c).eq(expected);
         self.is_read[pages].fill(is_intact);
         Ok(is_intact.then_some(bytes.len()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The cache stays within its limit, and counts a replaced outline once.
-    #[test]
-    fn the_cache_is_bounded() {
-        let outline = || BlockOutline::new(&[0; 5000], (0, AttributeSection::default()), 0, 0);
-        let (mut cache, bytes) = (OutlineCache::default(), outline().bytes());
-        for number in 0..1000 {
-            cache.insert((1, number / 2), outline(), 100 * bytes);
-            assert_eq!(cache.bytes, cache.outlines.len() * bytes);
-        }
-        assert!((75..=100).contains(&cache.outlines.len()));
     }
 }

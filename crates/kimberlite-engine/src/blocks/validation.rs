@@ -23,7 +23,7 @@ impl<'a> ExpectedBlock<'a> {
     }
 
     #[inline]
-    fn matches(&self, header: &BlockHeader) -> bool {
+    pub(super) fn matches(&self, header: &BlockHeader) -> bool {
         self.tenant_id.is_none_or(|id| id == header.tenant_id)
             && self.location.describes(self.stream_id, header)
     }

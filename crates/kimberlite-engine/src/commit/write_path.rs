@@ -14,6 +14,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::committer::{Committer, CommitterSlot};
 use super::decider::Decider;
+use crate::audit::InlineCommitter;
 use crate::errors;
 use crate::panics::panic_text;
 use crate::queue::{CommitJob, CommitQueue, CommitResult, ReplyTo, WriteOperation, reply};
@@ -53,6 +54,7 @@ impl WritePath {
 
     /// Starts the commit thread, which ends when the queue is closed and empty.
     pub(crate) fn start(self: Arc<Self>, committer: Committer) -> Result<JoinHandle<()>, Error> {
+        committer.decider.audit.committer.get_or_init(|| Arc::<Self>::downgrade(&self));
         *lock(&self.committer) = Some(committer);
         let builder = Builder::new().name("kimberlite-commit".to_string());
         builder.spawn(move || self.commit_until_closed()).map_err(|error| {
@@ -70,16 +72,11 @@ impl WritePath {
         may_block: bool,
     ) -> BoxFuture<'static, OperationResult> {
         let (job, response) = self.new_job(operation, deadline);
-        match self.queue.push(job, may_block || !self.has_disk) {
-            Ok(None) => {}
-            Ok(Some(job)) => {
-                let mut jobs = VecDeque::from([job]);
-                let commit = AssertUnwindSafe(|| self.commit_inline(&mut jobs));
-                catch_unwind(commit).unwrap_or_else(|panic| self.end_after_panic(&*panic));
-            }
-            Err(error) => return ready(Err(error.without_effect())),
-        }
-        response
+        let submitted = match may_block || !self.has_disk {
+            true => self.commit_or_queue(job),
+            false => self.queue.push(job, false).map(drop),
+        };
+        submitted.map_or_else(|error| ready(Err(error.without_effect())), |()| response)
     }
 
     /// On a single node, completes the segment that contains a position. Blocks between two groups.
@@ -197,6 +194,17 @@ impl WritePath {
         self.close_error.get_or_init(|| error.clone());
         self.applied.fail(error.clone());
         self.queue.abandon(Some(error));
+    }
+}
+
+impl InlineCommitter for WritePath {
+    fn commit_or_queue(&self, job: CommitJob) -> Result<(), Error> {
+        if let Some(job) = self.queue.push(job, true)? {
+            let mut jobs = VecDeque::from([job]);
+            let commit = AssertUnwindSafe(|| self.commit_inline(&mut jobs));
+            catch_unwind(commit).unwrap_or_else(|panic| self.end_after_panic(&*panic));
+        }
+        Ok(())
     }
 }
 

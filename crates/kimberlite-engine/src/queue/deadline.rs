@@ -18,13 +18,15 @@ pub(crate) struct Deadline {
     /// Its thread wakes the task that waits.
     queue: Arc<CommitQueue>,
     wake_id: Option<u64>,
+    /// Whether the call may block its thread on the disk. That ends when it first has to wait.
+    pub(crate) may_block: bool,
 }
 
 impl Deadline {
     pub(crate) fn after(timeout: Option<Duration>, queue: &Arc<CommitQueue>) -> Deadline {
         // A timeout beyond the range of the clock never ends.
         let at = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-        Deadline { at, timeout, queue: queue.clone(), wake_id: None }
+        Deadline { at, timeout, queue: queue.clone(), wake_id: None, may_block: false }
     }
 
     pub(crate) fn at(&self) -> Option<Instant> {
@@ -47,6 +49,7 @@ impl Deadline {
 
     /// Ready once the deadline has passed.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.may_block = false;
         let Some(at) = self.at else {
             return Poll::Pending;
         };

@@ -352,6 +352,7 @@ impl CommitJob {
     pub(crate) fn is_quick(&self) -> bool {
         let request = self.operation.events_request();
         request.is_some_and(|request| request.payload_len <= MAX_INLINE_APPEND_BYTES)
+            || matches!(self.reply, ReplyTo::AuditedReaders(_))
     }
 
     /// Whether it may use the space that the log reserves for a full disk: what keeps the database

@@ -57,7 +57,8 @@ pub(crate) async fn read_events(
     if stream.identity.data_class == DataClass::Phi && !is_empty {
         let delivery = delivery(&stream, &reads.loader, &request, &range)?;
         range.end_offset = delivery.sent.end;
-        let access = stream_access(&stream, "read", delivery);
+        let may_block = deadline.may_block;
+        let access = StreamAccess { may_block, ..stream_access(&stream, "read", delivery) };
         let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a read", ticket).await?;
         ticket.add(range.first_offset, range.end_offset);
@@ -115,6 +116,7 @@ pub(crate) fn stream_access<'a>(
         delivery,
         is_open_ended: false,
         filter: None,
+        may_block: false,
     }
 }
 

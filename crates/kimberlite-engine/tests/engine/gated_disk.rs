@@ -1,11 +1,28 @@
-//! A real directory in which a test can block the reads of query threads.
+//! A real directory in which a test can count its own I/O, and block the reads of query threads.
 
+use std::cell::Cell;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kimberlite_log::{Disk, DiskFile, DiskLock, FsDisk, Preallocation};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskWork {
+    pub reads: usize,
+    pub read_bytes: usize,
+    pub syncs: usize,
+}
+
+thread_local!(static WORK: Cell<DiskWork> = Cell::default());
+
+/// The I/O that a function does on the calling thread.
+pub fn work_of(function: impl FnOnce()) -> DiskWork {
+    WORK.take();
+    function();
+    WORK.take()
+}
 
 #[derive(Debug, Default)]
 struct Gate {
@@ -85,6 +102,8 @@ impl DiskFile for GatedFile {
             drop(self.gate.lock.lock());
             self.gate.blocked.fetch_sub(1, Ordering::SeqCst);
         }
+        let DiskWork { reads, read_bytes, syncs } = WORK.get();
+        WORK.set(DiskWork { reads: reads + 1, read_bytes: read_bytes + buffer.len(), syncs });
         self.file.read_at(position, buffer)
     }
 
@@ -93,6 +112,7 @@ impl DiskFile for GatedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        WORK.set(DiskWork { syncs: WORK.get().syncs + 1, ..WORK.get() });
         self.file.sync_data()
     }
 

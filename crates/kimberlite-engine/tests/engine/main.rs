@@ -10,6 +10,7 @@ mod auditor;
 mod block_sharing;
 mod caller_commits;
 mod catalogue;
+mod command_cost;
 mod conditional;
 mod conditional_model;
 mod damage;

@@ -15,6 +15,7 @@ use super::response_stream::panic_error;
 use super::{Connection, ConnectionPhase};
 use crate::budget::BudgetExceeded;
 use crate::metrics::ServerLimit;
+use crate::net::threads::BlockedThread;
 use crate::state::{Permit, ResponseFuture};
 
 /// The longest content of a ping.
@@ -183,8 +184,10 @@ impl Connection {
         } else {
             frame.payload
         };
+        // It is held through the first poll, in which a read commits its audit record.
+        let blocked = self.try_block(operation);
         let future = match actor.map(|actor| self.caller.acting_for(Arc::new(actor))).transpose() {
-            Ok(caller) => self.submit(caller, request, payload, timeout)?,
+            Ok(caller) => self.submit(caller, request, payload, timeout, blocked.is_some())?,
             Err(error) => self.shared.engine.refuse(&self.caller, &request, error, Some(timeout)),
         };
         let started = Instant::now();
@@ -259,23 +262,29 @@ impl Connection {
         error
     }
 
-    /// Hands a request to the engine, which may commit a lone append on this thread.
+    /// Lets the engine commit a lone append, or the audit record of a lone read, on this thread.
+    fn try_block(&mut self, operation: Operation) -> Option<BlockedThread> {
+        let is_lone = self.inflight.is_empty() && self.decoder.buffer_mut().is_empty();
+        self.lone_requests = if is_lone { self.lone_requests.saturating_add(1) } else { 0 };
+        let may_commit = operation.has_events()
+            || matches!(
+                operation,
+                Operation::Read | Operation::ReadFiltered | Operation::ReadBackwards
+            );
+        let is_alone = self.lone_requests > LONE_REQUESTS && self.shared.cluster.is_none();
+        if may_commit && is_alone { self.thread.try_block() } else { None }
+    }
+
+    /// Hands a request to the engine.
     fn submit(
         &mut self,
         caller: Option<Arc<Caller>>,
         request: Request,
         payload: Bytes,
         timeout: Duration,
+        may_block: bool,
     ) -> Result<ResponseFuture, Error> {
-        let is_lone = self.inflight.is_empty() && self.decoder.buffer_mut().is_empty();
-        self.lone_requests = if is_lone { self.lone_requests.saturating_add(1) } else { 0 };
-        let is_lone_append = self.lone_requests > LONE_REQUESTS && request.operation().has_events();
-        let blocked = if is_lone_append && self.shared.cluster.is_none() {
-            self.thread.try_block()
-        } else {
-            None
-        };
-        let (may_block, caller) = (blocked.is_some(), caller.as_ref().unwrap_or(&self.caller));
+        let caller = caller.as_ref().unwrap_or(&self.caller);
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             if let Some(stub) = self.shared.stub.get() {

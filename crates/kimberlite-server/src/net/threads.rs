@@ -151,13 +151,13 @@ impl AssignedThread {
 
     /// Lets the caller wait for the disk on this thread until the result is dropped, but only if
     /// the thread serves no other connection. Blocking saves waking other threads.
-    pub(crate) fn try_block(&self) -> Option<BlockedThread<'_>> {
+    pub(crate) fn try_block(&self) -> Option<BlockedThread> {
         let thread = &self.0;
         if !thread.may_block || thread.connections.load(Ordering::Relaxed) > 1 {
             return None;
         }
         *thread.blocked_since() = Some(Instant::now());
-        Some(BlockedThread(thread))
+        Some(BlockedThread(thread.clone()))
     }
 }
 
@@ -168,9 +168,9 @@ impl Drop for AssignedThread {
 }
 
 /// Marks a thread as waiting for the disk, so that new connections avoid it if that takes long.
-pub(crate) struct BlockedThread<'a>(&'a IoThread);
+pub(crate) struct BlockedThread(Arc<IoThread>);
 
-impl Drop for BlockedThread<'_> {
+impl Drop for BlockedThread {
     fn drop(&mut self) {
         *self.0.blocked_since() = None;
     }

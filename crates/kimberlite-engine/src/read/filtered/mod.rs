@@ -5,6 +5,7 @@
 //! is the same order live, replayed and on every member.
 
 mod density;
+mod excerpts;
 mod merge;
 mod payload;
 mod runs;
@@ -47,7 +48,9 @@ pub(crate) async fn read_filtered(
     let merge = BlockMerge::new(followed, from, &request.filter, Some(position));
     let writer = RunWriter::new(request.filter, bounds);
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
-    Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+    let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
+    payload.await_first_record(&mut deadline).await?;
+    Ok(EngineResponse::streaming(body, payload))
 }
 
 pub(crate) async fn read_backwards(
@@ -72,7 +75,9 @@ pub(crate) async fn read_backwards(
     merge.skips_expired = request.skip_expired;
     let writer = RunWriter::new(request.filter, bounds).backwards(end);
     let body = Response::ReadBackwards(ReadBackwardsResponse { next_offset, position });
-    Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+    let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
+    payload.await_first_record(&mut deadline).await?;
+    Ok(EngineResponse::streaming(body, payload))
 }
 
 fn bounds(max_events: u64, max_bytes: u64) -> Result<RunBounds, Error> {

@@ -8,12 +8,14 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use kimberlite_wire::runs::write_progress_at;
-use kimberlite_wire::{Error, ErrorCode, Place};
+use kimberlite_wire::{DataClass, Error, ErrorCode, Place, limit};
 
+use super::excerpts;
 use super::merge::BlockMerge;
 use super::runs::{MergedBlocks, RunWriter, WrittenRuns};
 use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess};
 use crate::caller::Caller;
+use crate::queue::Deadline;
 use crate::read::events::stream_access;
 use crate::read::history::time_before;
 use crate::read::read_path::ReadPath;
@@ -22,6 +24,8 @@ use crate::state::Stream;
 
 /// How many bytes of blocks are read at a time; with the last block they fit a reused buffer.
 const STEP_BYTES: usize = 192 << 10;
+/// A read gathers this much before it writes an audit record and sends anything.
+const GATHERED_BYTES: usize = limit::RESPONSE_PAYLOAD_BYTES as usize;
 /// With more tickets than this all are dropped. Another is cheap while its window is open.
 const MAX_TICKETS: usize = 4_096;
 
@@ -39,6 +43,9 @@ pub(super) struct RunsPayload {
     blocks: MergedBlocks,
     /// The last place that was told to the client.
     told: Option<Place>,
+    /// The runs of earlier steps, which have no audit record yet.
+    gathered: WrittenRuns,
+    may_block: bool,
     unsent: Bytes,
     /// The audit records that must be durable before `unsent` leaves.
     recording: Option<BoxFuture<'static, Result<Tickets, Error>>>,
@@ -64,12 +71,36 @@ impl RunsPayload {
             writer,
             blocks: MergedBlocks::default(),
             told: None,
+            gathered: WrittenRuns::default(),
+            may_block: false,
             unsent: Bytes::new(),
             recording: None,
             tickets: HashMap::new(),
             end: None,
             must_yield: false,
         }
+    }
+
+    /// Holds back the response to a read of PHI until its first events can leave in the same frame.
+    pub(super) async fn await_first_record(
+        &mut self,
+        deadline: &mut Deadline,
+    ) -> Result<(), Error> {
+        if !self.is_audited_read() {
+            return Ok(());
+        }
+        self.may_block = deadline.may_block;
+        let first = std::future::poll_fn(|cx| {
+            let polled = self.poll_unsent(cx);
+            self.may_block = false;
+            polled
+        });
+        deadline.bound("a read and its audit record", first).await.map(drop)
+    }
+
+    fn is_audited_read(&self) -> bool {
+        self.is_read()
+            && self.merge.stream().is_some_and(|s| s.identity.data_class == DataClass::Phi)
     }
 
     fn is_read(&self) -> bool {
@@ -125,6 +156,9 @@ impl RunsPayload {
         if self.blocks.queue.is_empty() {
             result =
                 self.merge.step(&self.reads, &self.writer.filter, STEP_BYTES, &mut self.blocks);
+            if self.is_read() {
+                excerpts::narrow(&self.reads.loader, &self.writer, &mut self.blocks);
+            }
         }
         if !self.blocks.queue.is_empty() {
             // A search that has failed fails again after the blocks before it.
@@ -148,6 +182,20 @@ impl RunsPayload {
             Err(error) => Some(Err(error)),
             Ok(()) => (self.is_read() && is_done).then_some(Ok(())),
         };
+        self.gather(runs);
+    }
+
+    /// Releases runs for sending, unless more can share their audit record.
+    fn gather(&mut self, mut runs: WrittenRuns) {
+        if !self.gathered.bytes.is_empty() {
+            self.gathered.bytes.append(&mut runs.bytes);
+            self.gathered.audited.append(&mut runs.audited);
+            runs = std::mem::take(&mut self.gathered);
+        }
+        if self.is_audited_read() && self.end.is_none() && runs.bytes.len() < GATHERED_BYTES {
+            self.gathered = runs;
+            return;
+        }
         self.record(runs.audited);
         self.unsent = runs.bytes.into();
     }
@@ -188,8 +236,14 @@ impl RunsPayload {
         if !unrecorded.is_empty() {
             let (reads, caller) = (self.reads.clone(), self.caller.clone());
             let filter = RecordedFilter::new(&self.writer.filter);
-            self.recording =
-                Some(Box::pin(record(reads, caller, unrecorded, filter, self.is_read())));
+            self.recording = Some(Box::pin(record(
+                reads,
+                caller,
+                unrecorded,
+                filter,
+                self.is_read(),
+                self.may_block,
+            )));
         }
     }
 }
@@ -200,11 +254,13 @@ async fn record(
     offsets: AuditedOffsets,
     filter: RecordedFilter,
     is_read: bool,
+    may_block: bool,
 ) -> Result<Tickets, Error> {
     let operation = if is_read { "read" } else { "follow" };
     let accesses = offsets.values().map(|(stream, offsets)| StreamAccess {
         filter: Some(&filter),
         is_open_ended: !is_read,
+        may_block,
         ..stream_access(stream, operation, Delivery::exactly(offsets.clone()))
     });
     let accesses: Vec<StreamAccess<'_>> = accesses.collect();

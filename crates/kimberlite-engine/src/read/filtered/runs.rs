@@ -241,12 +241,20 @@ impl RunWriter {
         let count = view.header.count;
         let mut indexes: Vec<u32> = (skipped..count).collect();
         for (attribute, wanted) in &self.wanted {
-            let Some(column) = view.attributes().column(*attribute) else {
+            let Some(mut column) = view.attributes().column(*attribute) else {
                 return Some((Vec::new(), count));
             };
-            let values: Vec<&[u8]> = column.collect();
-            (values.len() == count as usize).then_some(())?;
-            indexes.retain(|index| wanted.contains(values[*index as usize]));
+            // One comparison costs much less than a hash.
+            let only = wanted.iter().next().filter(|_| wanted.len() == 1);
+            let is_wanted =
+                |value: &[u8]| only.map_or_else(|| wanted.contains(value), |only| **only == *value);
+            let mut next = 0;
+            indexes.retain(|index| {
+                let passed = index - std::mem::replace(&mut next, index + 1);
+                column.nth(passed as usize).is_some_and(is_wanted)
+            });
+            column.by_ref().for_each(drop);
+            column.is_complete().then_some(())?;
         }
         if let Some(before) = self.before_offset {
             indexes.retain(|index| view.header.first_offset + u64::from(*index) < before);

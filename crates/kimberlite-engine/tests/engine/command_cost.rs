@@ -1,0 +1,176 @@
+//! The work of loading one aggregate, and the correctness of the shortcuts that reduce it.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kimberlite_engine::{Engine, EngineOptions, Storage};
+use kimberlite_log::FaultyDisk;
+use kimberlite_testbed::wait_until;
+use kimberlite_wire::runs::RunView;
+use kimberlite_wire::*;
+
+use crate::audit_subjects::filter;
+use crate::gated_disk::{GatedDisk, work_of};
+use crate::sql_index::{append, damage, on};
+use crate::support::*;
+
+fn counted(folder: &Path, segment_bytes: u64) -> Engine {
+    let storage = Storage::Disk(Arc::new(GatedDisk::new(folder)));
+    open(EngineOptions { storage, segment_bytes, ..small() })
+}
+
+/// Appends an event for each of 250 subjects.
+fn append_round(client: &Client, stream: u64, round: usize) {
+    let event = |n: usize| {
+        let event = NewEvent::new(format!("<{round} {n}>")).subject(format!("s/{n}"));
+        event.event_type(["", "paid", &"long".repeat(30)][(n + round) % 3]).time_ns(n as i64)
+    };
+    append(client, stream, &Vec::from_iter((0..250).map(event)));
+}
+
+/// The offset of each event in a response, and everything else about it.
+fn received(client: &Client, request: Request) -> Result<Vec<(u64, String)>, Error> {
+    let bytes = drain(client.call(request)?.payload.unwrap(), 1 << 18)?;
+    let (mut rest, mut events) = (&bytes[..], Vec::new());
+    while let Some((run, len)) = RunView::parse(rest)? {
+        for (index, (offset, data)) in run.offsets().zip(run.events.iter()).enumerate() {
+            let values = Attribute::ALL.map(|attribute| {
+                run.attributes.column(attribute).map_or(&[][..], |mut c| c.nth(index).unwrap())
+            });
+            let source = (run.place.position, run.timestamp_ns, run.origin.written_by);
+            events.push((offset, format!("{source:?} {data:?} {values:?}")));
+        }
+        rest = &rest[len..];
+    }
+    events.sort();
+    Ok(events)
+}
+
+fn read(client: &Client, stream_id: u64, subject: &str) -> Result<Vec<u64>, Error> {
+    let filter = filter(&[], &[subject]);
+    let request = ReadFilteredRequest { stream_id, filter, max_events: 99, ..Default::default() };
+    Ok(received(client, Request::ReadFiltered(request))?.iter().map(|event| event.0).collect())
+}
+
+/// A read that takes many search steps has one exact record, which a lone caller syncs itself.
+#[test]
+fn a_read_writes_one_audit_record() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = Client { may_block: true, ..root(&counted(folder.path(), 1 << 20)) };
+    let stream = client.create_stream("phi", DataClass::Phi).unwrap().stream_id;
+    (0..90).for_each(|round| append_round(&client, stream, round));
+    let before = client.audited().len();
+    assert_eq!(read(&client, stream, "s/7").unwrap().len(), 90);
+    let [record] = &client.audited()[before..] else { panic!("not exactly one record") };
+    assert!(record["from_offset"] == 7 && record["end_offset"] == 89 * 250 + 8, "{record}");
+    let mut names = (0..).map(|n| format!("reader-{n}"));
+    wait_until("the calling thread commits a record", || {
+        let caller = client.engine.caller(&names.next().unwrap(), 1, Role::Reader, false);
+        work_of(|| drop(read(&Client { caller, ..client.clone() }, stream, "s/8"))).syncs == 1
+    });
+}
+
+/// With a warm index, each event takes one small read, whether or not it shares its block.
+#[test]
+fn a_subject_takes_one_small_read_per_event() {
+    for has_own_block in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let client = writer(&counted(folder.path(), 1 << 17));
+        if has_own_block {
+            client.engine.enable_removal();
+        }
+        let stream = client.stream("shared");
+        (0..20).for_each(|round| append_round(&client, stream, round));
+        let expected = Vec::from_iter((0..20).map(|round| round * 250 + 7));
+        wait_until("the footers are written and cached", || {
+            let work = work_of(|| assert_eq!(read(&client, stream, "s/7").unwrap(), expected));
+            work.reads == 20 && work.read_bytes < 20 * 400
+        });
+    }
+}
+
+/// A short stream needs no footer reads, however many segments it spans. After a restart, only its
+/// first read does.
+#[test]
+fn a_short_stream_takes_one_read_per_block() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = writer(&counted(folder.path(), 1 << 16));
+    let (stream, filler) = (client.stream("account"), client.stream("filler"));
+    let expected = Vec::from_iter((0..20).map(|n| vec![n]));
+    for data in &expected {
+        client.append(stream, &[data]).unwrap();
+        client.append(filler, &[&[0; 40_000]]).unwrap();
+    }
+    wait_until("indexing", || folder.path().join(format!("footer-0-{:020}", 19)).exists());
+    let reads = |client: &Client| work_of(|| assert_eq!(client.data(stream), expected)).reads;
+    assert_eq!(reads(&client), 20);
+    client.engine.close();
+    let client = writer(&counted(folder.path(), 1 << 16));
+    assert!(reads(&client) > 20);
+    assert_eq!(reads(&client), 20);
+}
+
+/// Excerpts return what whole blocks do, which a long list of subjects forces.
+#[test]
+fn excerpts_equal_whole_blocks() {
+    let client = writer(&memory());
+    let stream_id = client.stream("shared");
+    for round in 0..4 {
+        append_round(&client, stream_id, round);
+        append(&client, stream_id, &vec![NewEvent::new("").subject("s/7"); 1 + 20 * round]);
+    }
+    for (offset, max_events) in [(0, 999), (8, 3), (249, 1), (300, 25), (1_000, 2), (1_124, 999)] {
+        for types in [&[][..], &["paid"]] {
+            let [excerpts, whole] = [0, 20].map(|unknown| {
+                let mut filter = filter(types, &["s/0", "s/7", "S/8", "s/249"]);
+                filter.subjects.extend((0..unknown).map(|n| format!("unknown/{n}")));
+                let forwards = ReadFilteredRequest {
+                    stream_id,
+                    filter: filter.clone(),
+                    from_offset: offset,
+                    max_events,
+                    ..Default::default()
+                };
+                let backwards = ReadBackwardsRequest {
+                    stream_id,
+                    filter,
+                    before_offset: offset,
+                    max_events,
+                    ..Default::default()
+                };
+                [Request::ReadFiltered(forwards), Request::ReadBackwards(backwards)]
+                    .map(|request| received(&client, request).unwrap())
+            });
+            assert_eq!(excerpts, whole, "{offset} {max_events} {types:?}");
+            assert!(whole.iter().any(|events| !events.is_empty()));
+        }
+    }
+}
+
+/// A cached directory hides neither damage nor an erasure.
+#[test]
+fn excerpts_notice_damage_and_erasure() {
+    let disk = FaultyDisk::new(1);
+    let client = root(&ledger::signing(open(on(&disk, 1 << 20))));
+    let (damaged, erased) = (client.stream("damaged"), client.stream("erased"));
+    for (round, stream) in [damaged, erased].into_iter().enumerate() {
+        append_round(&client, stream, round);
+        assert_eq!(read(&client, stream, "s/7"), Ok(vec![7]));
+    }
+    client.engine.enable_removal();
+    let client = Client { caller: Arc::new(client.caller.allowing_removal(true)), ..client };
+    let request = EraseRequest {
+        reference: "r".into(),
+        stream_id: erased,
+        offsets: vec![7],
+        ..Default::default()
+    };
+    client.call(Request::Erase(request)).unwrap();
+    assert_eq!(read(&client, erased, "s/7"), Ok(vec![]));
+    assert_eq!(read(&client, erased, "s/8"), Ok(vec![8]));
+
+    assert_eq!(read(&client, damaged, "s/7"), Ok(vec![7]));
+    damage(&disk, "<0 7>");
+    assert_eq!(code(read(&client, damaged, "s/7")), ErrorCode::Corruption);
+    assert_eq!(client.engine.damage().places().len(), 1);
+}
