@@ -12,8 +12,8 @@ namespace Kimberlite.Client
     internal unsafe delegate T Decoder<T>(KmbCompletion* completion);
 
     /// <summary>A pending operation, as the task that its caller awaits.</summary>
-    /// <remarks>Continuations of the task never run on the thread that completes it. The value is
-    /// created before that, so that a thread which blocks on the task does not need another
+    /// <remarks>Continuations run on the completing thread only for <see cref="LoneCalls"/>. The
+    /// value is created first, so that a thread which blocks on the task does not need another
     /// thread.</remarks>
     internal sealed unsafe class Call<T> : TaskCompletionSource<T>, Completions.IReceiver
     {
@@ -33,8 +33,12 @@ namespace Kimberlite.Client
         private Action? onFailure;
 
         private Call(
-            object owner, Decoder<T> decoder, bool adopts, CancellationToken cancellationToken)
-            : base(TaskCreationOptions.RunContinuationsAsynchronously)
+            object owner,
+            Decoder<T> decoder,
+            bool adopts,
+            bool isLone,
+            CancellationToken cancellationToken)
+            : base(isLone ? default : TaskCreationOptions.RunContinuationsAsynchronously)
         {
             this.owner = owner;
             this.decoder = decoder;
@@ -73,9 +77,15 @@ namespace Kimberlite.Client
             }
             try
             {
-                var call = new Call<T>(owner, decoder, adopts, cancellationToken);
+                // Subscriptions may wait indefinitely, and cursors fetch ahead of their callers.
+                bool isLone = (owner is Connection || owner is PageSource) && LoneCalls.TryHold();
+                var call = new Call<T>(owner, decoder, adopts, isLone, cancellationToken);
                 call.onFailure = onFailure;
-                call.Submit(submit);
+                ulong id = isLone ? LoneCalls.Submit(call, submit) : call.Submit(submit);
+                if (cancellationToken.CanBeCanceled && !call.Task.IsCompleted)
+                {
+                    call.Watch(id);
+                }
                 return call.Task;
             }
             catch (Exception e)
@@ -85,7 +95,7 @@ namespace Kimberlite.Client
             }
         }
 
-        private void Submit(Submission submit)
+        private ulong Submit(Submission submit)
         {
             IntPtr queue = Completions.Queue;
             ulong tag = Completions.Expect(this);
@@ -110,11 +120,8 @@ namespace Kimberlite.Client
             if (!Task.IsCompleted)
             {
                 Completions.Await();
-                if (cancellationToken.CanBeCanceled)
-                {
-                    Watch(id);
-                }
             }
+            return id;
         }
 
         private void Watch(ulong id)

@@ -5,18 +5,19 @@ using System.Threading;
 namespace Kimberlite.Client
 {
     /// <summary>Delivers completions of the library to the calls that wait for them.</summary>
-    /// <remarks> All calls share one queue. If an operation completes during its submission, like
-    /// most work on an embedded database, its caller receives the completion itself: no thread has
-    /// to wake, and the returned task is already complete. One thread receives all other
-    /// completions. It waits inside the library, so that the library never has to call into .NET.
-    /// The thread ends when it has been idle for a while, so that it prevents neither the process
-    /// from exiting nor Unity's editor from unloading.
+    /// <remarks> All calls except <see cref="LoneCalls"/> share one queue.
+    /// If an operation completes during its submission, like most work on an embedded database, its
+    /// caller receives the completion itself: no thread has to wake, and the returned task is
+    /// already complete. One thread receives all other completions. It waits inside the library, so
+    /// that the library never has to call into .NET. The thread ends when it has been idle for a
+    /// while, so that it prevents neither the process from exiting nor Unity's editor from
+    /// unloading.
     /// </remarks>
     internal static unsafe class Completions
     {
         private const int AtOnce = 64;
         private const int OwnAtOnce = 4;
-        private const ulong IdleMs = 1_000;
+        internal const ulong IdleMs = 1_000;
 
         private static readonly object Gate = new object();
         private static IntPtr queue;
@@ -28,7 +29,7 @@ namespace Kimberlite.Client
         /// <summary>1 while the thread runs.</summary>
         private static int running;
 
-        /// <summary>Receives a completion, on a thread that must not block.</summary>
+        /// <summary>Receives a completion.</summary>
         internal interface IReceiver
         {
             void Completed(KmbCompletion* completion);
@@ -63,6 +64,9 @@ namespace Kimberlite.Client
 
         /// <summary>Whether a thread waits inside the library.</summary>
         internal static bool IsWaiting => Volatile.Read(ref running) != 0;
+
+        /// <summary>Whether no operation is pending.</summary>
+        internal static bool IsIdle => Volatile.Read(ref underWay) == 0;
 
         /// <summary>Closes the queue, which ends the thread; further calls get CLOSED.</summary>
         internal static void End() => Native.kmb_queue_close(queue, null);
@@ -104,22 +108,7 @@ namespace Kimberlite.Client
             }
             try
             {
-                var thread = new Thread(Run, 256 * 1024)
-                {
-                    IsBackground = true,
-                    Name = "kimberlite-completions",
-                };
-                // The thread must not inherit the caller's context, because it serves other calls
-                // too.
-                if (ExecutionContext.IsFlowSuppressed())
-                {
-                    thread.Start();
-                    return;
-                }
-                using (ExecutionContext.SuppressFlow())
-                {
-                    thread.Start();
-                }
+                Start(new Thread(Run, 256 * 1024) { Name = "kimberlite-completions" });
             }
             catch
             {
@@ -128,18 +117,40 @@ namespace Kimberlite.Client
             }
         }
 
-        private static int Take(KmbCompletion* batch, int most, ulong timeoutMs)
+        /// <summary>Starts a background thread without the caller's context, because it serves
+        /// other calls too.</summary>
+        internal static void Start(Thread thread)
+        {
+            thread.IsBackground = true;
+            if (ExecutionContext.IsFlowSuppressed())
+            {
+                thread.Start();
+                return;
+            }
+            using (ExecutionContext.SuppressFlow())
+            {
+                thread.Start();
+            }
+        }
+
+        internal static int Poll(IntPtr from, KmbCompletion* batch, int most, ulong timeoutMs)
         {
             UIntPtr count;
             KmbDetail* detail;
             uint error = Native.kmb_queue_poll(
-                queue, batch, (UIntPtr)(uint)most, timeoutMs, &count, &detail);
+                from, batch, (UIntPtr)(uint)most, timeoutMs, &count, &detail);
             Failure.Check(error, detail);
-            for (int i = 0; i < (int)count; i++)
+            return (int)count;
+        }
+
+        private static int Take(KmbCompletion* batch, int most, ulong timeoutMs)
+        {
+            int count = Poll(queue, batch, most, timeoutMs);
+            for (int i = 0; i < count; i++)
             {
                 Forget(batch[i].Tag).Completed(&batch[i]);
             }
-            return (int)count;
+            return count;
         }
 
         private static void Run()

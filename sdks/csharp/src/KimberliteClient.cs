@@ -12,7 +12,7 @@ namespace Kimberlite.Client
     /// of <see cref="KimberliteException"/>, or an <see cref="OperationCanceledException"/> if it
     /// was cancelled.</para>
     /// <para>A call that needs neither the disk nor the network returns a completed task.
-    /// Continuations never run on a thread of this package, and no call needs the caller's
+    /// A continuation that blocks delays no other call, and no call needs the caller's
     /// <see cref="SynchronizationContext"/>.</para>
     /// </remarks>
     /// <example><code>

@@ -48,6 +48,7 @@ namespace Kimberlite.Client
         {
             Log.End();
             Completions.End();
+            LoneCalls.End();
         }
 
         private static unsafe void CheckVersion(string? path)

@@ -164,6 +164,41 @@ namespace Kimberlite.Client.Tests
             Check.True(ended, "calls waited for the pool");
         }
 
+        /// <summary>Continuations that block occupy a bounded number of the package's threads, and
+        /// both their own calls and other calls still complete.</summary>
+        [Test]
+        public async Task BlockedContinuationsDelayNoCall()
+        {
+            using var folder = new Folder();
+            await using KimberliteClient client =
+                await KimberliteClient.ConnectAsync(folder.Address);
+            StreamId stream = await client.CreateStreamAsync("events", DataClass.NonPhi);
+            await Task.Yield();
+            await Check.EventuallyAsync("no call is pending", () => Completions.IsIdle);
+            using var release = new ManualResetEventSlim();
+            using var threads = new BlockingCollection<string?>();
+            var blocked = new List<Task>();
+            int own = 0;
+            for (int i = 0; i < 4; i++)
+            {
+                using var cancel = new CancellationTokenSource();
+                Task query = client.QueryAsync(Endless, cancellationToken: cancel.Token);
+                blocked.Add(query.ContinueWith(
+                    _ =>
+                    {
+                        client.AppendAsync(stream, "x").Wait();
+                        threads.Add(Thread.CurrentThread.Name);
+                        release.Wait();
+                    },
+                    TaskContinuationOptions.ExecuteSynchronously));
+                cancel.Cancel();
+                own += threads.Take() == LoneCalls.ThreadName ? 1 : 0;
+            }
+            release.Set();
+            await Task.WhenAll(blocked);
+            Check.True(own == 1 || own == 2, $"{own} continuations ran on the package's threads");
+        }
+
         private sealed class Waiting
         {
             public static KimberliteClient? Client { get; set; }

@@ -84,6 +84,7 @@ namespace Kimberlite.Client.Tests
         /// unloaded.</summary>
         internal static async Task<int> DetachAsync()
         {
+            static bool IsWaiting() => Completions.IsWaiting || LoneCalls.HasThreads;
             int lines = 0;
             KimberliteLog.SetCallback(line => lines++, LogLevel.Trace);
             (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
@@ -92,11 +93,11 @@ namespace Kimberlite.Client.Tests
                 using var stop = new CancellationTokenSource();
                 Task late = client.WithMinPosition(1_000_000).ReadAsync(
                     stream, cancellationToken: stop.Token);
-                Console.WriteLine($"waits: {Completions.IsWaiting}");
+                Console.WriteLine($"waits: {IsWaiting()}");
                 stop.Cancel();
                 await Check.ThrowsAsync<OperationCanceledException>(() => late);
-                await Check.EventuallyAsync("the thread exits", () => !Completions.IsWaiting);
-                Console.WriteLine($"waits when idle: {Completions.IsWaiting}");
+                await Check.EventuallyAsync("the thread exits", () => !IsWaiting());
+                Console.WriteLine($"waits when idle: {IsWaiting()}");
             }
             LibraryLoader.Detach();
             int before = lines;
