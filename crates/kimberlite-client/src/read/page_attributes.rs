@@ -100,7 +100,9 @@ impl ColumnsBuilder {
         for (attribute, values) in section.columns() {
             let at = self.columns.partition_point(|c| c.attribute.number() < attribute.number());
             if self.columns.get(at).is_none_or(|column| column.attribute != attribute) {
-                self.columns.insert(at, Column { attribute, data: Vec::new(), ends: Vec::new() });
+                // Growing from nothing would reallocate eight times for twenty one-event blocks.
+                let (data, ends) = (Vec::with_capacity(1024), Vec::with_capacity(64));
+                self.columns.insert(at, Column { attribute, data, ends });
             }
             let Column { data, ends, .. } = &mut self.columns[at];
             ends.resize(before, data.len() as u32);
