@@ -271,6 +271,16 @@ impl DiskFile for FsFile {
         Ok(())
     }
 
+    /// Linux sizes a cached page by the write that creates it, and each small commit then visits all
+    /// disk blocks of its page.
+    #[cfg(target_os = "linux")]
+    fn clear(&self, range: Range<u64>) -> io::Result<()> {
+        const STEP_BYTES: u64 = 64 << 10;
+        let (zeroes, end) = (vec![0; STEP_BYTES as usize], range.end);
+        let write = |at: u64| self.write_at(at, &zeroes[..STEP_BYTES.min(end - at) as usize]);
+        range.step_by(STEP_BYTES as usize).try_for_each(write)
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         os::sync_data(&self.file)
     }
