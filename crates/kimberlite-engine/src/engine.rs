@@ -143,7 +143,8 @@ impl Engine {
             (false, false) => LogRole::Owner,
         };
         let loader = BlockLoader::new(log.clone(), role, &applied, options.index_cache_bytes);
-        let reads = Arc::new(ReadPath { applied, audit, loader, pool });
+        let cached_loader = loader.with_cache(&applied);
+        let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
         let ledgers = Arc::new(LedgerPath {
             reads: reads.clone(),
@@ -297,6 +298,12 @@ impl Engine {
     /// first begins the origin. Without keys, those operations fail with KEY_UNAVAILABLE.
     pub fn set_signing_keys(&self, keys: Vec<Signer>) {
         *lock(&self.inner.ledgers.keys) = keys.into();
+    }
+
+    /// Keeps up to this much of the newest small blocks in memory; none by default. Reads use them,
+    /// but verification, proofs, queries and the scrub always read the files.
+    pub fn set_block_cache_bytes(&self, max_bytes: u64) {
+        self.inner.reads.applied.block_cache.resize(max_bytes);
     }
 
     /// The keys that verify its signatures.

@@ -343,7 +343,7 @@ fn closed_cleanly(engine: &Engine) -> Result<(), Error> {
 }
 
 /// Opens the database of a single node, with the configured tenants.
-fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, Error> {
+fn open_alone(config: &ServerSettings, options: EngineOptions) -> Result<Engine, Error> {
     let engine = Engine::open(options).map_err(|error| {
         let place = config.data_dir.display();
         let detail =
@@ -359,6 +359,7 @@ fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, E
         engine.require_plausible_clock();
     }
     ensure_tenants(&engine, config)?;
+    engine.set_block_cache_bytes(if config.memory { 0 } else { config.cache.block_bytes });
     engine.scrubber().start()?;
     Ok(engine)
 }

@@ -17,7 +17,7 @@ use super::partial_reads::PartialReads;
 use super::tombstones::is_recorded;
 use super::validation::ExpectedBlock;
 use crate::errors;
-use crate::state::{AppliedState, CachedPage, Stream};
+use crate::state::{AppliedState, BlockCache, CachedPage, Stream};
 
 /// Blocks with a smaller gap between them are read by one call: moving the bytes together is
 /// cheaper than another call.
@@ -44,6 +44,7 @@ pub(crate) struct BlockLoader {
     pub(crate) partial_reads: Arc<PartialReads>,
     pub(crate) later_removals: Arc<LaterRemovals>,
     role: LogRole,
+    cache: Option<Arc<BlockCache>>,
 }
 
 impl BlockLoader {
@@ -57,7 +58,12 @@ impl BlockLoader {
         let partial_reads = Arc::new(PartialReads::new(log.clone(), cache_bytes));
         let later_removals = Arc::new(LaterRemovals::new(log.watch(), applied));
         let (buffers, held) = (Arc::default(), Arc::new(Semaphore::new(HELD_BYTES)));
-        BlockLoader { damage, later_removals, partial_reads, log, role, buffers, held }
+        BlockLoader { damage, later_removals, partial_reads, log, role, buffers, held, cache: None }
+    }
+
+    /// A loader that prefers cached blocks, and validates them like stored ones.
+    pub(crate) fn with_cache(&self, applied: &AppliedState) -> BlockLoader {
+        BlockLoader { cache: Some(applied.block_cache.clone()), ..self.clone() }
     }
 
     /// The damage that was found so far.
@@ -145,8 +151,18 @@ impl BlockLoader {
         blocks: &[BlockLocation],
         edit: impl Fn(&mut [u8]),
     ) -> Result<Bytes, Error> {
-        self.buffers.fill(blocks.iter().map(BlockLocation::len).sum(), |buffer| {
-            let (is_filled, mut at) = (is_readable(self.fill(blocks, buffer))?, 0);
+        let len_of =
+            |blocks: &[BlockLocation]| blocks.iter().map(BlockLocation::len).sum::<usize>();
+        let len = len_of(blocks);
+        self.buffers.fill(len, |buffer| {
+            let uncached = match &self.cache {
+                Some(cache) => &blocks[..cache.copy_last(blocks, &mut buffer[..len])],
+                None => blocks,
+            };
+            // Reads use any spare space for the gaps between blocks.
+            let space =
+                if uncached.len() == blocks.len() { buffer.len() } else { len_of(uncached) };
+            let (is_filled, mut at) = (is_readable(self.fill(uncached, &mut buffer[..space]))?, 0);
             for block in blocks {
                 let bytes = &mut buffer[at..at + block.len()];
                 if !is_filled {

@@ -64,11 +64,16 @@ pub(crate) async fn read_events(
         ticket.add(range.first_offset, range.end_offset);
     }
     let body = Response::Read(ReadResponse { next_offset: range.next_offset, position });
-    let payload = block_payload(&reads, stream, request.from_offset..range.end_offset, &caller);
-    Ok(EngineResponse::streaming(body, payload))
+    // Clients that verify a chain ask for exactly the events that exist, and must get the files'.
+    let is_open_ended = request.max_events > range.next_offset - request.from_offset;
+    let loader = if is_open_ended { &reads.cached_loader } else { &reads.loader };
+    let cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
+    let (end, applied) = (range.end_offset, reads.applied.clone());
+    let payload = ReadPayload { cursor, end, applied, has_sent: false };
+    Ok(EngineResponse::streaming(body, Box::new(payload)))
 }
 
-/// Sends the blocks that contain a range of offsets.
+/// Sends the blocks that contain a range of offsets, from the files.
 pub(crate) fn block_payload(
     reads: &ReadPath,
     stream: Arc<Stream>,

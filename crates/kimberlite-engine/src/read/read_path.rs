@@ -22,6 +22,8 @@ pub(crate) struct ReadPath {
     pub(crate) applied: Arc<AppliedState>,
     pub(crate) audit: Arc<AuditRecorder>,
     pub(crate) loader: BlockLoader,
+    /// Only for returning events. Anything that verifies or proves them must read the files.
+    pub(crate) cached_loader: BlockLoader,
     pub(crate) pool: QueryPool,
 }
 

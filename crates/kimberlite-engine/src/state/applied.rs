@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, PoisonError};
 use kimberlite_log::LogIndex;
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::block_cache::BlockCache;
 use super::catalogue::Catalogue;
 use super::recent_times::RecentTimes;
 use super::stream::Stream;
@@ -34,6 +35,7 @@ pub(crate) struct AppliedState {
     pub(super) streams_by_segment: Mutex<BTreeMap<u64, Vec<Arc<Stream>>>>,
     /// The committer waits while this is locked.
     pub(crate) tails: Mutex<TailCache>,
+    pub(crate) block_cache: Arc<BlockCache>,
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
     pub(crate) waiters: Waiters,
@@ -53,6 +55,7 @@ impl AppliedState {
             times: RwLock::default(),
             streams_by_segment: Mutex::default(),
             tails: Mutex::default(),
+            block_cache: Arc::default(),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
             closed: AtomicBool::new(false),

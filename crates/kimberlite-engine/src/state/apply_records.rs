@@ -34,6 +34,7 @@ impl EngineStateMachine {
                 if catalogue.removals.last_of(tenant_id).any < position {
                     self.producers.forget_digests(tenant_id);
                 }
+                self.applied.block_cache.clear();
                 catalogue.removals.note_record(tenant_id, position, is_expiry);
             }
             match record {

@@ -172,6 +172,9 @@ impl EngineStateMachine {
                 by_segment.entry(entry.segment).or_default().push(stream.clone());
             }
             tails.add_block(&header, &entry.blocks[at..]);
+            if !stream.is_internal() {
+                self.applied.block_cache.add((entry.segment, start), &header, &entry.blocks[at..]);
+            }
             if header.is_compacted() {
                 compacted.push(StoredBlock::parse(&entry.blocks[at..])?);
             }
@@ -219,6 +222,7 @@ impl EngineStateMachine {
                 streams.into_iter().flatten().for_each(|s| self.history_digest ^= s.digest());
                 catalogue.delete_tenant(tenant_id, index);
                 self.producers.delete_tenant(tenant_id);
+                self.applied.block_cache.clear();
             }
             Command::CreateStream { tenant_id, stream_id, name, data_class } => {
                 catalogue.create_stream(StreamIdentity {

@@ -6,6 +6,7 @@
 mod applied;
 mod apply_records;
 mod backups;
+mod block_cache;
 mod block_lookup;
 mod block_search;
 mod catalogue;
@@ -42,6 +43,7 @@ mod value_window;
 
 pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::backups::Backups;
+pub(crate) use self::block_cache::BlockCache;
 pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
     Catalogue, TenantState, name_not_found, stream_not_found, tenant_not_found,

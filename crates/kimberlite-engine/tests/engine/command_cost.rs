@@ -174,3 +174,41 @@ fn excerpts_notice_damage_and_erasure() {
     assert_eq!(code(read(&client, damaged, "s/7")), ErrorCode::Corruption);
     assert_eq!(client.engine.damage().places().len(), 1);
 }
+
+/// The newest blocks are read from memory within the limit, except by verification, and until a
+/// removal.
+#[test]
+fn the_block_cache_serves_only_reads() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = root(&ledger::signing(counted(folder.path(), 64 << 20)));
+    let client = Client { caller: Arc::new(client.caller.allowing_removal(true)), ..client };
+    client.engine.enable_removal();
+    client.engine.set_block_cache_bytes(110_000);
+    let (stream, filler) = (client.stream("account"), client.stream("filler"));
+    let expected = Vec::from_iter((0..5).map(|n| format!("<event {n}>").into_bytes()));
+    for data in &expected {
+        client.append(filler, &[&[0; 40_000]]).unwrap();
+        append(&client, stream, &[NewEvent::new(data.clone()).subject("s")]);
+    }
+    assert_eq!(work_of(|| assert_eq!(client.data(stream), expected)).reads, 2);
+    assert_eq!(work_of(|| assert_eq!(read(&client, stream, "s").unwrap().len(), 5)).reads, 2);
+    let request = EraseRequest {
+        reference: "r".into(),
+        stream_id: stream,
+        offsets: vec![4],
+        ..Default::default()
+    };
+    client.call(Request::Erase(request)).unwrap();
+    assert!(work_of(|| assert_eq!(read(&client, stream, "s").unwrap().len(), 4)).reads >= 4);
+
+    let disk = FaultyDisk::new(1);
+    let client = root(&open(on(&disk, 1 << 20)));
+    client.engine.set_block_cache_bytes(1 << 20);
+    let stream = client.stream("account");
+    append(&client, stream, &[NewEvent::new("<event>").subject("s")]);
+    damage(&disk, "<event>");
+    assert_eq!(client.data(stream), [b"<event>"]);
+    assert!(!client.verify(stream).is_ok_and(|verified| verified.valid));
+    let exact = ReadRequest { stream_id: stream, max_events: 1, ..Default::default() };
+    assert_eq!(code(client.read(exact)), ErrorCode::Corruption);
+}

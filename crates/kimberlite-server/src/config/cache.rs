@@ -6,18 +6,20 @@ use super::problems::Problems;
 
 const MIN_INDEX_BYTES: u64 = 16 << 20;
 
-/// The sizes of caches. Event data is cached only by the operating system.
+/// The sizes of caches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CacheConfig {
     /// The memory for the index. The layouts of large blocks can take as much again.
     pub index_bytes: u64,
+    /// The memory for a single node's newest small blocks.
+    pub block_bytes: u64,
 }
 
 impl Default for CacheConfig {
     fn default() -> CacheConfig {
-        CacheConfig { index_bytes: 128 << 20 }
+        CacheConfig { index_bytes: 128 << 20, block_bytes: 256 << 20 }
     }
 }
 

@@ -137,7 +137,7 @@ impl RunWriter {
         let mut stored: Vec<usize> = (0..count).collect();
         stored.sort_by_key(|at| (blocks[*at].location.segment, blocks[*at].location.start));
         let locations: Vec<_> = stored.iter().map(|at| blocks[*at].location).collect();
-        let bytes = BlockBatch::read(&reads.loader, &locations)?;
+        let bytes = BlockBatch::read(&reads.cached_loader, &locations)?;
         let (mut starts, mut start) = (vec![0; count], 0);
         for (at, location) in stored.into_iter().zip(&locations) {
             starts[at] = start;
