@@ -58,6 +58,8 @@ impl IoRuntimes {
             0 => cores.min(MAX_DEFAULT_THREADS),
             count => count,
         };
+        // A separate thread accepts connections, so that all those that serve them may block.
+        let count = count + usize::from(count > 1);
         let start = |_| {
             Builder::new_multi_thread()
                 .worker_threads(1)
@@ -107,8 +109,8 @@ impl IoThreads {
         }
     }
 
-    /// Serves a connection on the thread with the fewest connections; among equals on one that may
-    /// block.
+    /// Serves a connection on the thread with the fewest connections; on the first thread only if
+    /// no other is available.
     pub(crate) fn serve<F>(
         &self,
         tcp: TcpStream,
@@ -117,10 +119,8 @@ impl IoThreads {
         F: Future<Output = ()> + Send,
     {
         let free = self.0.iter().rev().filter(|thread| !thread.is_blocked());
-        let Some(thread) = free.min_by_key(|thread| thread.connections.load(Ordering::Relaxed))
-        else {
-            return;
-        };
+        let thread = free.min_by_key(|t| (!t.may_block, t.connections.load(Ordering::Relaxed)));
+        let Some(thread) = thread else { return };
         let assigned = AssignedThread::new(thread);
         // It is registered with the runtime that accepted it, which would be woken for every event.
         let deregistered = tcp.into_std();
@@ -185,7 +185,7 @@ mod tests {
     fn threads_with_one_connection_may_block() {
         let config = ServerConfig { io_threads: 2, ..ServerConfig::default() };
         let threads = IoRuntimes::start(&config).unwrap();
-        let [first, second] = &threads.threads.0[..] else { panic!("there are two") };
+        let [first, second, _] = &threads.threads.0[..] else { panic!("there are three") };
         let may_block = |assigned: &AssignedThread| {
             assigned.try_block().is_some_and(|_blocked| assigned.0.blocked_since().is_some())
         };
