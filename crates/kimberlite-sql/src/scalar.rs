@@ -33,6 +33,7 @@ impl<'a> Scalar<'a> {
     }
 
     /// The number that this value is or spells.
+    #[inline]
     pub fn number(self) -> Option<Scalar<'static>> {
         match self {
             Integer(value) => Some(Integer(value)),
@@ -48,6 +49,7 @@ impl<'a> Scalar<'a> {
     }
 
     /// What its number means as a time.
+    #[inline]
     pub fn time_form(self) -> TimeForm {
         match self.number() {
             Some(Integer(value)) => TimeForm::of(value as f64),
@@ -57,6 +59,7 @@ impl<'a> Scalar<'a> {
     }
 
     /// Its time in nanoseconds since 1970. A number's size implies its unit, by default seconds.
+    #[inline]
     pub fn nanos(self) -> Option<i128> {
         let unit = || self.time_form().unit_ns().unwrap_or(NANOS_PER_SECOND);
         match self.number().unwrap_or(self) {
@@ -94,6 +97,7 @@ impl<'a> Scalar<'a> {
     }
 
     /// A hash for joins and sets. Values that are equal, under any collation, have the same one.
+    #[inline]
     pub fn key(self) -> i64 {
         let fnv = |hash: i64, byte: &u8| {
             (hash ^ i64::from(byte.to_ascii_lowercase())).wrapping_mul(0x100_0000_01b3)
@@ -110,6 +114,7 @@ fn parse<T: FromStr>(text: &[u8]) -> Option<T> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
+#[inline]
 fn compare_strings(left: &[u8], right: &[u8]) -> Ordering {
     let time = |text| ParsedTime::parse(text).filter(|time| !time.is_day);
     if let Some(a) = time(left)
