@@ -91,4 +91,4 @@ def test_a_new_page_finds_a_section(tmp_path: Path) -> None:
     shutil.copy(Path(__file__).parent.parent / "navigation.toml", tmp_path / "site")
     sections = navigation.load(tmp_path)
     assert sections["Guides"] == {"docs/guides/new.md": "New"}
-    assert sections["Project"] == {"docs/else/x.md": "X"}
+    assert sections["Internals"] == {"docs/else/x.md": "X"}
