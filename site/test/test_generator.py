@@ -90,5 +90,5 @@ def test_a_new_page_finds_a_section(tmp_path: Path) -> None:
     (tmp_path / "site").mkdir()
     shutil.copy(Path(__file__).parent.parent / "navigation.toml", tmp_path / "site")
     sections = navigation.load(tmp_path)
-    assert sections["Guides"] == {"docs/guides/new.md": "New"}
+    assert sections["Building"] == {"docs/guides/new.md": "New"}
     assert sections["Internals"] == {"docs/else/x.md": "X"}
