@@ -51,7 +51,7 @@ impl SeenHistory {
             _ => from,
         };
         // The connection may be lost before a block or run brings the first evidence.
-        if (from.position > 0 || from.offset > 0) && lock(&self.0).timestamp_ns == 0 {
+        if from != Place::default() && lock(&self.0).timestamp_ns == 0 {
             self.advance(from, compare(backend, from, 0, options).await?);
             return Ok(());
         }

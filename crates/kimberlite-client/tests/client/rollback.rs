@@ -90,3 +90,29 @@ fn every_subscription_detects_a_rollback() {
     let reader = open(SubscribeOptions::reader("committing", 0));
     assert_eq!(texts(&reader.next(Some(TIMEOUT)).unwrap().unwrap())[0], expected(0..1)[0]);
 }
+
+/// A subscription to a stream without events does not deliver those of the stream that gets its id.
+#[test]
+fn an_empty_stream_is_not_mistaken_for_another() {
+    let (data, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    server_in(data.path()).shutdown(TIMEOUT).unwrap();
+    for file in data.path().read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+    }
+    let server = server_in(data.path());
+    let proxy = Proxy::start(server.local_addr());
+    let client = Client::connect(Config::new([proxy.address()]).token(TOKEN)).unwrap();
+    let s = stream(&client, "lost");
+    let plain = || SubscribeOptions::stream(s, 0u64);
+    let subscriptions = [plain(), plain().filter(EventFilter::default())]
+        .map(|options| client.subscribe_with(options, &NONE).unwrap());
+    server.shutdown(TIMEOUT).unwrap();
+
+    let server = server_in(copy.path());
+    assert_eq!(stream(&connect(&server), "other"), s);
+    append(&server, s, 0..1);
+    proxy.retarget(server.local_addr());
+    for subscription in subscriptions {
+        assert_eq!(subscription.next(Some(TIMEOUT)).unwrap_err().code, ErrorCode::OffsetOutOfRange);
+    }
+}

@@ -76,7 +76,7 @@ pub(crate) fn check_history(
 }
 
 /// The commit time of the stream's event, or else of the log entry, that precedes a place; 0 if
-/// there is none.
+/// there is none. A stream's creation precedes its first event.
 pub(super) fn time_before(
     reads: &ReadPath,
     stream: Option<&Stream>,
@@ -86,6 +86,8 @@ pub(super) fn time_before(
     // A place with a stream lies within its position's entry.
     let position = place.position.saturating_sub(u64::from(place.stream_id == 0));
     match stream {
+        // After a rollback, another stream can have this id.
+        Some(stream) if place.offset == 0 => timestamp_ns = stream.identity.created_ns,
         Some(stream) if (1..=stream.head().0).contains(&place.offset) => {
             stream.walk(index, &mut None, place.offset - 1, place.offset, |block| {
                 timestamp_ns = block.timestamp_ns;
