@@ -4,6 +4,7 @@
 //! Between batches, its note names a selected event that is still readable, by which
 //! [`take_over`] recognizes a repeat.
 
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use kimberlite_proof::{Erase, LedgerRecord, reference_hash};
@@ -38,7 +39,9 @@ pub(crate) async fn erase(
     let mut task = Task::new(path, caller, deadline);
     task.authorize(Operation::Erase)?;
     check(&request)?;
-    let (mut earlier, id) = (None, u64::from_le_bytes(random()?));
+    let EraseRequest { reference, subject, stream_id, prefix, offsets, .. } = &request;
+    let call = (task.tenant_id, reference, subject, stream_id, prefix, offsets);
+    let (mut earlier, id) = (None, task.path.call_ids.hash_one(call));
     let mut response = loop {
         if let Some(response) = attempt(&mut task, &request, id, &mut earlier).await? {
             break response;

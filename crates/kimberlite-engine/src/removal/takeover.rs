@@ -1,6 +1,6 @@
 //! Decides which interrupted calls a new call continues.
 //!
-//! Nothing derived from a subject is stored, because it would confirm a guess. A call therefore
+//! Nothing that could confirm a guessed subject is stored. A call therefore
 //! takes over another only if it provably selects everything that the other has left. All other
 //! interrupted calls keep their request open until an operator settles them.
 

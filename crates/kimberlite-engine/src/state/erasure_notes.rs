@@ -67,7 +67,7 @@ pub(crate) enum CallProgress {
 /// One call of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ErasureCall {
-    /// Random, because a restore changes positions.
+    /// Equal for identical calls in one process. It is no position, because a restore changes those.
     pub(crate) id: u64,
     pub(crate) selection: Selection,
     pub(crate) progress: CallProgress,
@@ -197,7 +197,12 @@ impl ErasureNotes {
         let unfinished = &mut request.unfinished;
         unfinished.retain(|other| other.id != call.id && !note.replaced.contains(&other.id));
         // Calls take turns, so the others have ended. A loop of failing retries must not add up.
-        unfinished.dedup_by(|a, b| a.progress == b.progress && a.selection == b.selection);
+        unfinished.dedup_by(|later, kept| {
+            let is_alike = later.progress == kept.progress && later.selection == kept.selection;
+            // Their subjects may differ, so a repeat of one must not finish both.
+            kept.id = kept.id.wrapping_add(is_alike.into());
+            is_alike
+        });
         unfinished.extend((call.progress != CallProgress::Finished).then_some(call));
     }
 }

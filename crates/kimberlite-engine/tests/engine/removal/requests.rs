@@ -192,7 +192,29 @@ fn an_interrupted_call_leaves_the_request_open() {
     assert!(finished_late > 0);
 }
 
-/// The same holds for a call without notes, of which the ledger has only the first batch.
+/// Without a restart, a repeat finishes a call that was abandoned before its first match.
+#[test]
+fn a_repeat_finishes_an_abandoned_call() {
+    let abandon = |seed| {
+        let site = Site::new(seed);
+        site.visit(site.stream("s"), "a");
+        let request = Request::Erase(as_r(of_subject("a")));
+        let mut call = site.start(request, Default::default());
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        while blockers(&site).is_empty() && call.as_mut().poll(&mut context).is_pending() {}
+        drop(call);
+        // This commit follows any that the call has queued.
+        site.stream("later");
+        (blockers(&site) == "interrupted").then_some(site)
+    };
+    let site = (1..200).find_map(abandon).unwrap();
+    site.erase(as_r(of_subject("b"))).unwrap();
+    assert_eq!(blockers(&site), "interrupted, member");
+    assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().erased, 1);
+    assert_eq!(blockers(&site), "member");
+}
+
+/// An operator must settle a call without notes, of which the ledger has only the first batch.
 #[test]
 fn an_interruption_without_notes_needs_a_settlement() {
     let (original, _) = protected();
