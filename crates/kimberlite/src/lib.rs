@@ -43,6 +43,7 @@ mod client;
 mod params;
 #[cfg(feature = "embedded")]
 pub mod testing;
+pub mod typed;
 mod types;
 
 pub use admin::*;

@@ -2,6 +2,8 @@
 
 use kimberlite::{Config, Error};
 
+#[path = "../../../../examples/rust/aggregates.rs"]
+mod aggregates;
 #[path = "../../../../examples/rust/attributes.rs"]
 mod attributes;
 #[path = "../../../../examples/rust/audit_trail.rs"]
@@ -126,4 +128,10 @@ fn consumers_see_each_command_once() {
 #[test]
 fn cluster_example_connects() {
     assert_eq!(cluster::run(&["memory:".into()], "token", ""), Ok(0));
+}
+
+/// The command's result includes its own event.
+#[test]
+fn aggregates_withdraw() {
+    assert_eq!(aggregates::run().unwrap(), 70);
 }

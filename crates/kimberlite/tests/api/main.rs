@@ -10,3 +10,4 @@ mod named_params;
 mod proofs;
 mod released;
 mod removal;
+mod typed;

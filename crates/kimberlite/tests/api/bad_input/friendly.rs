@@ -36,6 +36,7 @@ fn friendly() {
         blocking.with_options(no_time).list_streams()
     });
     super::admin::of_friendly(&mut table);
+    super::typed::of_friendly(&mut table, &blocking);
     super::following::of_friendly(&mut table, (&client, &blocking), stream);
     let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));
     let (code, both) = (ErrorCode::InvalidArgument, ["auth_token", "token_file"]);
@@ -45,7 +46,10 @@ fn friendly() {
     table.refused("blocking::Client::connect_with", "two tokens", code, &both, || {
         blocking::Client::connect_with(config(), ConnectOptions::default().token_file(path))
     });
-    table.finish(&[("Offset", "takes every number; the call checks it")]);
+    table.finish(&[
+        ("Offset", "takes every number; the call checks it"),
+        ("typed::Aggregate::new", "takes every codec and function"),
+    ]);
 }
 
 /// One client in both forms.

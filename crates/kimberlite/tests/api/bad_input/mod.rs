@@ -12,6 +12,7 @@ mod log;
 mod server;
 mod surface;
 mod table;
+mod typed;
 mod wire;
 
 use kimberlite_wire::ErrorCode;

@@ -1,0 +1,188 @@
+//! Converts between events and the variants of an enum.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+
+use kimberlite_client::{Error, Event, NewEvent, system_event_type};
+use serde_core::Serialize;
+use serde_core::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::variants::variants_of;
+
+/// Why an event could not be decoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DecodeReason {
+    /// The codec does not know the event's type, or the event has none.
+    UnknownType,
+    /// The data does not match the type, or an upcaster failed.
+    InvalidData,
+}
+
+/// An event that could not be decoded. It converts to an [`Error`] with INVALID_ARGUMENT, and
+/// omits serde's message, which can contain event data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EventDecodeError {
+    /// Why decoding failed.
+    pub reason: DecodeReason,
+    /// The event's offset.
+    pub offset: u64,
+    /// The event's stored type.
+    pub event_type: Option<String>,
+}
+
+impl fmt::Display for EventDecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let problem = match self.reason {
+            DecodeReason::UnknownType => "the type is unknown. Register or ignore it.",
+            DecodeReason::InvalidData => "its data does not match the type.",
+        };
+        let (offset, name) = (self.offset, self.event_type.as_deref().unwrap_or_default());
+        write!(f, "cannot decode the event of type {name:?} at offset {offset}: {problem}")
+    }
+}
+
+impl std::error::Error for EventDecodeError {}
+
+impl From<EventDecodeError> for Error {
+    fn from(error: EventDecodeError) -> Error {
+        Error::invalid(error.to_string())
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Rule {
+    /// A variant, with its name as a JSON string.
+    Variant(String),
+    Upcast(String, fn(Value) -> Option<Value>),
+    Ignore,
+}
+
+/// Maps event types to the variants of the enum `E`. A variant's serde name is the event type, and
+/// its fields are the event's JSON object.
+#[derive(Clone, Debug)]
+pub struct EventCodec<E> {
+    rules: BTreeMap<String, Rule>,
+    ignore_unknown: bool,
+    events: PhantomData<fn() -> E>,
+}
+
+impl<E: Serialize + DeserializeOwned> EventCodec<E> {
+    /// Registers all variants. Fails unless `E` is an enum in serde's default representation.
+    pub fn new() -> Result<Self, Error> {
+        let variant =
+            |name: &&str| ((*name).to_owned(), Rule::Variant(Value::from(*name).to_string()));
+        let rules: BTreeMap<_, _> = variants_of::<E>().iter().map(variant).collect();
+        if rules.is_empty() {
+            return Err(Error::invalid("events must be an enum without serde's tag or untagged"));
+        }
+        Ok(EventCodec { rules, ignore_unknown: false, events: PhantomData })
+    }
+
+    /// Decodes the type `old` by converting its JSON to that of `new`, which must be a variant or
+    /// already have an upcaster. `convert` returns `None` for invalid data.
+    pub fn upcast(
+        self,
+        old: &str,
+        new: &str,
+        convert: fn(Value) -> Option<Value>,
+    ) -> Result<Self, Error> {
+        if matches!(self.rules.get(new), None | Some(Rule::Ignore)) {
+            return Err(Error::invalid(format!("the upcaster's target {new:?} is not registered")));
+        }
+        self.with_rule(old, Rule::Upcast(new.to_owned(), convert))
+    }
+
+    /// Decodes events of this type to `None`.
+    pub fn ignore(self, event_type: &str) -> Result<Self, Error> {
+        self.with_rule(event_type, Rule::Ignore)
+    }
+
+    /// Decodes events of all unknown types to `None`.
+    pub fn ignore_unknown(self) -> Self {
+        EventCodec { ignore_unknown: true, ..self }
+    }
+
+    fn with_rule(mut self, name: &str, rule: Rule) -> Result<Self, Error> {
+        if name.is_empty() || self.rules.insert(name.to_owned(), rule).is_some() {
+            return Err(Error::invalid(format!("the type {name:?} is empty or registered twice")));
+        }
+        Ok(self)
+    }
+
+    /// Returns the event to append. A value that would not decode is INVALID_ARGUMENT.
+    pub fn encode(&self, value: &E) -> Result<NewEvent, Error> {
+        Ok(self.round_trip(value)?.0)
+    }
+
+    /// Returns the event, and the value that its readers will get.
+    pub(super) fn round_trip(&self, value: &E) -> Result<(NewEvent, E), Error> {
+        let (name, data) =
+            split(value).ok_or_else(|| Error::invalid("the event cannot be serialized as JSON"))?;
+        let decoded = self.parse(&name, data.as_bytes()).ok_or_else(|| {
+            Error::invalid(format!("the event of type {name:?} is not a JSON object that decodes"))
+        })?;
+        Ok((NewEvent::new(data).event_type(name), decoded))
+    }
+
+    /// Returns an event's value, or `None` if it is erased or ignored. `event_type` is that of its
+    /// [`Attributes`](crate::Attributes).
+    pub fn decode(
+        &self,
+        event: Event<'_>,
+        event_type: Option<&str>,
+    ) -> Result<Option<E>, EventDecodeError> {
+        let name = event_type.unwrap_or_default();
+        let decoded = match self.rules.get(name) {
+            Some(Rule::Ignore) => Ok(None),
+            Some(_) => self.parse(name, event.data).map(Some).ok_or(DecodeReason::InvalidData),
+            None if self.ignore_unknown || is_erased(event_type) => Ok(None),
+            None => Err(DecodeReason::UnknownType),
+        };
+        decoded.map_err(|reason| EventDecodeError {
+            reason,
+            offset: event.offset,
+            event_type: event_type.map(str::to_owned),
+        })
+    }
+
+    fn parse(&self, name: &str, data: &[u8]) -> Option<E> {
+        if !data.trim_ascii_start().starts_with(b"{") {
+            return None;
+        }
+        match self.rules.get(name)? {
+            Rule::Variant(tag) => {
+                let tagged: [&[u8]; 5] = [b"{", tag.as_bytes(), b":", data, b"}"];
+                serde_json::from_slice(&tagged.concat()).ok().or_else(|| {
+                    // Serde represents a unit variant by its name alone.
+                    serde_json::from_slice::<IgnoredAny>(data).ok()?;
+                    serde_json::from_str(tag).ok()
+                })
+            }
+            Rule::Upcast(new, convert) => {
+                let converted = convert(serde_json::from_slice(data).ok()?)?;
+                self.parse(new, &serde_json::to_vec(&converted).ok()?)
+            }
+            Rule::Ignore => None,
+        }
+    }
+}
+
+/// Returns the name of a variant and the JSON of its fields.
+fn split(value: &impl Serialize) -> Option<(String, String)> {
+    let json = serde_json::to_string(value).ok()?;
+    if json.starts_with('"') {
+        return Some((serde_json::from_str(&json).ok()?, "{}".to_owned()));
+    }
+    let mut tagged: BTreeMap<String, &RawValue> = serde_json::from_str(&json).ok()?;
+    let (name, data) = tagged.pop_first()?;
+    Some((name, data.get().to_owned()))
+}
+
+pub(super) fn is_erased(event_type: Option<&str>) -> bool {
+    matches!(event_type, Some(system_event_type::ERASED | system_event_type::PLACEHOLDER))
+}

@@ -1,0 +1,10 @@
+//! Events as serde enums, and commands that load a state, decide and append.
+
+mod aggregate;
+mod codec;
+mod snapshot;
+mod variants;
+
+pub use aggregate::Aggregate;
+pub use codec::{DecodeReason, EventCodec, EventDecodeError};
+pub use snapshot::{Snapshot, StateSource, StreamRef};

@@ -1,0 +1,39 @@
+//! kimberlite: typed events and aggregates.
+
+use kimberlite::core::block_on;
+use kimberlite::typed::{Aggregate, EventCodec};
+use kimberlite::{Error, ErrorCode, Event, blocking};
+use serde::{Deserialize, Serialize};
+
+use super::table::Table;
+
+#[derive(Serialize, Deserialize)]
+enum Reading {
+    Measured { value: f64 },
+}
+
+pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
+    let mut row = |function: &str, word: &str, result: Result<(), Error>| {
+        let function = format!("typed::{function}");
+        table.refused(&function, word, ErrorCode::InvalidArgument, &[word], || result);
+    };
+    let codec = || EventCodec::<Reading>::new().expect("an enum");
+    let nan = || Reading::Measured { value: f64::NAN };
+    let event = Event { offset: 3, timestamp_ns: 0, data: b"{" };
+    let decoded = codec().decode(event, Some("Measured")).map_err(Error::from);
+    row("EventCodec::decode", "offset 3", decoded.map(drop));
+    row("EventCodec::encode", "Measured", codec().encode(&nan()).map(drop));
+    row("EventCodec::upcast", "not registered", codec().upcast("a", "a", Some).map(drop));
+    row("EventCodec::ignore", "twice", codec().ignore("Measured").map(drop));
+
+    let count = || Aggregate::new(codec(), || 0, |count: &mut u32, _| *count += 1);
+    let (client, empty) = (blocking.to_async(), ("events", ""));
+    row("Aggregate::max_attempts", "at least 1", count().max_attempts(0).map(drop));
+    row("Aggregate::load", "subject", block_on(count().load(&client, empty)).map(drop));
+    row("Aggregate::load_blocking", "subject", count().load_blocking(blocking, empty).map(drop));
+    let (source, decide) = (("events", "sensor/1"), |_: &u32| Ok::<_, Error>(vec![nan()]));
+    let executed = block_on(count().execute(&client, source, decide));
+    row("Aggregate::execute", "Measured", executed.map(drop));
+    let executed = count().execute_blocking(blocking, source, decide);
+    row("Aggregate::execute_blocking", "Measured", executed.map(drop));
+}
