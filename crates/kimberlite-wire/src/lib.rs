@@ -28,6 +28,7 @@ pub mod sha256;
 pub mod stored_block;
 mod transaction;
 mod value;
+pub mod varint;
 
 pub use attributes::event::{AsEvent, Attributes, NewEvent};
 pub use attributes::origin::Origin;

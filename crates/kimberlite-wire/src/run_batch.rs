@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::events::pick;
 use crate::messages::Place;
 use crate::runs::{RawRun, RunView, checked_parts, half, malformed, place_and_time, seal};
+use crate::varint::{put_varint, take_varint};
 
 /// A batch has this in the header field `texts_len`.
 const BATCH_MARK: u32 = u32::MAX;
@@ -151,27 +152,5 @@ impl std::fmt::Debug for RunBatchWriter {
 impl std::fmt::Debug for RunBatch<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RunBatch").field("end", &self.end).finish_non_exhaustive()
-    }
-}
-
-#[inline]
-fn put_varint(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-#[inline]
-fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let (mut value, mut shift) = (0, 0);
-    loop {
-        let byte = *bytes.split_off_first().filter(|byte| shift < 63 || **byte <= 1)?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-        shift += 7;
     }
 }

@@ -12,8 +12,9 @@
 
 use std::ops::Range;
 
+use kimberlite_wire::varint::{put_varint, take_varint};
+
 use super::bytes::{u32_at, u64_at};
-use super::varint::{put_varint, take_varint};
 
 const POSTINGS_PER_PAGE: usize = 2048;
 const POSTINGS_PER_MARK: usize = 64;

@@ -2,9 +2,9 @@
 //! from one to the next. A location takes about eleven bytes.
 
 use kimberlite_wire::block::{BlockHeader, block_len};
+use kimberlite_wire::varint::{put_varint, take_varint};
 
 use super::footer::BlockKey;
-use super::varint::{put_varint, take_varint};
 
 /// The location of a block, with what a search needs; 40 bytes in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

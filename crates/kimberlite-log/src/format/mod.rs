@@ -19,5 +19,4 @@ pub(crate) mod placement;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;
-pub(crate) mod varint;
 pub(crate) mod vote;

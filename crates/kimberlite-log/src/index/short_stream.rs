@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
+use kimberlite_wire::varint::{put_varint, take_varint};
+
 use crate::format::block_location::{BlockLocation, LocationCoder};
-use crate::format::varint::{put_varint, take_varint};
 
 /// Each lookup decodes a whole list. The footers locate the later blocks of a longer stream.
 pub(super) const MAX_SHORT_BLOCKS: usize = 128;

@@ -12,6 +12,7 @@ use super::origin::Origin;
 use super::value::check_value;
 use crate::contract::{Attribute, ErrorCode, constant, limit};
 use crate::error::Error;
+use crate::varint::put_varint;
 
 const FIELD_HEADER_BYTES: usize = 5;
 const MAX_CODE_BYTES: usize = 3;
@@ -60,12 +61,7 @@ pub(crate) fn write_column<V: AsRef<[u8]>>(
 /// Appends a value after its code.
 #[inline]
 pub(crate) fn put_value(out: &mut Vec<u8>, bytes: &[u8]) {
-    let mut code = 2 * bytes.len();
-    while code >= 0x80 {
-        out.push(code as u8 | 0x80);
-        code >>= 7;
-    }
-    out.push(code as u8);
+    put_varint(2 * bytes.len() as u64, out);
     out.extend_from_slice(bytes);
 }
 

@@ -3,7 +3,7 @@
 //! A column is its length in bytes and a sequence of varints: a zigzag-coded difference, or 0 and
 //! the number of further correct predictions. After its end, all predictions are correct.
 
-use crate::format::varint::{put_varint, take_varint};
+use kimberlite_wire::varint::{put_varint, take_varint};
 
 pub(super) const COLUMNS: usize = 32;
 

@@ -62,6 +62,7 @@ fn wire() {
         ("block::genesis", "hashes every identity"),
         ("codec::DecodeError::new", "takes every text"),
         ("codec::Reader::new", "takes every body; what it takes from it is judged"),
+        ("varint::put_varint", "writes every number"),
         ("codec::put_bytes", "writes every byte string"),
         ("codec::put_nested", "writes what its closure writes"),
         ("frame::FrameHeader::has", "compares every bit"),
@@ -473,6 +474,10 @@ fn codec(table: &mut Table) {
         table.refused("codec::Reader::take", "too large a count", NO_CODE, &["early"], || {
             Reader::new(&[1, 2]).take(count).map(drop)
         });
+    }
+    for mut bytes in [&[][..], &[0x80], &[0xff; 10], &[0x80; 11]] {
+        let number = varint::take_varint(&mut bytes);
+        table.holds("varint::take_varint", "a truncated or overlong number", || number.is_none());
     }
     table.refused("codec::Reader::required", "nothing", NO_CODE, &["its_name", "missing"], || {
         Reader::new(&[]).required::<u32>("its_name")

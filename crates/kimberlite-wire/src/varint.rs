@@ -1,7 +1,8 @@
-//! Numbers that take the fewer bytes the smaller they are.
+//! Variable-length integers (unsigned LEB128), as used in messages and files.
 
 /// Appends a number as a varint: groups of seven bits, the lowest first.
-pub(crate) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
+#[inline]
+pub fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -11,7 +12,7 @@ pub(crate) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
 
 /// Takes a varint off the front; `None` if the bytes do not begin with a valid one.
 #[inline]
-pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
+pub fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
     let (number, rest) = match *bytes {
         [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
         [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
@@ -21,6 +22,7 @@ pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
     Some(number)
 }
 
+#[inline]
 fn take_long_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0u64;
     for shift in (0..64).step_by(7) {
