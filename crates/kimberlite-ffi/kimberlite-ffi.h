@@ -763,6 +763,11 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_INFLIGHT_REQUESTS 4096
 
 /**
+ * Stream names whose ids a client caches. Others need a lookup.
+ */
+#define KMB_LIMIT_CACHED_STREAM_NAMES 131072
+
+/**
  * Arrow's struct ArrowArrayStream. This header defines it unless another one has.
  *
  * Ownership: the caller provides the struct's memory and the library fills it in. Its last owner

@@ -322,6 +322,8 @@ const (
 	LimitAddresses = 64
 	// Concurrent requests per connection; additional requests fail with OVERLOADED.
 	LimitInflightRequests = 4096
+	// Stream names whose ids a client caches. Others need a lookup.
+	LimitCachedStreamNames = 131072
 )
 
 // Config says where a client connects, as whom, and how. Only Addresses must be given: an option

@@ -557,3 +557,6 @@ pub const KMB_LIMIT_ADDRESSES: u64 = 64;
 
 /// Concurrent requests per connection; additional requests fail with OVERLOADED.
 pub const KMB_LIMIT_INFLIGHT_REQUESTS: u64 = 4096;
+
+/// Stream names whose ids a client caches. Others need a lookup.
+pub const KMB_LIMIT_CACHED_STREAM_NAMES: u64 = 131072;

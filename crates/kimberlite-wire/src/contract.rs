@@ -103,6 +103,8 @@ pub mod constant {
     pub const ATTRIBUTES_PROTOCOL_VERSION: u8 = 2;
     /// The first version of the protocol with the operations from `sign_ledger` on.
     pub const LEDGER_PROTOCOL_VERSION: u8 = 3;
+    /// Subscriptions leave one in this many of a server's request slots, rounded up, to other requests.
+    pub const SUBSCRIPTION_RESERVE_DIVISOR: usize = 64;
     /// The first version of the protocol with the operations after `follow_retained`.
     pub const CLOCK_PROTOCOL_VERSION: u8 = 4;
     /// The size of a row batch header in bytes.
@@ -341,6 +343,8 @@ pub mod limit {
     pub const ADDRESSES: u64 = 64;
     /// Concurrent requests per connection; additional requests fail with OVERLOADED.
     pub const INFLIGHT_REQUESTS: u64 = 4096;
+    /// Stream names whose ids a client caches. Others need a lookup.
+    pub const CACHED_STREAM_NAMES: u64 = 131072;
 }
 
 /// A stream's data classification, which controls auditing.

@@ -836,6 +836,8 @@ export const Limit = {
   ADDRESSES: 64,
   /** Concurrent requests per connection; additional requests fail with OVERLOADED. */
   INFLIGHT_REQUESTS: 4096,
+  /** Stream names whose ids a client caches. Others need a lookup. */
+  CACHED_STREAM_NAMES: 131072,
 } as const;
 
 /** The options of a client. */

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kimberlite_engine::Caller;
 use kimberlite_wire::codec::Reader;
+use kimberlite_wire::constant::SUBSCRIPTION_RESERVE_DIVISOR;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
 use kimberlite_wire::{Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, limit};
 
@@ -217,7 +218,10 @@ impl Connection {
         let limits = &self.shared.limits;
         // Subscriptions never end by themselves, so they must leave room for other requests.
         let (usable, note): (fn(usize) -> usize, _) = match operation.is_endless() {
-            true => (|all| (all - all.div_ceil(64)).max(1), ", and no more may be subscriptions"),
+            true => (
+                |all| (all - all.div_ceil(SUBSCRIPTION_RESERVE_DIVISOR)).max(1),
+                ", and no more may be subscriptions",
+            ),
             false => (|all| all, ""),
         };
         let bound = usable(limits.inflight_requests);

@@ -10,9 +10,6 @@ use std::collections::HashMap;
 use crate::contract::limit;
 use crate::messages::{Request, Response};
 
-/// The maximum number of names. Typical ones take about 100 bytes each.
-const CAPACITY: usize = 131_072;
-
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     stream_id: u64,
@@ -77,7 +74,7 @@ impl NameCache {
         if name.len() as u64 > limit::STREAM_NAME_BYTES {
             return;
         }
-        if self.entries.len() >= CAPACITY {
+        if self.entries.len() as u64 >= limit::CACHED_STREAM_NAMES {
             // Evicting an arbitrary eighth needs no bookkeeping on hits, and a scan of more streams
             // than fit still finds most of them.
             let mut index = 0_usize;

@@ -302,6 +302,8 @@ inline constexpr std::uint64_t backup_generations = 16384;
 inline constexpr std::uint64_t addresses = 64;
 /// Concurrent requests per connection; additional requests fail with OVERLOADED.
 inline constexpr std::uint64_t inflight_requests = 4096;
+/// Stream names whose ids a client caches. Others need a lookup.
+inline constexpr std::uint64_t cached_stream_names = 131072;
 
 }  // namespace limits
 

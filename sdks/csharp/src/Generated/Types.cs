@@ -165,6 +165,9 @@ namespace Kimberlite.Client
         /// OVERLOADED.</summary>
         public const int InflightRequests = 4096;
 
+        /// <summary>Stream names whose ids a client caches. Others need a lookup.</summary>
+        public const int CachedStreamNames = 131072;
+
         /// <summary>The port of an address that names none.</summary>
         public const int DefaultPort = 5432;
     }

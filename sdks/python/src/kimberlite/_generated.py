@@ -819,6 +819,9 @@ class Limit:
     INFLIGHT_REQUESTS: Final = 4096
     """Concurrent requests per connection; additional requests fail with OVERLOADED."""
 
+    CACHED_STREAM_NAMES: Final = 131072
+    """Stream names whose ids a client caches. Others need a lookup."""
+
 
 class ClientOptions(TypedDict, total=False):
     """The options of a client."""

@@ -175,6 +175,11 @@ public final class Limits {
     public static final int INFLIGHT_REQUESTS = 4096;
 
     /**
+     * Stream names whose ids a client caches. Others need a lookup.
+     */
+    public static final int CACHED_STREAM_NAMES = 131072;
+
+    /**
      * The port of an address that names none.
      */
     public static final int DEFAULT_PORT = 5432;
