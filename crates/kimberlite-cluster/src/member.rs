@@ -219,6 +219,7 @@ impl Member {
             Request::ReadFiltered(read) => read.stale,
             Request::ReadBackwards(read) => read.stale,
             Request::Read(read) => read.stale,
+            Request::ReadStored(read) => read.stale,
             Request::Query(query) => query.stale,
             _ => false,
         };

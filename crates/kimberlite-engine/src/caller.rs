@@ -21,8 +21,8 @@ pub struct Caller {
     admin_of_all: bool,
     knows_attributes: bool,
     knows_removal: bool,
-    /// Only a caller that states its version gets them, because programs may parse runs themselves.
-    knows_run_batches: bool,
+    /// False unless the caller states its version, because programs may parse responses themselves.
+    speaks_version_4: bool,
     requires_actor: bool,
     allows_removal: bool,
     grants: Option<Grants>,
@@ -41,7 +41,7 @@ impl Caller {
             admin_of_all,
             knows_attributes: true,
             knows_removal: true,
-            knows_run_batches: false,
+            speaks_version_4: false,
             requires_actor: false,
             allows_removal: false,
             grants: None,
@@ -55,8 +55,8 @@ impl Caller {
     pub fn speaking(&self, protocol_version: u16) -> Caller {
         let knows_attributes = protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into();
         let knows_removal = protocol_version >= constant::LEDGER_PROTOCOL_VERSION.into();
-        let knows_run_batches = protocol_version > constant::LEDGER_PROTOCOL_VERSION.into();
-        Caller { knows_attributes, knows_removal, knows_run_batches, ..self.clone() }
+        let speaks_version_4 = protocol_version > constant::LEDGER_PROTOCOL_VERSION.into();
+        Caller { knows_attributes, knows_removal, speaks_version_4, ..self.clone() }
     }
 
     /// Returns a function that replaces error codes which the caller's protocol version lacks.
@@ -144,8 +144,8 @@ impl Caller {
         self.knows_attributes
     }
 
-    pub(crate) fn knows_run_batches(&self) -> bool {
-        self.knows_run_batches
+    pub(crate) fn speaks_version_4(&self) -> bool {
+        self.speaks_version_4
     }
 
     /// The name under which `_audit` records what the caller does.

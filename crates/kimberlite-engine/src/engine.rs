@@ -547,6 +547,9 @@ impl Engine {
             Request::Read(request) => {
                 Box::pin(read::read_events(self.read_paths(), caller.clone(), request, deadline))
             }
+            Request::ReadStored(request) => {
+                Box::pin(read::read_stored(self.read_paths(), caller.clone(), request, deadline))
+            }
             Request::Subscribe(request) => {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }

@@ -1482,6 +1482,8 @@ pub enum Operation {
     DescribePermissions = 43,
     /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
     SettleErasure = 44,
+    /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
+    ReadStored = 45,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1499,7 +1501,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 44] = [
+    pub const ALL: [Operation; 45] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1544,6 +1546,7 @@ impl Operation {
         Operation::ReportBackup,
         Operation::DescribePermissions,
         Operation::SettleErasure,
+        Operation::ReadStored,
     ];
 
     /// The operation with this number, if there is one.
@@ -1593,6 +1596,7 @@ impl Operation {
             42 => Some(Operation::ReportBackup),
             43 => Some(Operation::DescribePermissions),
             44 => Some(Operation::SettleErasure),
+            45 => Some(Operation::ReadStored),
             _ => None,
         }
     }
@@ -1649,6 +1653,7 @@ impl Operation {
             Operation::ReportBackup => "report_backup",
             Operation::DescribePermissions => "describe_permissions",
             Operation::SettleErasure => "settle_erasure",
+            Operation::ReadStored => "read_stored",
         }
     }
 
@@ -1699,6 +1704,7 @@ impl Operation {
             Operation::ReportBackup => Role::Admin,
             Operation::DescribePermissions => Role::Reader,
             Operation::SettleErasure => Role::Admin,
+            Operation::ReadStored => Role::Reader,
         }
     }
 
@@ -1749,6 +1755,7 @@ impl Operation {
             Operation::ReportBackup => SentTwice::Same,
             Operation::DescribePermissions => SentTwice::Read,
             Operation::SettleErasure => SentTwice::Same,
+            Operation::ReadStored => SentTwice::Read,
         }
     }
 }

@@ -3506,6 +3506,76 @@ impl SettleErasureResponse {
     }
 }
 
+/// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadStoredRequest {
+    /// The stream.
+    pub stream_id: u64,
+    /// The first offset to read; at most the stream's next offset.
+    pub from_offset: u64,
+    /// The maximum number of events; at least 1.
+    pub max_events: u64,
+    /// The approximate maximum size; 0 for the limit. The first event may exceed it.
+    pub max_bytes: u64,
+    /// The response reflects at least this position.
+    pub min_position: u64,
+    /// Allows any member to respond, possibly with stale data.
+    pub stale: bool,
+}
+
+impl ReadStoredRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.from_offset.put(out);
+        self.max_events.put(out);
+        self.max_bytes.put(out);
+        self.min_position.put(out);
+        self.stale.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadStoredRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadStoredRequest {
+            stream_id: reader.field("stream_id")?,
+            from_offset: reader.field("from_offset")?,
+            max_events: reader.field("max_events")?,
+            max_bytes: reader.field("max_bytes")?,
+            min_position: reader.field("min_position")?,
+            stale: reader.field("stale")?,
+        })
+    }
+}
+
+/// The answer to [`ReadStoredRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadStoredResponse {
+    /// The stream's next offset when it was read.
+    pub next_offset: u64,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl ReadStoredResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadStoredResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadStoredResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -3597,6 +3667,8 @@ pub enum Request {
     DescribePermissions(DescribePermissionsRequest),
     /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
     SettleErasure(SettleErasureRequest),
+    /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
+    ReadStored(ReadStoredRequest),
 }
 
 impl Request {
@@ -3647,6 +3719,7 @@ impl Request {
             Request::ReportBackup(_) => Operation::ReportBackup,
             Request::DescribePermissions(_) => Operation::DescribePermissions,
             Request::SettleErasure(_) => Operation::SettleErasure,
+            Request::ReadStored(_) => Operation::ReadStored,
         }
     }
 
@@ -3697,6 +3770,7 @@ impl Request {
             Request::ReportBackup(body) => body.encode(out),
             Request::DescribePermissions(body) => body.encode(out),
             Request::SettleErasure(body) => body.encode(out),
+            Request::ReadStored(body) => body.encode(out),
         }
     }
 
@@ -3751,6 +3825,7 @@ impl Request {
                 Request::DescribePermissions(DescribePermissionsRequest::decode(body)?)
             }
             Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::decode(body)?),
+            Operation::ReadStored => Request::ReadStored(ReadStoredRequest::decode(body)?),
         })
     }
 }
@@ -3846,6 +3921,8 @@ pub enum Response {
     DescribePermissions(DescribePermissionsResponse),
     /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
     SettleErasure(SettleErasureResponse),
+    /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
+    ReadStored(ReadStoredResponse),
 }
 
 impl Response {
@@ -3896,6 +3973,7 @@ impl Response {
             Response::ReportBackup(_) => Operation::ReportBackup,
             Response::DescribePermissions(_) => Operation::DescribePermissions,
             Response::SettleErasure(_) => Operation::SettleErasure,
+            Response::ReadStored(_) => Operation::ReadStored,
         }
     }
 
@@ -3946,6 +4024,7 @@ impl Response {
             Response::ReportBackup(body) => body.encode(out),
             Response::DescribePermissions(body) => body.encode(out),
             Response::SettleErasure(body) => body.encode(out),
+            Response::ReadStored(body) => body.encode(out),
         }
     }
 
@@ -4010,6 +4089,7 @@ impl Response {
             Operation::SettleErasure => {
                 Response::SettleErasure(SettleErasureResponse::decode(body)?)
             }
+            Operation::ReadStored => Response::ReadStored(ReadStoredResponse::decode(body)?),
         })
     }
 }

@@ -11,7 +11,10 @@ impl Operation {
 
     /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
     pub const fn returns_blocks(self) -> bool {
-        matches!(self, Operation::Read | Operation::Prove | Operation::ReadLedger)
+        matches!(
+            self,
+            Operation::Read | Operation::ReadStored | Operation::Prove | Operation::ReadLedger
+        )
     }
 
     /// Whether its response goes on until it is cancelled.

@@ -231,7 +231,7 @@ impl Page {
     ) -> Result<Page, Error> {
         let tenant_id = backend.tenant_id();
         let requested = RequestedEvents { tenant_id, stream, from_offset, max_events };
-        let answer = requested.fetch(backend, max_bytes, options).await?;
+        let answer = requested.fetch(backend, max_bytes, false, options).await?;
         let requested = RequestedEvents { stream: backend.reached(stream), ..requested };
         let mut builder = PageBuilder::new(&requested, max_bytes);
         let (end_offset, position) = requested.check(&answer, &mut |block| builder.add(block))?;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::session::Answer;
-use kimberlite_wire::{Error, ErrorCode, ReadRequest, Request, Response, limit};
+use kimberlite_wire::{Error, ErrorCode, ReadRequest, ReadStoredRequest, Request, Response, limit};
 
 use super::block_assembler::{BlockAssembler, check_stream};
 use crate::backend::Backend;
@@ -20,11 +20,13 @@ pub(super) struct RequestedEvents {
 }
 
 impl RequestedEvents {
-    /// Requests them from the database. `max_bytes` 0 stands for the limit.
+    /// Requests them from the database. `max_bytes` 0 stands for the limit. `from_disk` bypasses
+    /// the server's block cache.
     pub(super) async fn fetch(
         &self,
         backend: &Backend,
         max_bytes: u64,
+        mut from_disk: bool,
         options: &CallOptions,
     ) -> Result<Answer, Error> {
         let RequestedEvents { stream, from_offset, max_events, .. } = *self;
@@ -34,15 +36,32 @@ impl RequestedEvents {
         // The client would discard everything beyond this.
         let bound = backend.options().max_response_bytes.min(limit::READ_BYTES);
         let max_bytes = if max_bytes == 0 { bound } else { max_bytes.min(bound) };
-        let request = Request::Read(ReadRequest {
-            stream_id: stream.0,
-            from_offset,
-            max_events,
-            max_bytes,
-            min_position: options.min_position,
-            stale: options.stale,
-        });
-        backend.call(request, Bytes::new(), options, None).await
+        let (stream_id, min_position, stale) = (stream.0, options.min_position, options.stale);
+        loop {
+            let request = match from_disk {
+                true => Request::ReadStored(ReadStoredRequest {
+                    stream_id,
+                    from_offset,
+                    max_events,
+                    max_bytes,
+                    min_position,
+                    stale,
+                }),
+                false => Request::Read(ReadRequest {
+                    stream_id,
+                    from_offset,
+                    max_events,
+                    max_bytes,
+                    min_position,
+                    stale,
+                }),
+            };
+            match backend.call(request, Bytes::new(), options, None).await {
+                // A server without `read_stored` has no block cache either.
+                Err(e) if from_disk && e.code == ErrorCode::VersionMismatch => from_disk = false,
+                result => return result,
+            }
+        }
     }
 
     /// Calls `visit` with each block of the response. Returns the stream's next offset and the
@@ -55,6 +74,7 @@ impl RequestedEvents {
     ) -> Result<(u64, u64), Error> {
         let (end_offset, position) = match &answer.body {
             Response::Read(body) => (body.next_offset, body.position),
+            Response::ReadStored(body) => (body.next_offset, body.position),
             other => return Err(unexpected_response(other)),
         };
         let mut reader = BlockAssembler::default();

@@ -40,6 +40,7 @@ impl Attempt {
             Request::SetPolicy(request) => (request.stream_id, 0),
             Request::PlaceHold(request) => (request.stream_id, 0),
             Request::Read(request) => (request.stream_id, 0),
+            Request::ReadStored(request) => (request.stream_id, 0),
             Request::ReadBackwards(request) => (request.stream_id, 0),
             Request::ReadFiltered(request) => (request.stream_id, 0),
             Request::Subscribe(request) => (request.stream_id, 0),

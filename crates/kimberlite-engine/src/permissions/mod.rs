@@ -44,7 +44,7 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
         || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
         || matches!(operation, Operation::Prove | Operation::FollowRetained | Operation::Erase)
         || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader)
-        || operation == Operation::SettleErasure;
+        || matches!(operation, Operation::SettleErasure | Operation::ReadStored);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
     }

@@ -16,8 +16,8 @@ pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(
     let (is_allowed, needed) = match operation {
         Hello | ListStreams | StreamInfo | CreateStream | OpenProducer | Append | AppendIf
         | Transact | DescribePermissions => return Ok(()),
-        Read | ReadFiltered | ReadBackwards | Subscribe | Follow | FollowRetained | Query
-        | Verify | Prove | ClaimReader | CommitReader | CheckReader | CheckHistory
+        Read | ReadStored | ReadFiltered | ReadBackwards | Subscribe | Follow | FollowRetained
+        | Query | Verify | Prove | ClaimReader | CommitReader | CheckReader | CheckHistory
         | ListReaders | DeleteReader => (grants.read_anything(), "a read grant"),
         // The ledger has records of all streams.
         SignLedger | ReadLedger => {

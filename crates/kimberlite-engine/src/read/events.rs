@@ -1,4 +1,4 @@
-//! The operation `read`: events of a stream by offset.
+//! The operations `read` and `read_stored`: events of a stream by offset.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,7 +6,8 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    DataClass, Error, ErrorCode, Operation, ReadRequest, ReadResponse, Response, limit,
+    DataClass, Error, ErrorCode, Operation, ReadRequest, ReadResponse, ReadStoredRequest,
+    ReadStoredResponse, Response, limit,
 };
 
 use super::block_cursor::BlockCursor;
@@ -33,13 +34,36 @@ pub(crate) struct ReadRange {
     block_bytes: u64,
 }
 
-pub(crate) async fn read_events(
+pub(crate) fn read_events(
+    paths: (Arc<ReadPath>, Arc<LogReads>),
+    caller: Arc<Caller>,
+    request: ReadRequest,
+    deadline: Deadline,
+) -> impl Future<Output = OperationResult> {
+    read(paths, caller, Operation::Read, request, deadline)
+}
+
+pub(crate) fn read_stored(
+    paths: (Arc<ReadPath>, Arc<LogReads>),
+    caller: Arc<Caller>,
+    request: ReadStoredRequest,
+    deadline: Deadline,
+) -> impl Future<Output = OperationResult> {
+    let ReadStoredRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale } =
+        request;
+    let request =
+        ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
+    read(paths, caller, Operation::ReadStored, request, deadline)
+}
+
+async fn read(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
+    operation: Operation,
     request: ReadRequest,
     mut deadline: Deadline,
 ) -> OperationResult {
-    reads.check(&caller, Operation::Read)?;
+    reads.check(&caller, operation)?;
     reads.wait_for_position(request.min_position, &mut deadline).await?;
     if request.max_events == 0 {
         return Err(Error::invalid("max_events is 0; ask for at least 1"));
@@ -63,10 +87,14 @@ pub(crate) async fn read_events(
         let ticket = deadline.bound("the audit record of a read", ticket).await?;
         ticket.add(range.first_offset, range.end_offset);
     }
-    let body = Response::Read(ReadResponse { next_offset: range.next_offset, position });
-    // Clients that verify a chain ask for exactly the events that exist, and must get the files'.
-    let is_open_ended = request.max_events > range.next_offset - request.from_offset;
-    let loader = if is_open_ended { &reads.cached_loader } else { &reads.loader };
+    let next_offset = range.next_offset;
+    let body = match operation {
+        Operation::Read => Response::Read(ReadResponse { next_offset, position }),
+        _ => Response::ReadStored(ReadStoredResponse { next_offset, position }),
+    };
+    // Older clients verify chains with `read`.
+    let may_cache = operation == Operation::Read && caller.speaks_version_4();
+    let loader = if may_cache { &reads.cached_loader } else { &reads.loader };
     let cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
     let (end, applied) = (range.end_offset, reads.applied.clone());
     let payload = ReadPayload { cursor, end, applied, has_sent: false };

@@ -181,7 +181,8 @@ fn excerpts_notice_damage_and_erasure() {
 fn the_block_cache_serves_only_reads() {
     let folder = tempfile::tempdir().unwrap();
     let client = root(&ledger::signing(counted(folder.path(), 64 << 20)));
-    let client = Client { caller: Arc::new(client.caller.allowing_removal(true)), ..client };
+    let caller = client.caller.allowing_removal(true).speaking(PROTOCOL_VERSION);
+    let client = Client { caller: Arc::new(caller), ..client };
     client.engine.enable_removal();
     client.engine.set_block_cache_bytes(110_000);
     let (stream, filler) = (client.stream("account"), client.stream("filler"));
@@ -207,8 +208,13 @@ fn the_block_cache_serves_only_reads() {
     let stream = client.stream("account");
     append(&client, stream, &[NewEvent::new("<event>").subject("s")]);
     damage(&disk, "<event>");
-    assert_eq!(client.data(stream), [b"<event>"]);
+    let [old, client] = [3, PROTOCOL_VERSION]
+        .map(|version| Client { caller: client.caller.speaking(version).into(), ..client.clone() });
+    let request = ReadRequest { stream_id: stream, max_events: 1, ..Default::default() };
+    assert_eq!(client.read(request.clone()).unwrap().1.len(), 1);
     assert!(!client.verify(stream).is_ok_and(|verified| verified.valid));
-    let exact = ReadRequest { stream_id: stream, max_events: 1, ..Default::default() };
-    assert_eq!(code(client.read(exact)), ErrorCode::Corruption);
+    assert_eq!(code(old.read(ReadRequest { max_events: 9, ..request })), ErrorCode::Corruption);
+    let stored = ReadStoredRequest { stream_id: stream, max_events: 9, ..Default::default() };
+    let payload = client.call(Request::ReadStored(stored)).unwrap().payload.unwrap();
+    assert_eq!(code(drain(payload, 1 << 18)), ErrorCode::Corruption);
 }

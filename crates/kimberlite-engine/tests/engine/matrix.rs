@@ -28,10 +28,11 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 37] = [
+const OPERATIONS: [(Operation, Role); 38] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
+    (Operation::ReadStored, Role::Reader),
     (Operation::Subscribe, Role::Reader),
     (Operation::Query, Role::Reader),
     (Operation::Verify, Role::Reader),
@@ -142,6 +143,11 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             expected_offset: ANY,
             count: 1,
             payload_crc: events(["x"]).crc(),
+            ..Default::default()
+        }),
+        Operation::ReadStored => Request::ReadStored(ReadStoredRequest {
+            stream_id,
+            max_events: 1,
             ..Default::default()
         }),
         Operation::Read => {
@@ -299,7 +305,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
             StreamNotFound
         }
         Prove | ReadLedger if target == Target::Audit => PermissionDenied,
-        Prove | CheckHistory if target != Target::Own => StreamNotFound,
+        Prove | CheckHistory | ReadStored if target != Target::Own => StreamNotFound,
         // Nobody has claimed it.
         CommitReader => ReaderTaken,
         Query if target == Target::Others => QuerySyntax,
@@ -452,7 +458,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let reads = matches!(
                         operation,
                         Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify
-                    ) || matches!(operation, Prove | FollowRetained);
+                    ) || matches!(operation, Prove | FollowRetained | ReadStored);
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);
                     let case = format!("{operation:?} {target:?} {role:?} {class:?}");

@@ -25,6 +25,9 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
         (Request::Read(request), Response::Read(body)) => {
             check_end("read", request.from_offset, body.next_offset)
         }
+        (Request::ReadStored(request), Response::ReadStored(body)) => {
+            check_end("read_stored", request.from_offset, body.next_offset)
+        }
         (Request::Subscribe(request), Response::Subscribe(body)) => {
             check_end("subscribe", request.from_offset, body.next_offset)
         }
@@ -58,9 +61,9 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 
 /// Whether the response to an operation may have a payload.
 pub(super) const fn has_payload(operation: Operation) -> bool {
-    use Operation::{Query, Read, ReadBackwards, ReadFiltered, ReadLog};
-    matches!(operation, Read | ReadFiltered | ReadBackwards | Query | ReadLog)
-        || matches!(operation, Operation::Prove | Operation::ReadLedger | Operation::CopyLog)
+    use Operation::{CopyLog, Query, ReadBackwards, ReadFiltered, ReadLog};
+    matches!(operation, ReadFiltered | ReadBackwards | Query | ReadLog | CopyLog)
+        || operation.returns_blocks()
         || operation.is_endless()
 }
 

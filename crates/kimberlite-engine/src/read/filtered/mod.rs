@@ -115,7 +115,7 @@ pub(crate) fn follow(
     (merge.skips_expired, merge.subscriber) = (skips_expired, Some(subscriber));
     let mut writer =
         RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
-    writer.may_batch = caller.knows_run_batches();
+    writer.may_batch = caller.speaks_version_4();
     let body = match skips_expired {
         true => Response::FollowRetained(FollowRetainedResponse { next_offset, position }),
         false => Response::Follow(FollowResponse { next_offset, position }),

@@ -134,6 +134,8 @@ fn messages(table: &mut Table) {
         ReleaseHoldResponse: [1; 7], "position";
         SetPolicyRequest: [1; 7], "stream_id";
         SetPolicyResponse: [1; 7], "streams";
+        ReadStoredRequest: [1; 7], "stream_id";
+        ReadStoredResponse: [1; 7], "next_offset";
         CheckHistoryRequest: [1; 7], "place";
         CheckHistoryResponse: [1; 7], "timestamp_ns";
         CheckReaderRequest: [1; 7], "name";
