@@ -307,7 +307,7 @@ pub struct Place {
     pub position: u64,
     /// A stream within that position; 0 precedes all streams.
     pub stream_id: u64,
-    /// An offset of that stream.
+    /// An offset of that stream. With stream id 0, it is 0 or a check value that reveals a rollback.
     pub offset: u64,
 }
 
@@ -3310,6 +3310,8 @@ pub struct CheckHistoryRequest {
     pub place: Place,
     /// The commit time that the client has seen; 0 accepts any.
     pub timestamp_ns: u64,
+    /// Unless 0, a commit time that must occur in the log or, with position 0, in the place's stream.
+    pub last_timestamp_ns: u64,
 }
 
 impl CheckHistoryRequest {
@@ -3317,6 +3319,7 @@ impl CheckHistoryRequest {
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.place.put(out);
         self.timestamp_ns.put(out);
+        self.last_timestamp_ns.put(out);
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
@@ -3326,6 +3329,7 @@ impl CheckHistoryRequest {
         Ok(CheckHistoryRequest {
             place: reader.field("place")?,
             timestamp_ns: reader.field("timestamp_ns")?,
+            last_timestamp_ns: reader.field("last_timestamp_ns")?,
         })
     }
 }
@@ -3335,19 +3339,25 @@ impl CheckHistoryRequest {
 pub struct CheckHistoryResponse {
     /// The commit time; 0 if there is no such event or entry.
     pub timestamp_ns: u64,
+    /// The place after everything that was committed at last_timestamp_ns.
+    pub after_last: Place,
 }
 
 impl CheckHistoryResponse {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.timestamp_ns.put(out);
+        self.after_last.put(out);
     }
 
     /// Reads a body. Every field of the first version must be there; bytes
     /// that a newer peer added are passed over.
     pub fn decode(body: &[u8]) -> Result<CheckHistoryResponse, DecodeError> {
         let reader = &mut Reader::new(body);
-        Ok(CheckHistoryResponse { timestamp_ns: reader.required("timestamp_ns")? })
+        Ok(CheckHistoryResponse {
+            timestamp_ns: reader.required("timestamp_ns")?,
+            after_last: reader.required("after_last")?,
+        })
     }
 }
 

@@ -4,7 +4,9 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::FROM_NOW;
-use kimberlite_wire::{CheckHistoryRequest, Error, ErrorCode, Place, Request, Response};
+use kimberlite_wire::{
+    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, Place, Request, Response,
+};
 
 use crate::backend::Backend;
 use crate::config::CallOptions;
@@ -34,6 +36,12 @@ impl SeenHistory {
             let mut evidence = lock(&self.0);
             (evidence.place, evidence.timestamp_ns) = (place, timestamp_ns);
         }
+    }
+
+    /// The place as the application gets it, so that a later subscription can check it.
+    pub(super) fn with_check_value(&self, place: Place) -> Place {
+        let evidence = *lock(&self.0);
+        place.with_check_value(if evidence.place == place { evidence.timestamp_ns } else { 0 })
     }
 
     /// Checks a response that has just begun at `from`. A check before the request would miss a
@@ -105,12 +113,22 @@ async fn compare(
     timestamp_ns: u64,
     options: &CallOptions,
 ) -> Result<u64, Error> {
-    let request = Request::CheckHistory(CheckHistoryRequest { place, timestamp_ns });
-    match backend.call(request, Bytes::new(), options, None).await.map(|answer| answer.body) {
-        Ok(Response::CheckHistory(body)) => Ok(body.timestamp_ns),
-        Ok(other) => Err(unexpected_response(&other)),
+    let request = CheckHistoryRequest { place, timestamp_ns, last_timestamp_ns: 0 };
+    match check_history(backend, request, options).await {
+        Ok(body) => Ok(body.timestamp_ns),
         // The server predates the operation, or has lost a segment that is no longer needed here.
         Err(e) if matches!(e.code, ErrorCode::VersionMismatch | ErrorCode::Corruption) => Ok(0),
         Err(e) => Err(e),
+    }
+}
+
+pub(super) async fn check_history(
+    backend: &Backend,
+    request: CheckHistoryRequest,
+    options: &CallOptions,
+) -> Result<CheckHistoryResponse, Error> {
+    match backend.call(Request::CheckHistory(request), Bytes::new(), options, None).await?.body {
+        Response::CheckHistory(body) => Ok(body),
+        other => Err(unexpected_response(&other)),
     }
 }

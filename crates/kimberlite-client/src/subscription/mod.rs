@@ -7,11 +7,11 @@ mod history;
 pub(crate) mod lease;
 pub(crate) mod options;
 mod receiver;
+mod saved_start;
 pub(crate) mod shared;
 
 use std::fmt;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use kimberlite_wire::{Error, Place, SubscriptionState};
@@ -20,13 +20,14 @@ use self::feed::{BlockFeed, Feed, RunFeed};
 use self::lease::{LeaseGuard, Leases, PendingCommit};
 use self::options::SubscribeOptions;
 use self::receiver::SubscriptionReceiver;
-use self::shared::{Delivery, SharedSubscription, Waiter};
+use self::shared::{Delivery, PageSource, SharedSubscription, Waiter};
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::process;
 use crate::read::page::Page;
 use crate::types::StreamId;
-use crate::wait::timer::Timer;
+use crate::wait::background::now_ms;
+use crate::wait::timeout::within;
 
 /// The events of a stream, or of all that are followed: those that are there, then each as it is
 /// committed. After a lost connection it resumes at its place: nothing is skipped or repeated. It
@@ -44,7 +45,8 @@ impl Subscription {
         call: &CallOptions,
     ) -> Result<Subscription, Error> {
         options.check()?;
-        let SubscribeOptions { stream, mut from, filter, name, skip_expired } = options;
+        let started_ms = now_ms();
+        let SubscribeOptions { stream, mut from, filter, name, skip_expired, .. } = options.clone();
         let is_plain = stream.is_some() && filter.is_none();
         let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
         let mut guard = None;
@@ -54,6 +56,7 @@ impl Subscription {
             leases.add(&held.lease);
             (guard, from) = (Some(held), place);
         }
+        let from = from.without_check_value();
         let feed: Box<dyn Feed> = match is_plain {
             true => Box::new(BlockFeed::new(stream, from.offset, skip_expired)),
             false => Box::new(RunFeed::new(stream.0, from, filter, skip_expired)),
@@ -61,6 +64,7 @@ impl Subscription {
         let lease = guard.as_ref().map(|guard| Arc::downgrade(&guard.lease));
         let mut receiver = SubscriptionReceiver::new(Arc::clone(backend), feed, guard, *call);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
+        saved_start::check(backend, options, receiver.place(), (call, started_ms)).await?;
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone(), lease));
         Ok(Subscription { stream, shared })
     }
@@ -77,7 +81,8 @@ impl Subscription {
     }
 
     /// The place after the last returned page, from which a later `follow` can continue. While a
-    /// call waits for a page, it moves past events that do not pass.
+    /// call waits for a page, it moves past events that do not pass. Save all three numbers: with
+    /// stream id 0, the offset is a check value with which `follow` detects a rollback.
     pub fn place(&self) -> Place {
         self.shared.progress().place
     }
@@ -96,6 +101,7 @@ impl Subscription {
         let Some(lease) = &self.shared.lease else {
             return Err(Error::invalid("only a named reader can commit; open one with reader"));
         };
+        let place = place.without_check_value();
         let commit = {
             let state = self.shared.progress();
             if place > state.place {
@@ -171,18 +177,4 @@ impl fmt::Debug for Subscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription").field("stream", &self.stream).finish_non_exhaustive()
     }
-}
-
-/// The result of `poll`, or `None` if the timeout expires first.
-async fn within<T>(
-    timeout: Option<Duration>,
-    mut poll: impl FnMut(&Context<'_>) -> Poll<T>,
-) -> Result<Option<T>, Error> {
-    let mut timer = timeout.map(Timer::after);
-    std::future::poll_fn(|context| match (poll(context), &mut timer) {
-        (Poll::Ready(value), _) => Poll::Ready(Ok(Some(value))),
-        (Poll::Pending, Some(timer)) => timer.poll(context).map_ok(|()| None),
-        (Poll::Pending, None) => Poll::Pending,
-    })
-    .await
 }

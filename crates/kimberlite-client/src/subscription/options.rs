@@ -12,6 +12,7 @@ pub struct SubscribeOptions {
     pub(super) filter: Option<EventFilter>,
     pub(super) name: Option<String>,
     pub(super) skip_expired: bool,
+    pub(super) last_timestamp_ns: u64,
 }
 
 impl SubscribeOptions {
@@ -30,12 +31,18 @@ impl SubscribeOptions {
             filter: None,
             name: None,
             skip_expired: false,
+            last_timestamp_ns: 0,
         }
     }
 
     /// A named reader, which resumes after its last commit. A new one starts at `from_position`.
     pub fn reader(name: impl Into<String>, from_position: u64) -> SubscribeOptions {
-        SubscribeOptions { name: Some(name.into()), ..SubscribeOptions::all_streams(from_position) }
+        SubscribeOptions::all_streams(from_position).name(name)
+    }
+
+    /// Makes a subscription to all streams a named reader. It must not start within a position.
+    pub fn name(self, name: impl Into<String>) -> SubscribeOptions {
+        SubscribeOptions { name: Some(name.into()), ..self }
     }
 
     /// Delivers only the events that match a filter.
@@ -48,7 +55,21 @@ impl SubscribeOptions {
         SubscribeOptions { skip_expired, ..self }
     }
 
+    /// The commit time of the last event that the application processed; 0 for none. Subscribing
+    /// fails with OFFSET_OUT_OF_RANGE if the database has lost that event, or if the start would
+    /// skip a later one, and with VERSION_MISMATCH if the server is too old to tell.
+    pub fn last_timestamp_ns(self, last_timestamp_ns: u64) -> SubscribeOptions {
+        SubscribeOptions { last_timestamp_ns, ..self }
+    }
+
     pub(super) fn check(&self) -> Result<(), Error> {
+        let is_position = self.stream.is_none()
+            && self.from.without_check_value() == Place::before(self.from.position);
+        if self.name.is_some() && !is_position {
+            return Err(Error::invalid(
+                "a named reader starts at a position, not at a place within it",
+            ));
+        }
         let Some(filter) = &self.filter else { return Ok(()) };
         filter.check(self.stream.is_some())?;
         // In the request, 0 would select all streams.

@@ -16,5 +16,6 @@ pub(crate) mod lending;
 pub(crate) mod poller;
 #[cfg(feature = "embedded")]
 pub(crate) mod spawn_blocking;
+pub(crate) mod timeout;
 #[cfg_attr(target_family = "wasm", path = "../host/timer.rs")]
 pub(crate) mod timer;

@@ -272,6 +272,19 @@ fn local_verification_trusts_no_server() {
     assert!(found.valid && found.count == 3);
 }
 
+/// An old server cannot check a saved commit time, which must not look like a successful check.
+#[test]
+fn an_old_server_cannot_check_the_last_timestamp() {
+    let client =
+        client_of(|_| (flag::MORE, reply(&Response::Subscribe(Default::default())).1, Vec::new()));
+    let options = kimberlite_client::SubscribeOptions::stream(STREAM, 0u64).last_timestamp_ns(1);
+    let error = client.subscribe_with(options, &NONE).unwrap_err();
+    assert!(
+        error.code == ErrorCode::VersionMismatch && error.detail.contains("last_timestamp_ns"),
+        "{error}"
+    );
+}
+
 fn blocks_from(from_offset: u64, end: u64) -> Vec<u8> {
     let (all, _) = blocks(1, 1, 0..end);
     let (before, _) = blocks(1, 1, 0..from_offset.min(end));

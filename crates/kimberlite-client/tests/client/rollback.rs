@@ -5,7 +5,8 @@ use std::path::Path;
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::constant::FROM_NOW;
 use kimberlite_client::{
-    Config, ErrorCode, EventFilter, ExpectedOffset, StreamId, SubscribeOptions, SubscriptionState,
+    Config, ErrorCode, EventBatch, EventFilter, ExpectedOffset, NewEvent, Place, StreamId,
+    SubscribeOptions, SubscriptionState,
 };
 use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{TIMEOUT, wait_until};
@@ -17,6 +18,12 @@ fn server_in(directory: &Path) -> Server {
     let data_dir = directory.into();
     Server::start(ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) })
         .unwrap()
+}
+
+fn copy_directory(from: &Path, to: &Path) {
+    for file in from.read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
 }
 
 fn append(server: &Server, s: StreamId, numbers: std::ops::Range<u64>) {
@@ -63,9 +70,7 @@ fn every_subscription_detects_a_rollback() {
     );
     subscriptions.iter().for_each(|subscription| catch_up(subscription, 0, 1));
     server.shutdown(TIMEOUT).unwrap();
-    for file in data.path().read_dir().unwrap().map(Result::unwrap) {
-        std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
-    }
+    copy_directory(data.path(), copy.path());
 
     let server = server_in(data.path());
     proxy.retarget(server.local_addr());
@@ -96,9 +101,7 @@ fn every_subscription_detects_a_rollback() {
 fn an_empty_stream_is_not_mistaken_for_another() {
     let (data, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     server_in(data.path()).shutdown(TIMEOUT).unwrap();
-    for file in data.path().read_dir().unwrap().map(Result::unwrap) {
-        std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
-    }
+    copy_directory(data.path(), copy.path());
     let server = server_in(data.path());
     let proxy = Proxy::start(server.local_addr());
     let client = Client::connect(Config::new([proxy.address()]).token(TOKEN)).unwrap();
@@ -114,5 +117,92 @@ fn an_empty_stream_is_not_mistaken_for_another() {
     proxy.retarget(server.local_addr());
     for subscription in subscriptions {
         assert_eq!(subscription.next(Some(TIMEOUT)).unwrap_err().code, ErrorCode::OffsetOutOfRange);
+    }
+}
+
+/// Appends one event, and returns the place after it and its commit time.
+fn append_typed(client: &Client, s: StreamId, event_type: &str) -> (Place, u64) {
+    let batch = EventBatch::from_events([NewEvent::new("x").event_type(event_type)]).unwrap();
+    let done = client.append(s, ExpectedOffset::Any, batch, &NONE).unwrap();
+    (
+        Place { position: done.position, stream_id: s.0, offset: done.first_offset + 1 },
+        done.timestamp_ns,
+    )
+}
+
+/// Saved starts work after a restart. In a copy that has regrown to the same numbers, exactly those
+/// fail that have seen a lost event or would skip a new one.
+#[test]
+fn a_new_subscription_detects_a_rollback() {
+    let (data, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let server = server_in(data.path());
+    let client = connect(&server);
+    let s = stream(&client, "s");
+    let caught_up = |client: &Client, from: u64| {
+        let subscription = client.follow(from, EventFilter::default(), &NONE).unwrap();
+        catch_up(&subscription, 0, u64::MAX);
+        SubscribeOptions::all_streams(subscription.place())
+    };
+    let (kept, kept_ns) = append_typed(&client, s, "kept");
+    let early = caught_up(&client, 0);
+    server.shutdown(TIMEOUT).unwrap();
+    copy_directory(data.path(), copy.path());
+
+    let server = server_in(data.path());
+    let client = connect(&server);
+    let (lost, lost_ns) = append_typed(&client, s, "lost");
+    let late = caught_up(&client, 0);
+    let mut cases =
+        vec![(early, true), (late.clone(), false), (caught_up(&client, FROM_NOW), false)];
+    server.shutdown(TIMEOUT).unwrap();
+    let starts = |place: Place| {
+        [
+            SubscribeOptions::stream(s, place.offset),
+            SubscribeOptions::stream(s, place.offset).filter(EventFilter::default()),
+            SubscribeOptions::all_streams(place),
+            SubscribeOptions::all_streams(place.position + 1),
+        ]
+    };
+    for start in starts(kept).into_iter().chain([SubscribeOptions::reader("r", 0)]) {
+        cases.push((start.clone().last_timestamp_ns(kept_ns), true));
+        cases.push((start.last_timestamp_ns(lost_ns), false));
+    }
+    for start in starts(lost).into_iter().chain([late.clone()]) {
+        cases.push((start.clone().last_timestamp_ns(lost_ns), false));
+        let (start, filter) =
+            (start.last_timestamp_ns(kept_ns), EventFilter::default().event_type("kept"));
+        cases.push((start.clone().filter(filter.clone()), true));
+        cases.push((start.filter(filter.event_type("new")), false));
+    }
+    cases.push((late.name("late"), false));
+
+    for (directory, is_original) in [(data.path(), true), (copy.path(), false)] {
+        let server = server_in(directory);
+        let client = connect(&server);
+        assert_eq!(append_typed(&client, s, "new").0 == lost, !is_original);
+        append_typed(&client, s, "kept");
+        for (options, survives) in &cases {
+            let error = client.subscribe_with(options.clone(), &NONE).err();
+            assert_eq!(error.is_none(), is_original || *survives, "{options:?}: {error:?}");
+            assert!(error.is_none_or(
+                |e| e.code == ErrorCode::OffsetOutOfRange && e.detail.contains("restored")
+            ));
+        }
+    }
+}
+
+/// Subscriptions and listings agree on a place's check value, so places still compare as equal.
+#[test]
+fn check_values_are_the_same_everywhere() {
+    let client = memory();
+    append_typed(&client, stream(&client, "s"), "a");
+    let reader = client.reader("r", 0, EventFilter::default(), &NONE).unwrap();
+    catch_up(&reader, 0, u64::MAX);
+    let place = reader.place();
+    assert!(place.stream_id == 0 && (1..1 << 31).contains(&place.offset), "{place:?}");
+    reader.commit(place).unwrap();
+    assert_eq!(client.list_readers(&NONE).unwrap()[0].place, place);
+    for from in [place, place.without_check_value()] {
+        assert_eq!(client.follow(from, EventFilter::default(), &NONE).unwrap().place(), place);
     }
 }

@@ -62,15 +62,44 @@ pub(crate) fn check_history(
     let stream = is_in_stream.then(|| reads.stream(caller, place.stream_id)).transpose()?;
     let timestamp_ns = time_before(reads, stream.as_deref(), place)?;
     if [0, timestamp_ns].contains(&request.timestamp_ns) {
-        return Ok(EngineResponse::new(Response::CheckHistory(CheckHistoryResponse {
-            timestamp_ns,
-        })));
+        let after_last = match request.last_timestamp_ns {
+            0 => Place::default(),
+            last_ns => place_after_commit(reads, stream.as_deref(), last_ns)?,
+        };
+        let body = CheckHistoryResponse { timestamp_ns, after_last };
+        return Ok(EngineResponse::new(Response::CheckHistory(body)));
     }
     let (unit, value) =
         if is_in_stream { ("offset", place.offset) } else { ("position", place.position) };
     let detail = format!(
         "the history before {unit} {value} is not the one that this subscription has seen, so the \
          database was restored from an older backup or copy; subscribe again from an earlier {unit}"
+    );
+    Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(value))
+}
+
+/// The place after the stream's events, or else the log entries, with exactly this commit time.
+fn place_after_commit(
+    reads: &ReadPath,
+    stream: Option<&Stream>,
+    timestamp_ns: u64,
+) -> Result<Place, Error> {
+    let index = reads.loader.index();
+    let position = reads.applied.position_at(index, timestamp_ns)?;
+    let (place, scope, value) = match stream {
+        Some(stream) => {
+            let (stream_id, offset) = (stream.identity.stream_id, stream.end_at(index, position)?);
+            (Place { position: 0, stream_id, offset }, "stream", offset)
+        }
+        None => (Place::before(position + 1), "database", position + 1),
+    };
+    if time_before(reads, stream, place)? == timestamp_ns {
+        return Ok(place);
+    }
+    let detail = format!(
+        "last_timestamp_ns is {timestamp_ns}, but the {scope} has no commit at that time, so the \
+         value is wrong or the database was restored from an older backup or copy; rebuild what \
+         was derived from the lost events"
     );
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(value))
 }

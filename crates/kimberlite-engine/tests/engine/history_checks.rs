@@ -32,11 +32,24 @@ fn evidence_outlives_removals() {
     }
     let check_all = |site: &Site| {
         let check = |place, timestamp_ns| {
-            site.call(Request::CheckHistory(CheckHistoryRequest { place, timestamp_ns })).map(drop)
+            let request = CheckHistoryRequest { place, timestamp_ns, last_timestamp_ns: 0 };
+            site.call(Request::CheckHistory(request)).map(drop)
+        };
+        let find = |place, last_timestamp_ns| {
+            let request = CheckHistoryRequest { place, timestamp_ns: 0, last_timestamp_ns };
+            site.call(Request::CheckHistory(request)).map(|response| match response.body {
+                Response::CheckHistory(body) => body.after_last,
+                other => panic!("{other:?}"),
+            })
         };
         for (place, time) in evidence.iter().copied() {
             assert!(time >= START_NS && check(place, time).is_ok(), "{place:?}");
             assert_eq!(code(check(place, time + 1)), ErrorCode::OffsetOutOfRange);
+            let after = find(place, time).unwrap();
+            assert!(after == place || place.position > 0 && after > place, "{place:?}: {after:?}");
+            for absent in [1, time + 60_000_000_000, u64::MAX] {
+                assert_eq!(code(find(place, absent)), ErrorCode::OffsetOutOfRange);
+            }
             let later =
                 Place { position: place.position.saturating_mul(ANY), offset: ANY, ..place };
             assert_eq!(code(check(later, time)), ErrorCode::OffsetOutOfRange);
@@ -73,7 +86,11 @@ fn histories_differ_while_the_clock_is_behind() {
         for (own, done) in (0..3).flat_map(|own| seen[own].iter().map(move |done| (own, done))) {
             for position in [0, done.position] {
                 let place = Place { position, stream_id: s, offset: done.first_offset + 1 };
-                let check = CheckHistoryRequest { place, timestamp_ns: done.timestamp_ns };
+                let check = CheckHistoryRequest {
+                    place,
+                    timestamp_ns: done.timestamp_ns,
+                    last_timestamp_ns: 0,
+                };
                 let accepts =
                     sites.map(|site| site.call(Request::CheckHistory(check.clone())).is_ok());
                 assert!(accepts[own] && accepts.contains(&false), "{behind_s} s, {place:?}");

@@ -224,7 +224,7 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         }),
         Operation::CheckHistory => {
             let place = Place { position: 0, stream_id, offset: 1 };
-            Request::CheckHistory(CheckHistoryRequest { place, timestamp_ns: 0 })
+            Request::CheckHistory(CheckHistoryRequest { place, ..Default::default() })
         }
         Operation::CheckReader => Request::CheckReader(CheckReaderRequest { name, owner: 1 }),
         Operation::Follow => Request::Follow(FollowRequest { stream_id, ..Default::default() }),

@@ -117,12 +117,8 @@ pub(super) unsafe fn subscribe_selection(
         return Err(Error::invalid("options.stream_id and from_offset must be 0 for all streams"));
     } else if options.name.is_null() {
         SubscribeOptions::all_streams(from)
-    } else if from == Place::before(from.position) {
-        SubscribeOptions::reader(name, from.position)
     } else {
-        return Err(Error::invalid(
-            "a named reader starts at a position, not at a place within it",
-        ));
+        SubscribeOptions::all_streams(from).name(name)
     };
     let selection = selection.skip_expired(options.flags & KMB_SUBSCRIBE_SKIP_EXPIRED != 0);
     Ok(if options.filter.is_null() { selection } else { selection.filter(filter) })

@@ -254,6 +254,13 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
     for (name, subscribe, code, words) in [
         ("stream", SubscribeOptions::stream(s, 9_u64), ErrorCode::OffsetOutOfRange, "9"),
         ("all_streams", SubscribeOptions::all_streams(99), ErrorCode::OffsetOutOfRange, "99"),
+        ("name", SubscribeOptions::stream(s, 0_u64).name("r"), INVALID, "starts at a position"),
+        (
+            "last_timestamp_ns",
+            SubscribeOptions::all_streams(0).last_timestamp_ns(7),
+            ErrorCode::OffsetOutOfRange,
+            "last_timestamp_ns is 7",
+        ),
         ("reader", SubscribeOptions::reader("", 0), INVALID, "name"),
         ("filter", SubscribeOptions::all_streams(0).filter(nameless()), INVALID, "types[0]"),
     ] {
