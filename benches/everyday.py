@@ -63,6 +63,8 @@ class Postgres:
             psycopg.RawCursor(psycopg.connect(url, autocommit=True, prepare_threshold=0))
             for _ in range(MAX_CALLERS)
         ]
+        for cursor in self.cursors:
+            cursor.execute("TABLE warm_up")
         self.statements = {
             kind: (
                 (AUDIT if kind == "phi" else "")

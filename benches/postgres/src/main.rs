@@ -26,6 +26,7 @@ impl Connection {
     async fn open(url: &str) -> Result<Connection, Failure> {
         let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
         tokio::spawn(connection);
+        client.batch_execute("TABLE warm_up").await?;
         let mut statements = Vec::new();
         for kind in Kind::ALL {
             let (table, audit) = (kind.table(), if matches!(kind, Kind::Phi) { AUDIT } else { "" });

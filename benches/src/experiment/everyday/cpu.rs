@@ -22,6 +22,18 @@ impl CpuTimer {
     }
 }
 
+/// Waits until a process uses less than 5 % of a core for a second.
+pub fn wait_until_idle(pid: u32) -> Result<(), Failure> {
+    for _ in 0..120 {
+        let timer = CpuTimer::start(pid)?;
+        std::thread::sleep(Duration::from_secs(1));
+        if timer.elapsed() < Duration::from_millis(50) {
+            return Ok(());
+        }
+    }
+    Err("the server is still busy two minutes after loading".into())
+}
+
 fn parent(pid: u32) -> Option<u32> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()

@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::Duration;
 
 use futures_util::future::{try_join_all, try_join3};
 use kimberlite_client::{
@@ -12,6 +11,7 @@ use kimberlite_client::{
 };
 
 use super::client::event;
+use super::cpu::wait_until_idle;
 use super::postgres::Postgres;
 use super::service::{EVENT_TYPE, Kind, Totals, amount};
 use crate::Failure;
@@ -58,8 +58,8 @@ impl Dataset {
             Ok(tables.join().map_err(|_| "loading PostgreSQL panicked")??)
         })?;
         // Writeback and background indexing must not overlap the first measurements.
+        wait_until_idle(server.pid())?;
         rustix::fs::syncfs(std::fs::File::open(folder)?)?;
-        std::thread::sleep(Duration::from_secs(context.amount(5, 0)));
         Ok(Dataset { server, postgres, aggregates, appended: HashMap::new(), draws: 0 })
     }
 
@@ -189,5 +189,24 @@ fn load_tables(postgres: &Postgres, aggregates: usize) -> Result<(), String> {
         "CREATE TABLE audit(id bigserial PRIMARY KEY, at timestamptz DEFAULT now(), who text, \
          stream text)",
     )?;
-    postgres.sql("VACUUM ANALYZE").map(drop)
+    postgres.sql("VACUUM ANALYZE")?;
+    warm_up_tables(postgres)
+}
+
+/// Reads the indexes into the shared buffers, and creates the view `warm_up` for new connections.
+/// Each is a process that takes a page fault on its first use of a buffer, which a long-lived pool
+/// does not. Linux also maps the neighbors of a page, so every fourth one is enough.
+fn warm_up_tables(postgres: &Postgres) -> Result<(), String> {
+    let mut counts = Vec::new();
+    for table in COPIES.map(Kind::table) {
+        postgres.sql(&format!(
+            "SET enable_seqscan = off;
+             SELECT count(stream) FROM {table}; SELECT count(position) FROM {table}"
+        ))?;
+        counts.push(format!(
+            "SELECT count(*) FROM {table} WHERE ctid = ANY(ARRAY(SELECT format('(%s,1)', page)::tid
+                 FROM generate_series(0, pg_relation_size('{table}') / 8192, 4) page))"
+        ));
+    }
+    postgres.sql(&format!("CREATE VIEW warm_up AS {}", counts.join(" UNION ALL "))).map(drop)
 }

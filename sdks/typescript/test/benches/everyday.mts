@@ -98,6 +98,7 @@ async function postgres(url: string): Promise<Service> {
     values: unknown[],
   ): Promise<{ rows: Stored[] }> =>
     (connections[caller] ?? assert.fail('too many callers')).query({ name, text, values });
+  await Promise.all(connections.map((_, caller) => query(caller, 'warm up', 'TABLE warm_up', [])));
   return {
     async command(totals, kind, aggregate, caller) {
       const stream = `account/${aggregate}`;
