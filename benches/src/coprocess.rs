@@ -3,8 +3,14 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::{Failure, stats};
+
+const RESPONSE_TIMEOUT: Timespec = Timespec { tv_sec: 120, tv_nsec: 0 };
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running program; dropping it closes its input, which ends the program.
 pub struct Coprocess {
@@ -39,6 +45,11 @@ impl Coprocess {
                 .and_then(|()| input.flush())
                 .map_err(|e| format!("{}: {line}: {e}", self.name))?;
         }
+        let mut ready = [PollFd::new(self.output.get_ref(), PollFlags::IN)];
+        if self.output.buffer().is_empty() && poll(&mut ready, Some(&RESPONSE_TIMEOUT))? == 0 {
+            self.child.kill()?;
+            return Err(format!("{}: the response to {line:?} timed out", self.name).into());
+        }
         let mut answer = String::new();
         self.output.read_line(&mut answer)?;
         let figures = answer.split_whitespace().map(str::parse).collect::<Result<Vec<f64>, _>>();
@@ -71,7 +82,12 @@ impl Coprocess {
 impl Drop for Coprocess {
     fn drop(&mut self) {
         drop(self.input.take());
-        // The program ends when its input does; if waiting fails, there is nothing left to do.
+        let start = Instant::now();
+        while matches!(self.child.try_wait(), Ok(None)) && start.elapsed() < EXIT_TIMEOUT {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        // Usually, the program has exited already.
+        let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }

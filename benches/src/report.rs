@@ -11,6 +11,7 @@ pub struct Report {
     body: String,
     plots: Vec<(String, String)>,
     exceeded: Vec<String>,
+    failed: Vec<String>,
 }
 
 impl Report {
@@ -37,7 +38,16 @@ impl Report {
         self.text(&format!("![{}]({name}.svg)", plot.title));
     }
 
-    /// Writes the report. With `--check`, fails if a figure exceeds its ceiling.
+    /// Records whether a part succeeded, so that its failure does not lose the other parts' figures.
+    pub fn part(&mut self, name: &str, outcome: Result<(), Failure>) -> bool {
+        if let Err(error) = &outcome {
+            eprintln!("error: {name}: {error}");
+            self.failed.push(name.into());
+        }
+        outcome.is_ok()
+    }
+
+    /// Writes the report. Then fails if a part did or, with `--check`, a figure exceeds its ceiling.
     pub fn finish(&self, context: &BenchContext, experiment: &str) -> Result<(), Failure> {
         let arguments = &context.arguments;
         let rounds = match arguments.rounds {
@@ -54,10 +64,38 @@ impl Report {
         for (name, svg) in &self.plots {
             std::fs::write(arguments.out.join(name), svg)?;
         }
-        std::fs::write(&page, format!("{head}{}", self.body))?;
+        let notes: Vec<String> =
+            self.failed.iter().map(|name| format!("**Incomplete: {name} failed.**\n\n")).collect();
+        std::fs::write(&page, format!("{head}{}{}", notes.concat(), self.body))?;
+        if !self.failed.is_empty() {
+            return Err(format!("these parts failed: {}", self.failed.join("; ")).into());
+        }
         if arguments.check && !self.exceeded.is_empty() {
             return Err(format!("exceeded the ceiling:\n  {}", self.exceeded.join("\n  ")).into());
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    /// A failed part fails the run, but the report keeps the other figures and names the gap.
+    #[test]
+    fn a_failed_part_loses_no_figures() {
+        let out = std::env::temp_dir();
+        let flags = ["bench", "base", "--folder=.", "--built=.", "--out", out.to_str().unwrap()];
+        let context = BenchContext::new(crate::Arguments::parse_from(flags));
+        let (mut report, name) = (Report::default(), format!("report-{}", std::process::id()));
+        report.text("figures");
+        assert!(report.part("C", Ok(())) && !report.part("Go", Err("exited".into())));
+        report.finish(&context, &name).unwrap_err();
+        let page = out.join(name).with_extension("md");
+        let text = std::fs::read_to_string(&page).unwrap();
+        std::fs::remove_file(page).unwrap();
+        assert!(text.ends_with("ended.\n\n**Incomplete: Go failed.**\n\nfigures\n\n"), "{text}");
     }
 }

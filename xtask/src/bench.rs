@@ -239,10 +239,11 @@ fn measure(
     let succeeded = lines(&mut bench, LIMIT, |line| println!("{line}"))?;
     let text = files::read(&out.join(format!("{experiment}.md"))).unwrap_or_default();
     println!("\n{text}");
-    if !succeeded {
-        return Err(format!("{} failed", shown(&bench)));
+    // If only a part failed, there is a report, which says so.
+    if options.write && !text.is_empty() {
+        page::write(root, &out, experiment, &text)?;
     }
-    if options.write { page::write(root, &out, experiment, &text) } else { Ok(()) }
+    if succeeded { Ok(()) } else { Err(format!("{} failed", shown(&bench))) }
 }
 
 /// The command, the sources and the machine that the figures come from.

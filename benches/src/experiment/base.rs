@@ -49,8 +49,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         context::remove(&folder)?;
     }
     server.stop()?;
-    grants::measure(context, &mut table)?;
     let mut report = Report::default();
+    report.part("the comparison of grants", grants::measure(context, &mut table));
     report.table(&table);
     Ok(report)
 }
