@@ -1,11 +1,14 @@
 """The service of ``cargo xtask bench everyday`` in Python; with ``--postgres``, on psycopg.
 
-src/experiment/everyday/service.rs describes its input and output.
+src/experiment/everyday/service.rs describes its input and output, and bare.rs the server of
+``--bare``.
 """
 
 from __future__ import annotations
 
 import json
+import os
+import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -91,11 +94,56 @@ class Postgres:
         return amounts
 
 
-def respond(service: Kimberlite | Postgres, pool: ThreadPoolExecutor, line: str) -> list[list[int]]:
+class Bare:
+    """Only socket calls and JSON. One thread sends the requests of all callers together."""
+
+    def __init__(self, address: str) -> None:
+        host, port = address.split(":")
+        self.socket = socket.create_connection((host, int(port)))
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        # Unlike makefile(), this reads without running Python code.
+        self.lines = os.fdopen(self.socket.fileno(), "rb", 256 * 1024, closefd=False)
+
+    def receive(self) -> list[int]:
+        return [json.loads(data)["amount"] for data in next(self.lines).split(b"\t")]
+
+    def commands(self, kind: bytes, aggregates: list[int]) -> list[int]:
+        self.socket.sendall(b"".join([b"read %b %d\n" % (kind, number) for number in aggregates]))
+        amounts: list[int] = []
+        appends = b""
+        for aggregate in aggregates:
+            loaded = self.receive()
+            amounts += loaded
+            appends += b"append %b %d %b\n" % (kind, aggregate, body(aggregate, len(loaded)))
+        self.socket.sendall(appends)
+        for _ in aggregates:
+            next(self.lines)
+        return amounts
+
+    def catch_up(self, count: int) -> list[int]:
+        self.socket.sendall(b"catch-up\n")
+        amounts: list[int] = []
+        while len(amounts) < count:
+            amounts += self.receive()
+        return amounts
+
+
+def connect(address: str, token: str) -> Kimberlite | Postgres | Bare:
+    if "--bare" in sys.argv:
+        return Bare(address)
+    return Postgres(address) if "--postgres" in sys.argv else Kimberlite(address, token)
+
+
+def respond(
+    service: Kimberlite | Postgres | Bare, pool: ThreadPoolExecutor, line: str
+) -> list[list[int]]:
     kind, *words = line.split()
     if kind == "catch-up":
         return [service.catch_up(int(words[0]))]
     callers, *aggregates = map(int, words)
+    if isinstance(service, Bare):
+        starts = range(0, len(aggregates), callers)
+        return [service.commands(kind.encode(), aggregates[at : at + callers]) for at in starts]
 
     def work(caller: int) -> list[int]:
         amounts: list[int] = []
@@ -108,7 +156,7 @@ def respond(service: Kimberlite | Postgres, pool: ThreadPoolExecutor, line: str)
 
 def main() -> None:
     _, address, token = input().split()
-    service = Postgres(address) if "--postgres" in sys.argv else Kimberlite(address, token)
+    service = connect(address, token)
     print(0, flush=True)
     with ThreadPoolExecutor(MAX_CALLERS) as pool:
         for line in sys.stdin:

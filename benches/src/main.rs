@@ -69,7 +69,8 @@ struct Arguments {
     /// program on the same runtime that does not use the SDK.
     #[arg(long, value_names = ["NAME", "PROGRAM", "EMPTY", "LIBRARY_BYTES", "RUNTIME"])]
     sdk: Vec<String>,
-    /// A language's programs for `everyday`. Rust's first one is `kimberlite-bench service`.
+    /// A language's programs for `everyday`. The first one also takes `--bare`; Rust's is
+    /// `kimberlite-bench service`.
     #[arg(long, value_names = ["LANGUAGE", "KIMBERLITE", "POSTGRES"])]
     service: Vec<String>,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames
@@ -96,8 +97,11 @@ fn main() -> ExitCode {
 
 fn run() -> Result<(), Failure> {
     #[cfg(target_os = "linux")]
-    if std::env::args_os().skip(1).eq(["service"]) {
-        return experiment::everyday::client::serve();
+    match std::env::args_os().skip(1).collect::<Vec<_>>().join(std::ffi::OsStr::new(" ")).to_str() {
+        Some("service") => return experiment::everyday::client::serve(),
+        Some("service --bare") => return experiment::everyday::bare::client(),
+        Some("bare-server") => return experiment::everyday::bare::server(),
+        _ => {}
     }
     let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;

@@ -14,12 +14,11 @@ use super::client::event;
 use super::cpu::wait_until_idle;
 use super::postgres::Postgres;
 use super::service::{EVENT_TYPE, Kind, Totals, amount};
+use super::workload::EVENTS;
 use crate::Failure;
 use crate::context::BenchContext;
 use crate::server::Server;
 
-/// The initial number of events per aggregate.
-const EVENTS: usize = 20;
 /// The number of aggregates per write while loading.
 const BATCH: usize = 250;
 /// One kind of command for each copy of the aggregates.

@@ -35,6 +35,11 @@ impl Kind {
         ["id", "name", "subject", "phi"][self as usize]
     }
 
+    pub fn parse(word: &str) -> Result<Kind, String> {
+        let kind = Kind::ALL.into_iter().find(|kind| kind.word() == word);
+        kind.ok_or_else(|| format!("unknown command {word:?}"))
+    }
+
     /// PostgreSQL's table. In Kimberlite, `shared` and `phi` are streams.
     pub fn table(self) -> &'static str {
         ["accounts", "accounts", "shared", "phi"][self as usize]
@@ -98,9 +103,7 @@ pub fn serve<S: Service>() -> Result<(), Failure> {
                 service.block_on(1, service.catch_up(events.parse()?))?
             }
             ([word, callers, aggregates @ ..], Some(service)) => {
-                let kind = Kind::ALL.into_iter().find(|kind| kind.word() == *word);
-                let kind = kind.ok_or_else(|| format!("unknown command {word:?}"))?;
-                commands(service, kind, callers.parse()?, aggregates)?
+                commands(service, Kind::parse(word)?, callers.parse()?, aggregates)?
             }
             _ => return Err(format!("unexpected line {line:?}").into()),
         };

@@ -3,6 +3,12 @@
 use super::workload::Workload;
 use crate::figures::{Figures, short};
 
+/// The servers, in the order of their turns.
+pub const SIDES: [&str; 3] = ["Kimberlite", "PostgreSQL", "the bare server"];
+pub const KIMBERLITE: usize = 0;
+const POSTGRES: usize = 1;
+pub const BARE: usize = 2;
+
 const TIME: usize = 0;
 const CLIENT_CPU: usize = 1;
 const SERVER_CPU: usize = 2;
@@ -12,8 +18,8 @@ pub struct Row {
     language: String,
     workload: &'static Workload,
     callers: usize,
-    /// For each column, Kimberlite's and PostgreSQL's µs.
-    micros: [[Figures; 2]; 3],
+    /// For each column, the µs of each side.
+    micros: [[Figures; SIDES.len()]; 3],
 }
 
 impl Row {
@@ -21,7 +27,7 @@ impl Row {
         Row { language: language.into(), workload, callers, micros: Default::default() }
     }
 
-    /// Records a round of Kimberlite, which is side 0, or of PostgreSQL.
+    /// Records a round of one of the [`SIDES`].
     pub fn add(&mut self, side: usize, micros: [f64; 3]) {
         self.micros.iter_mut().zip(micros).for_each(|(column, figure)| column[side].push(figure));
     }
@@ -30,20 +36,20 @@ impl Row {
         format!("{} | {}", self.workload.title, self.callers)
     }
 
-    fn ratio(&self, column: usize) -> String {
+    fn ratio(&self, side: usize, column: usize) -> String {
         let [time, server_cpu] = self.workload.targets;
         let has_client_target = self.language == "Python" && self.workload.kind.is_some();
         let target =
             [time, if has_client_target { 1.0 } else { f64::INFINITY }, server_cpu][column];
-        let [ours, theirs] = &self.micros[column];
+        let [ours, theirs] = [side, POSTGRES].map(|side| &self.micros[column][side]);
         // Rounding up keeps a miss from looking like the target.
         let ratio = (100.0 * ours.median() / theirs.median()).ceil() / 100.0;
         if ratio <= target { format!("{ratio:.2}") } else { format!("**{ratio:.2}, missed**") }
     }
 
-    fn ratio_with_times(&self, column: usize) -> String {
-        let [ours, theirs] = self.micros[column].each_ref().map(|side| short(side.median()));
-        format!("{} ({ours} / {theirs} µs)", self.ratio(column))
+    fn ratio_with_times(&self, side: usize, column: usize) -> String {
+        let [ours, theirs] = [side, POSTGRES].map(|side| short(self.micros[column][side].median()));
+        format!("{} ({ours} / {theirs} µs)", self.ratio(side, column))
     }
 }
 
@@ -60,20 +66,21 @@ pub fn summary(rows: &[Row]) -> String {
     );
     for (index, row) in languages.first().copied().unwrap_or_default().iter().enumerate() {
         let [time, server_cpu] = row.workload.targets;
-        let ratios = cells(&|rows| [TIME, SERVER_CPU].map(|c| rows[index].ratio(c)).join(" / "));
+        let ratios =
+            cells(&|rows| [TIME, SERVER_CPU].map(|c| rows[index].ratio(KIMBERLITE, c)).join(" / "));
         text += &format!("| {} | {time} / {server_cpu} | {ratios} |\n", row.label());
     }
     text
 }
 
-/// Every ratio, with the times that it comes from.
-pub fn details(rows: &[Row]) -> String {
+/// Every ratio of one side, with the times that it comes from.
+pub fn details(rows: &[Row], side: usize) -> String {
     let mut text = String::from(
         "| language | workload | callers | time | client CPU | server CPU |\n\
          | --- | --- | --- | --- | --- | --- |\n",
     );
     for row in rows {
-        let cells = [TIME, CLIENT_CPU, SERVER_CPU].map(|column| row.ratio_with_times(column));
+        let cells = [TIME, CLIENT_CPU, SERVER_CPU].map(|column| row.ratio_with_times(side, column));
         text += &format!("| {} | {} | {} |\n", row.language, row.label(), cells.join(" | "));
     }
     text
@@ -89,12 +96,17 @@ mod tests {
     fn marks_missed_targets() {
         let rows = ["Rust", "Python"].map(|language| {
             let mut row = Row::new(language, &WORKLOADS[0], 1);
-            row.add(0, [800.0, 1500.0, 701.0]);
-            row.add(1, [1000.0; 3]);
+            row.add(KIMBERLITE, [800.0, 1500.0, 701.0]);
+            row.add(POSTGRES, [1000.0; 3]);
+            row.add(BARE, [250.0; 3]);
             row
         });
         let ratios = "| 0.80 / **0.71, missed** ".repeat(2);
         assert!(summary(&rows).ends_with(&format!("| 1 | 0.8 / 0.7 {ratios}|\n")));
-        assert_eq!(details(&rows).matches("**1.50, missed** (1500 / 1000 µs)").count(), 1);
+        assert_eq!(details(&rows, BARE).matches("0.25 (250 / 1000 µs)").count(), 6);
+        assert_eq!(
+            details(&rows, KIMBERLITE).matches("**1.50, missed** (1500 / 1000 µs)").count(),
+            1
+        );
     }
 }

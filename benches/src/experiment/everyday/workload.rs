@@ -2,6 +2,9 @@
 
 use super::service::Kind;
 
+/// The initial number of events per aggregate.
+pub const EVENTS: usize = 20;
+
 pub struct Workload {
     pub title: &'static str,
     /// The kind of its commands; `None` for the catch-up.

@@ -1,10 +1,12 @@
 /**
  * The service of `cargo xtask bench everyday` in TypeScript; with `--postgres`, on pg.
- * benches/src/experiment/everyday/service.rs describes its input and output.
+ * benches/src/experiment/everyday/service.rs describes its input and output, and bare.rs the
+ * server of `--bare`.
  */
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
+import { connect } from 'node:net';
 import { Client } from '@kimberlite/client';
 import { answerLines } from './empty.mjs';
 
@@ -121,6 +123,59 @@ async function postgres(url: string): Promise<Service> {
   };
 }
 
+/** Only socket calls and JSON. The requests of all waiting callers are sent together. */
+function bare(address: string): Service {
+  const [host, port] = address.split(':');
+  const socket = connect({ host, port: Number(port), noDelay: true });
+  /** Each takes a line, and returns whether its response is complete. */
+  const receivers: ((line: string) => boolean)[] = [];
+  let unsent = '';
+  let partial = '';
+  socket.on('data', (chunk: Buffer) => {
+    const lines = (partial + chunk.toString()).split('\n');
+    partial = lines.pop() ?? '';
+    for (const line of lines) {
+      if (receivers[0]?.(line) === true) {
+        receivers.shift();
+      }
+    }
+  });
+  const flush = (): void => {
+    socket.write(unsent);
+    unsent = '';
+  };
+  /** Receives lines until they had `least` events, and returns the number of events. */
+  const call = (totals: Totals, request: string, least = 0): Promise<number> =>
+    new Promise((resolve) => {
+      if (unsent === '') {
+        process.nextTick(flush);
+      }
+      unsent += `${request}\n`;
+      let count = 0;
+      receivers.push((line) => {
+        for (const data of line === '' ? [] : line.split('\t')) {
+          totals.amount += (JSON.parse(data) as { amount: number }).amount;
+          count += 1;
+        }
+        if (count >= least) {
+          totals.events += count;
+          resolve(count);
+        }
+        return count >= least;
+      });
+    });
+  return {
+    async command(totals, kind, aggregate) {
+      const version = await call(totals, `read ${kind} ${aggregate}`);
+      await call(totals, `append ${kind} ${aggregate} ${body(aggregate, version).toString()}`);
+    },
+    async catchUp(totals, count) {
+      await call(totals, 'catch-up', count);
+    },
+    close: () => Promise.resolve(socket.end()),
+  };
+}
+
 async function respond(
   service: Service,
   kind: string,
@@ -145,9 +200,8 @@ await answerLines(async ([kind = '', first = '', ...rest]) => {
   if (opened !== undefined) {
     return respond(opened, kind, Number(first), rest);
   }
-  opened = await (process.argv.includes('--postgres')
-    ? postgres(first)
-    : kimberlite(first, rest[0]));
+  const database = process.argv.includes('--postgres') ? postgres : kimberlite;
+  opened = process.argv.includes('--bare') ? bare(first) : await database(first, rest[0]);
   return 0;
 });
 await opened?.close();
