@@ -76,7 +76,7 @@ pub struct Options {
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
-    /// README.md quotes into it.
+    /// README.md and docs/BENCHMARKS.md quote into them.
     #[arg(long)]
     write: bool,
     /// The folder to work in; choose it on the disk that you want to measure.
@@ -252,11 +252,14 @@ fn made_by(root: &Path, arguments: &str) -> String {
     let commit = output(cmd!("git rev-parse --short HEAD"));
     // Pages do not count: each experiment before this one may have written its figures there.
     let changed = output(cmd!("git status --porcelain --untracked-files=no -- . :!docs :!*.md"));
-    let changed = if changed.is_empty() { "" } else { " and changes" };
+    let changed = if changed.is_empty() { "" } else { " with uncommitted changes" };
     let date = output(cmd!("date -u +%F"));
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = info.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-    let model = model.map_or_else(String::new, |(_, name)| format!(" of {name}"));
+    // Every block is hashed, so figures from processors with and without them are not comparable.
+    let has_sha = info.split_whitespace().any(|flag| ["sha_ni", "sha2"].contains(&flag));
+    let sha = if has_sha { "" } else { " without SHA instructions" };
+    let model = model.map_or_else(String::new, |(_, name)| format!(" of {name}{sha}"));
     let cores = std::thread::available_parallelism().map_or(0, |count| count.get());
     format!("`cargo xtask bench {arguments}` at {commit}{changed}, {date}, {cores} cores{model}")
 }

@@ -1,5 +1,5 @@
 //! Puts an experiment's figures into `docs/benchmarks/<experiment>.md`, and copies the rows that
-//! the README quotes.
+//! the README and the summary quote.
 
 use std::path::Path;
 
@@ -7,8 +7,8 @@ use crate::files;
 
 /// The folder of the pages with all figures and of their plots.
 const FOLDER: &str = "docs/benchmarks";
-/// The only page that repeats figures, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
-const README: &str = "README.md";
+/// The pages that repeat figures, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
+const QUOTING: [&str; 2] = ["README.md", "docs/BENCHMARKS.md"];
 /// The start of the quoted line that names the hardware.
 const HARDWARE: &str = "Measured on ";
 
@@ -20,10 +20,12 @@ pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<()
     let measured = replace(&read(&own)?, "measured", experiment, |_| Ok(text.trim().to_owned()))
         .map_err(|e| format!("{own}: {e}"))?;
     let mut pages = vec![(own, measured)];
-    let readme = read(README)?;
-    if readme.contains(&mark("quoted", experiment)) {
-        let quoting = replace(&readme, "quoted", experiment, |old| quote(old, text));
-        pages.push((README.to_owned(), quoting.map_err(|e| format!("{README}: {e}"))?));
+    for name in QUOTING {
+        let page = read(name)?;
+        if page.contains(&mark("quoted", experiment)) {
+            let quoting = replace(&page, "quoted", experiment, |old| quote(old, text));
+            pages.push((name.to_owned(), quoting.map_err(|e| format!("{name}: {e}"))?));
+        }
     }
     for plot in plots_of(text) {
         files::copy(&out.join(plot), &root.join(FOLDER).join(plot))?;
@@ -151,7 +153,7 @@ mod tests {
         assert_eq!(plots_of(text).collect::<Vec<_>>(), ["a.svg", "b.svg"]);
     }
 
-    /// Figures reach the experiment's page and the README; a run that lacks a quoted row
+    /// Figures reach the experiment's page and those that quote it; a run that lacks a quoted row
     /// changes nothing.
     #[test]
     fn writes_every_page_or_none() {
@@ -161,18 +163,17 @@ mod tests {
         files::write(&out.join("p.svg"), "plot").unwrap();
         let page = |name: &str| root.join(name);
         let quoting = "<!-- quoted:load -->\n| B <!-- b --> | 1 |\n<!-- /quoted -->\n";
-        std::fs::write(page(README), quoting).unwrap();
+        for name in QUOTING {
+            std::fs::write(page(name), quoting).unwrap();
+        }
         let own = page("docs/benchmarks/load.md");
         std::fs::write(&own, "<!-- measured:load -->\n<!-- /measured -->\n").unwrap();
 
         write(root, &out, "load", &format!("{TEXT}\n\n![p](p.svg)")).unwrap();
         let measured = std::fs::read_to_string(&own).unwrap();
         assert!(measured.contains("| a | 3 |"));
-        let quoted = std::fs::read_to_string(page(README)).unwrap();
-        assert_eq!(
-            quoted,
-            "<!-- quoted:load -->\n\n| B <!-- b --> | 4 | 3 to 5 |\n\n<!-- /quoted -->\n"
-        );
+        let quoted = "<!-- quoted:load -->\n\n| B <!-- b --> | 4 | 3 to 5 |\n\n<!-- /quoted -->\n";
+        assert_eq!(QUOTING.map(|name| files::read(&page(name)).unwrap()), [quoted; 2]);
         assert!(page("docs/benchmarks/p.svg").is_file());
 
         write(root, &out, "load", "| a | 5 |").unwrap_err();
@@ -193,11 +194,30 @@ mod tests {
                 Ok(String::new())
             })
             .unwrap();
-            let readme = std::fs::read_to_string(root.join(README)).unwrap();
-            if readme.contains(&mark("quoted", &experiment)) {
-                let renewed = replace(&readme, "quoted", &experiment, |old| quote(old, &text));
-                assert!(renewed.unwrap() == readme, "{README} quotes other figures");
+            for name in QUOTING {
+                let page = files::read(&root.join(name)).unwrap();
+                if page.contains(&mark("quoted", &experiment)) {
+                    let renewed = replace(&page, "quoted", &experiment, |old| quote(old, &text));
+                    assert!(renewed.unwrap() == page, "{name} misquotes {experiment}");
+                }
             }
+        }
+    }
+
+    /// The real pages take a run of `everyday`, whose table comes before their other figures.
+    #[test]
+    fn everyday_leads_the_quoted_figures() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        files::create(&root.join(FOLDER)).unwrap();
+        for name in QUOTING.into_iter().chain(["docs/benchmarks/everyday.md"]) {
+            files::copy(&crate::root().join(name), &root.join(name)).unwrap();
+        }
+        write(root, root, "everyday", TEXT).unwrap();
+        for name in QUOTING {
+            let page = files::read(&root.join(name)).unwrap();
+            let first = page.split_once("<!-- quoted:").unwrap().1;
+            assert!(first.starts_with("everyday -->\n\nMeasured on 2 cores.\n\n| a |"), "{name}");
         }
     }
 }
