@@ -103,9 +103,10 @@ impl Lending {
         state.add_call(id);
         if poller.is_none() || state.waiters.len() > 1 || state.sources.is_empty() {
             state.end_loan();
-        } else if state.uncontended_calls < UNCONTENDED_CALLS {
-            state.uncontended_calls += 1;
-        } else {
+            return;
+        }
+        state.uncontended_calls = (state.uncontended_calls + 1).min(2 * UNCONTENDED_CALLS);
+        if state.uncontended_calls > UNCONTENDED_CALLS {
             if state.borrower.is_none() {
                 state.renewed = true;
                 self.started.notify_one();
@@ -129,7 +130,9 @@ impl Lending {
     fn end_period(&self) -> bool {
         let mut state = self.state();
         if state.borrower.is_some() && !std::mem::take(&mut state.renewed) {
-            state.end_loan();
+            // A loan that has served enough calls has paid for the next, which starts immediately.
+            state.uncontended_calls -= UNCONTENDED_CALLS;
+            state.set_borrower(None);
         }
         state.borrower.is_some()
     }
@@ -159,5 +162,44 @@ impl Drop for OfferedSource<'_> {
         if state.sources.is_empty() {
             state.end_loan();
         }
+    }
+}
+
+#[cfg(all(test, not(shuttle), target_os = "linux"))]
+mod tests {
+    use std::os::fd::AsRawFd;
+    use std::os::unix::net::UnixDatagram;
+
+    use super::*;
+
+    impl Source for UnixDatagram {
+        fn descriptor(&self) -> i32 {
+            self.as_raw_fd()
+        }
+
+        fn receive(&self) -> bool {
+            true
+        }
+
+        fn set_lent(&self, _is_lent: bool) {}
+    }
+
+    /// After a pause, a burst borrows from its first call on, but isolated calls rarely borrow.
+    #[test]
+    fn bursts_resume_their_loan() {
+        let (lending, poller) = (Lending::default(), Arc::<Poller>::default());
+        let _offered = lending.offer(Arc::new(UnixDatagram::unbound().unwrap()));
+        let borrowing_calls = |calls: u32| {
+            let mut borrowing = 0;
+            for _ in 0..calls {
+                let mut waiter = None;
+                lending.wait(&mut waiter, Some(Arc::clone(&poller)));
+                borrowing += u32::from(poller.has_sockets());
+                lending.end_wait(waiter);
+            }
+            while lending.end_period() {}
+            borrowing
+        };
+        assert_eq!([20, 20, 8, 1, 1, 1].map(borrowing_calls), [12, 20, 8, 1, 0, 0]);
     }
 }
