@@ -9,8 +9,6 @@ use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::StreamId;
 
-pub(super) const MIN_WORK: Duration = Duration::MAX;
-
 /// No value of this type exists.
 #[derive(Debug)]
 pub(super) enum ReadAhead {}
@@ -21,6 +19,8 @@ impl ReadAhead {
         _stream: StreamId,
         _next: &ReadOptions,
         _options: &CallOptions,
+        _current: &Page,
+        _worked: Duration,
     ) -> Option<ReadAhead> {
         None
     }

@@ -14,8 +14,8 @@ use crate::config::CallOptions;
 use crate::types::StreamId;
 
 /// Reads a stream to its end, one page after the other. Each page is a read of its own, so the
-/// memory does not grow with the stream: it is that of one page, or of two if the caller works on
-/// each page for a while, because the next one is then read meanwhile.
+/// memory does not grow with the stream: it is that of one page, or of two while the next one is
+/// read ahead.
 #[derive(Debug)]
 pub struct Pages {
     backend: Arc<Backend>,
@@ -81,10 +81,12 @@ impl Pages {
         self.ended = page.is_empty();
         // A page that reaches the end is not followed by a read-ahead: events may come until the
         // next call, which must return them.
-        let is_slow = worked.is_some_and(|worked| worked >= read_ahead::MIN_WORK);
-        if page.next_offset() < page.end_offset() && is_slow && self.next.is_plain() {
-            self.read_ahead =
-                ReadAhead::start(&self.backend, self.stream, &self.next, &self.options);
+        if let Some(worked) = worked
+            && page.next_offset() < page.end_offset()
+            && self.next.is_plain()
+        {
+            let Pages { backend, stream, next, options, .. } = &*self;
+            self.read_ahead = ReadAhead::start(backend, *stream, next, options, &page, worked);
         }
         self.returned_at = read_ahead::now();
         Ok((!self.ended).then_some(page))

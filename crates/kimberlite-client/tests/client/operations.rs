@@ -160,6 +160,26 @@ fn slow_walks_read_ahead() {
     });
 }
 
+/// A fast loop over large pages has already requested the next one, as the audit trail shows. Other
+/// calls work meanwhile, and the loop skips and repeats nothing.
+#[test]
+fn fast_walks_request_one_page_ahead() {
+    let server = crate::common::server();
+    let client = crate::common::connect(&server);
+    let s = client.create_stream("charts", DataClass::Phi, &NONE).unwrap();
+    for number in 0..12 {
+        let batch = EventBatch::from_events([vec![number; 70_000]]).unwrap();
+        client.append(s, ExpectedOffset::Any, batch, &NONE).unwrap();
+    }
+    let mut numbers = client.pages(s, 0, 1).map(|page| page.unwrap().data()[0]);
+    assert!(numbers.by_ref().take(2).eq(0..2));
+    kimberlite_testbed::wait_until("three reads are audited", || {
+        let sql = "SELECT count(DISTINCT from_offset) FROM _audit WHERE operation = 'read'";
+        client.query(sql, &[], At::Now, &NONE).unwrap().row(0).unwrap().i64(0).unwrap() == 3
+    });
+    assert!(numbers.eq(2..12));
+}
+
 /// Typed cells by index and name, parameters of every type, results of a past cut.
 #[test]
 fn queries() {
