@@ -36,14 +36,25 @@ impl Attribute {
 pub(crate) fn check_value(attribute: Attribute, index: usize, value: &[u8]) -> Result<(), Error> {
     let is_plain = match attribute {
         Attribute::Time => matches!(value.len(), 0 | 8),
-        _ => {
-            // Without an early exit, the compiler checks many bytes at once.
-            let is_printable =
-                value.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
-            is_printable && value.len() as u64 <= limit::ATTRIBUTE_BYTES
-        }
+        _ => value.len() as u64 <= limit::ATTRIBUTE_BYTES && is_printable(value),
     };
     if is_plain { Ok(()) } else { check_unusual(attribute, index, value) }
+}
+
+/// Whether all bytes are printable ASCII. Most values are too short for a vectorized loop, so this
+/// checks eight bytes at a time.
+#[inline]
+fn is_printable(value: &[u8]) -> bool {
+    const ONES: u64 = u64::MAX / 0xff;
+    let Some(last) = value.last_chunk() else {
+        return value.iter().all(|byte| matches!(byte, b' '..=b'~'));
+    };
+    // The lowest byte outside the range gets its high bit from one of the two terms.
+    let is_valid = |bytes: &[u8; 8]| {
+        let word = u64::from_le_bytes(*bytes);
+        (word.wrapping_add(ONES) | word.wrapping_sub(0x20 * ONES)) & (0x80 * ONES) == 0
+    };
+    is_valid(last) && value.as_chunks().0.iter().all(is_valid)
 }
 
 fn check_unusual(attribute: Attribute, index: usize, value: &[u8]) -> Result<(), Error> {
@@ -83,4 +94,19 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Error> {
         None => return Ok(()),
     };
     Err(Error::invalid(detail))
+}
+
+#[cfg(test)]
+mod tests {
+    /// Every byte is classified correctly at every index, between the extreme valid ones.
+    #[test]
+    fn finds_every_unprintable_byte() {
+        for (len, index) in (1..20).flat_map(|len| (0..len).map(move |index| (len, index))) {
+            for (byte, other) in (0..=255).flat_map(|byte| [(byte, b' '), (byte, b'~')]) {
+                let mut value = vec![other; len];
+                value[index] = byte;
+                assert_eq!(super::is_printable(&value), matches!(byte, b' '..=b'~'));
+            }
+        }
+    }
 }
