@@ -28,7 +28,7 @@ from kimberlite import (
 )
 from kimberlite._accelerator import accelerated
 from kimberlite._appends import stream_append
-from kimberlite._batches import packed
+from kimberlite._batches import batch_of, packed, to_packed
 from kimberlite._cells import describe_result
 from kimberlite._columns import build_events, split
 from kimberlite._completions import completion_free, queue_poll
@@ -44,8 +44,8 @@ pytestmark = pytest.mark.skipif(
 )
 
 NATIVE: list[Any] = [
-    build_events, build_rows, completion_free, decode_page, describe_result,
-    packed, queue_poll, split, stream_append, stream_read,
+    batch_of, build_events, build_rows, completion_free, decode_page, describe_result,
+    packed, queue_poll, split, stream_append, stream_read, to_packed,
 ]  # fmt: skip
 SEEDS = range(100 if LONG else 3)
 SQL = "SELECT -id << 40, id * -0.5, data, type, subject, ? FROM events"
@@ -78,6 +78,10 @@ def outcome(function: Callable[..., object], *arguments: object, **options: obje
         return function(*arguments, **options)
     except (KimberliteError, IndexError, TypeError, ValueError) as error:
         return type(error), str(error)
+
+
+def round_trip(events: Any) -> object:
+    return to_packed(batch_of(events)[0])
 
 
 def random_batch(rng: random.Random) -> list[Any]:
@@ -170,12 +174,14 @@ def test_batches_agree(seed: int) -> None:
         batch.insert(rng.randrange(len(batch) + 1), extra)
         for events in batch, tuple(batch), Reversed(batch), extra, ():
             assert outcome(packed, events) == outcome(in_python(packed), events)
+            assert outcome(round_trip, events) == outcome(packed, events)
     with pytest.raises(AttributeError):
         packed([object.__new__(NewEvent)])
 
 
 def everyday_work(client: Client, stream: StreamId, batch: list[Any]) -> None:
     client.append("events", batch, conditions=[SubjectCondition("new", 0)], timeout_ms=60_000)
+    assert round_trip(batch) == packed(batch)
     for page in client.read(stream, 0, 3), client.read("events", 0, 2, subjects=["ab"]):
         assert [event.data for event in page] == page.payloads() != []
     assert list(client.query(f"{SQL} LIMIT 3", [True]))

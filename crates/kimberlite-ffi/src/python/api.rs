@@ -15,6 +15,9 @@ pub(super) struct Object {
 
 pub(super) type Raw = *const Object;
 
+/// `PyCapsule_Destructor`.
+type Destructor = unsafe extern "C" fn(Raw);
+
 /// `PyMethodDef`.
 #[repr(C)]
 pub(super) struct MethodDef {
@@ -103,6 +106,8 @@ stable_abi! {
     fn PyBytes_AsStringAndSize(bytes: Raw, data: &mut *mut u8, len: &mut usize) -> c_int;
     fn PyBytes_FromStringAndSize(data: *const u8, len: usize) -> Raw;
     fn PyCFunction_NewEx(method: &'static MethodDef, context: Raw, module: Raw) -> Raw;
+    fn PyCapsule_GetPointer(capsule: Raw, name: *const c_char) -> *mut c_void;
+    fn PyCapsule_New(value: *mut c_void, name: *const c_char, free: Destructor) -> Raw;
     fn PyDict_Copy(dict: Raw) -> Raw;
     fn PyDict_New() -> Raw;
     fn PyDict_SetItem(dict: Raw, key: Raw, value: Raw) -> c_int;

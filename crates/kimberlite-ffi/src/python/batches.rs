@@ -1,9 +1,9 @@
 //! Packs the events of an append; see `_batches.py`.
 
-use kimberlite_wire::{Attribute, limit};
+use kimberlite_wire::{Attribute, EventBatch, limit};
 
 use super::api::{self, Object};
-use super::object::{Outcome, Slots, joined, require, tuple, unsigned};
+use super::object::{Failure, Outcome, Slots, batch_capsule, joined, require, tuple, unsigned};
 
 /// The data, then each attribute. A column stays empty until an event has a value for it.
 struct Columns<'a> {
@@ -30,10 +30,14 @@ impl<'a> Columns<'a> {
     }
 }
 
-pub(super) unsafe fn packed(constants: &Object, arguments: &Object) -> Outcome {
+/// Borrows the values of the events.
+///
+/// # Safety
+/// No Python code may run until the values are copied.
+unsafe fn gather<'a>(constants: &Object, arguments: &'a Object) -> Outcome<Columns<'a>> {
     let ([new_event, no_extras], [events]) = (constants.unpack()?, arguments.unpack()?);
     let slots = Slots::of(new_event, [c"_data", c"_extras", c"_subject", c"_type"])?;
-    // SAFETY: no container is created until the values are copied, so no Python code runs.
+    // SAFETY: guaranteed by the caller.
     let events = unsafe { events.items()? };
     let count = events.len();
     require(count as u64 <= limit::BATCH_EVENTS)?;
@@ -57,7 +61,12 @@ pub(super) unsafe fn packed(constants: &Object, arguments: &Object) -> Outcome {
             }
         }
     }
-    require(columns.bytes as u64 <= limit::BATCH_BYTES)?;
+    require(columns.bytes as u64 <= limit::BATCH_BYTES).map(|()| columns)
+}
+
+/// Returns Python's `Packed`. It creates no container until the values are copied.
+fn concatenate(columns: &Columns<'_>) -> Outcome {
+    let count = columns.count;
     let present = Attribute::ALL.iter().zip(&columns.values[1..]).filter(|(_, c)| !c.is_empty());
     let attributes: u32 = present.map(|(attribute, _)| attribute.bit()).sum();
     let values = columns.values.iter().flatten();
@@ -65,4 +74,31 @@ pub(super) unsafe fn packed(constants: &Object, arguments: &Object) -> Outcome {
     let lens = joined(4 * count * (1 + attributes.count_ones() as usize), lens)?;
     let data = joined(columns.bytes, values)?;
     tuple([data, lens, unsigned(count as u64)?, unsigned(attributes.into())?])
+}
+
+pub(super) unsafe fn packed(constants: &Object, arguments: &Object) -> Outcome {
+    // SAFETY: the values are copied first.
+    concatenate(&unsafe { gather(constants, arguments)? })
+}
+
+pub(super) unsafe fn batch_of(constants: &Object, arguments: &Object) -> Outcome {
+    // SAFETY: the values are copied first.
+    let Columns { values: [data, attributes @ ..], count, .. } =
+        unsafe { gather(constants, arguments)? };
+    let batch = EventBatch::from_slices(&data, attributes.each_ref().map(Vec::as_slice));
+    tuple([batch_capsule(batch.or(Err(Failure::Declined))?)?, unsigned(count as u64)?])
+}
+
+pub(super) fn to_packed(_: &Object, arguments: &Object) -> Outcome {
+    let [batch] = arguments.unpack()?;
+    let batch = batch.as_batch()?;
+    let count = batch.count() as usize;
+    let mut columns = Columns { values: Default::default(), count, bytes: 0 };
+    columns.add(0);
+    batch.iter().enumerate().for_each(|(index, data)| columns.set(0, index, data));
+    for (attribute, values) in batch.attributes().columns() {
+        let column = usize::from(attribute.number());
+        values.enumerate().for_each(|(index, value)| columns.set(column, index, value));
+    }
+    concatenate(&columns)
 }

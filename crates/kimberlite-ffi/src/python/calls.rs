@@ -16,7 +16,7 @@ use crate::generated::{
 use crate::numbers::KmbError;
 use crate::queue::{kmb_completion_free, kmb_queue_poll};
 use crate::reads::{KmbFilter, KmbReadOptions, kmb_submit_stream_read};
-use crate::streams::{KmbAppendOptions, KmbSubjectCondition, kmb_submit_stream_append};
+use crate::streams::{KmbAppendOptions, KmbSubjectCondition, submit_batch};
 
 /// Runs an export, which never panics, and returns its code.
 fn call_export(release_gil: bool, export: impl FnOnce() -> KmbError) -> Outcome {
@@ -143,9 +143,9 @@ fn subject_conditions(
 
 pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Outcome {
     let [condition_class, large_bytes] = constants.unpack()?;
-    let [client, queue, stream, data, _, lens, count, options, call, tag, operation, detail] =
+    let [client, queue, stream, batch, options, call, tag, operation, detail] =
         arguments.unpack()?;
-    let [attributes, expected_offset, key, idempotent, conditions] = options.unpack()?;
+    let [expected_offset, key, idempotent, conditions] = options.unpack()?;
     require(key.optional().is_none())?;
     let mut strings = Strings::default();
     let (stream, (stream_name, stream_name_len)) = strings.stream(stream)?;
@@ -159,20 +159,17 @@ pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Ou
         key_sequence: 0,
         conditions: conditions.as_ptr(),
         condition_count: conditions.len(),
-        attributes: attributes.to_u64()? as u32,
+        attributes: 0,
         reserved: 0,
         stream_name,
         stream_name_len,
     };
-    let (data, lens, count) = (data.as_bytes()?, lens.as_bytes()?, count.to_usize()?);
-    let (data, len, lens) = (data.as_ptr(), data.len(), lens.as_ptr().cast());
+    let batch = batch.as_batch()?.clone();
     let (client, queue, call) = (client.to_pointer()?, queue.to_pointer()?, call_options(call)?);
     let (tag, operation, detail) = (tag.to_u64()?, operation.to_pointer()?, detail.to_pointer()?);
     // SAFETY: the inputs are immutable and outlive the call, and the caller guarantees the outputs.
-    call_export(len > large_bytes.to_usize()?, || unsafe {
-        kmb_submit_stream_append(
-            client, queue, stream, data, len, lens, count, options, call, tag, operation, detail,
-        )
+    call_export(batch.payload().len() > large_bytes.to_usize()?, || unsafe {
+        submit_batch(client, queue, stream, batch, options, call, tag, operation, detail)
     })
 }
 

@@ -42,7 +42,9 @@ macro_rules! builtins {
 }
 
 static BUILTINS: &[MethodDef] = builtins![
+    batches::batch_of,
     batches::packed,
+    batches::to_packed,
     calls::completion_free,
     calls::queue_poll,
     calls::stream_append,

@@ -8,7 +8,11 @@ use std::ffi::{CStr, c_int};
 use std::ops::Deref;
 use std::ptr::{NonNull, null, null_mut};
 
+use kimberlite_wire::EventBatch;
+
 use super::api::{self, MemberDef, Object, Raw};
+
+const BATCH_CAPSULE: &CStr = c"kimberlite.batch";
 
 /// Why a native function has no result.
 pub(super) enum Failure {
@@ -141,6 +145,15 @@ impl Object {
         }
     }
 
+    /// Borrows the contents of a [`batch_capsule`].
+    pub(super) fn as_batch(&self) -> Outcome<&EventBatch> {
+        // SAFETY: CPython checks the type and the name, and the capsule owns the batch.
+        unsafe {
+            let batch = api::PyCapsule_GetPointer(self, BATCH_CAPSULE.as_ptr());
+            batch.cast::<EventBatch>().as_ref().ok_or(Failure::Declined)
+        }
+    }
+
     /// Borrows the items of a tuple or a named tuple.
     pub(super) fn unpack<const N: usize>(&self) -> Outcome<[&Object; N]> {
         let mut items = [self; N];
@@ -241,6 +254,23 @@ pub(super) fn joined(len: usize, parts: impl Iterator<Item = impl AsRef<[u8]>>) 
         });
     }
     require(left == 0).map(|()| object)
+}
+
+pub(super) fn batch_capsule(batch: EventBatch) -> Outcome {
+    unsafe extern "C" fn free(capsule: Raw) {
+        // SAFETY: CPython calls this once, for a capsule that owns a box.
+        unsafe {
+            let batch = api::PyCapsule_GetPointer(capsule, BATCH_CAPSULE.as_ptr());
+            drop(Box::from_raw(batch.cast::<EventBatch>()));
+        }
+    }
+    let batch = Box::into_raw(Box::new(batch));
+    let capsule = created!(api::PyCapsule_New(batch.cast(), BATCH_CAPSULE.as_ptr(), free));
+    if capsule.is_err() {
+        // SAFETY: no capsule has taken the box.
+        drop(unsafe { Box::from_raw(batch) });
+    }
+    capsule
 }
 
 pub(super) fn dict() -> Outcome {

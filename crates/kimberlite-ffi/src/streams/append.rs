@@ -171,6 +171,31 @@ pub unsafe extern "C" fn kmb_submit_stream_append(
     })
 }
 
+/// Like [`kmb_submit_stream_append`], for events that are already a batch.
+///
+/// # Safety
+/// As kmb_stream_append says.
+#[cfg(feature = "python")]
+#[allow(clippy::too_many_arguments)]
+pub(crate) unsafe fn submit_batch(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    stream_id: u64,
+    events: EventBatch,
+    options: *const KmbAppendOptions,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Append;
+        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
+        let (stream, options, _) = read_append_options(stream_id, options)?;
+        append(call, client::get(client)?, stream, events, options)
+    })
+}
+
 /// Opens a producer, whose appends the caller numbers itself, from 1, with KMB_APPEND_WITH_KEY.
 /// This is needed only to retry appends after the caller crashes; the library numbers other
 /// appends.

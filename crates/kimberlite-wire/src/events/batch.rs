@@ -45,6 +45,29 @@ impl EventBatch {
         Ok(EventBatch::checked(taken.len(), payload, sizes.value_bytes))
     }
 
+    /// Like [`EventBatch::from_events`], for the events' data and a column for each attribute. A
+    /// column has a value for every event, or is empty.
+    pub fn from_slices(
+        data: &[&[u8]],
+        columns: [&[&[u8]]; Attribute::ALL.len()],
+    ) -> Result<EventBatch, Error> {
+        let lens = data.iter().map(|event| event.len() as u64);
+        let mut sizes = BatchSizes::of_data(lens.clone())?;
+        let columns = Attribute::ALL.into_iter().zip(columns).filter(|(_, c)| !c.is_empty());
+        for (attribute, column) in columns.clone() {
+            if column.len() != data.len() {
+                return Err(Error::invalid("each of columns must be empty or as long as data"));
+            }
+            sizes.add_column(attribute, column.iter())?;
+        }
+        let mut payload = sizes.ends(lens);
+        data.iter().for_each(|event| payload.extend_from_slice(event));
+        for (attribute, column) in columns {
+            write_column(&mut payload, attribute, column.iter());
+        }
+        Ok(EventBatch::checked(data.len(), payload, sizes.value_bytes))
+    }
+
     /// Packs events that follow one another in `data`, with these lengths. INVALID_ARGUMENT if
     /// there are none, or if the sum of the lengths is not that of the data. LIMIT_EXCEEDED as in
     /// [`EventBatch::from_events`].

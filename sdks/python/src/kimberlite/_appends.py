@@ -17,7 +17,7 @@ from kimberlite._abi import (
 )
 from kimberlite._accelerator import accelerated
 from kimberlite._attributes import Appendable
-from kimberlite._batches import listed, packed
+from kimberlite._batches import Packed, batch_of, listed, packed, to_packed
 from kimberlite._completions import Completion
 from kimberlite._error_base import AppendKey
 from kimberlite._events import StreamId
@@ -26,7 +26,7 @@ from kimberlite._native import quick, string_at, u64, utf8, waiting
 from kimberlite._operations import address_of, call_options, flag, stream_fields
 from kimberlite._retries import CommittedKey, Fields, Write
 
-# Above this size, other threads may run while the library copies a batch.
+# Above this size, other threads may run while the library copies or hashes a batch.
 _LARGE_BYTES: Final = 65536
 
 
@@ -104,13 +104,15 @@ def _packed_conditions(conditions: Iterable[SubjectCondition], keep: list[bytes]
     return b"".join(parts)
 
 
-_Options = tuple[int, Optional[int], Optional[AppendKey], bool, Iterable[SubjectCondition]]
-"""The set of attributes, then ``expected_offset``, ``key``, ``idempotent`` and ``conditions``."""
+_Options = tuple[Optional[int], Optional[AppendKey], bool, Iterable[SubjectCondition]]
+"""``expected_offset``, ``key``, ``idempotent`` and ``conditions``."""
 
 
-def _packed_options(options: _Options, keep: list[bytes], name: Iterable[int] = (0, 0)) -> bytes:
+def _packed_options(
+    attributes: int, options: _Options, keep: list[bytes], name: Iterable[int] = (0, 0)
+) -> bytes:
     """Returns a KmbAppendOptions, and adds the memory that it points to to ``keep``."""
-    attributes, expected_offset, key, idempotent, conditions = options
+    expected_offset, key, idempotent, conditions = options
     flags = flag(idempotent, "idempotent", APPEND_IDEMPOTENT)
     offset = producer = sequence = address = count = 0
     if expected_offset is not None:
@@ -129,22 +131,23 @@ def _packed_options(options: _Options, keep: list[bytes], name: Iterable[int] = 
 @accelerated(SubjectCondition, _LARGE_BYTES)
 def stream_append(client: int, queue: int, stream: Union[int, str], /, *arguments: Any) -> int:
     """Calls kmb_submit_stream_append, with a stream's id or name and with ``_Options``."""
-    data, size, lens, count, options, *rest = arguments
+    batch, options, *rest = arguments
+    data, lens, count, attributes = to_packed(batch)
     keep: list[bytes] = []
     stream_id, *name = stream_fields(stream, keep)
-    return (waiting if size > _LARGE_BYTES else quick).kmb_submit_stream_append(
-        client, queue, stream_id, data, size, lens, count,
-        _packed_options(options, keep, name), *rest,
+    return (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_stream_append(
+        client, queue, stream_id, data, len(data), lens, count,
+        _packed_options(attributes, options, keep, name), *rest,
     )  # fmt: skip
 
 
 def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
     """Calls kmb_submit_transact_with, with ``_Options``."""
-    parts, appends, unchanged, data, size, lens, options, *rest = arguments
+    parts, appends, unchanged, (data, lens, _, attributes), options, *rest = arguments
     keep: list[bytes] = []
-    return (waiting if size > _LARGE_BYTES else quick).kmb_submit_transact_with(
-        client, queue, parts, appends, unchanged, data, size, lens,
-        _packed_options(options, keep), *rest,
+    return (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_transact_with(
+        client, queue, parts, appends, unchanged, data, len(data), lens,
+        _packed_options(attributes, options, keep), *rest,
     )  # fmt: skip
 
 
@@ -158,12 +161,12 @@ def append(
     idempotent: bool = False,
     conditions: Iterable[SubjectCondition] = (),
 ) -> Write:
-    data, lens, count, attributes = packed(events)
-    options = attributes, expected_offset, key, idempotent, conditions
+    batch, count = batch_of(events)
+    options = expected_offset, key, idempotent, conditions
     write = Write(
         stream_append,
         client,
-        (stream_id, data, len(data), lens, count, options, call_options(timeout_ms)),
+        (stream_id, batch, options, call_options(timeout_ms)),
         lambda done: (done.value0, count, done.value2, done.value1),
     )
     if key is not None:
@@ -191,11 +194,10 @@ def transact(
         )
     for name, (stream_id, offset) in _tuples(unchanged, "unchanged", (2,), "(stream_id, offset)"):
         parts.append(STREAM_PART.pack(u64(stream_id, f"{name}[0]"), u64(offset, f"{name}[1]"), 0))
-    data, lens, _, attributes = _packed(batches)
-    options = attributes, None, key, idempotent, conditions
+    options = None, key, idempotent, conditions
     arguments = (
         b"".join(parts), len(batches), len(parts) - len(batches),
-        data, len(data), lens, options, call_options(timeout_ms),
+        _packed(batches), options, call_options(timeout_ms),
     )  # fmt: skip
     write = Write(transact_with, client, arguments, _decode)
     if key is not None:
@@ -216,7 +218,7 @@ def _tuples(
         yield f"{name}[{index}]", fields
 
 
-def _packed(batches: list[tuple[Appendable, ...]]) -> tuple[bytes, bytes, int, int]:
+def _packed(batches: list[tuple[Appendable, ...]]) -> Packed:
     """Packs the events of all appends as one batch; an error names the append."""
     try:
         return packed(list(chain.from_iterable(batches)))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from kimberlite._accelerator import accelerated
 from kimberlite._attributes import BITS, NO_EXTRAS, Appendable, NewEvent, values_of
@@ -12,6 +12,12 @@ from kimberlite._generated import LimitExceededError
 
 BATCH_EVENTS: Final = 5000
 """The default number of events in each append of an import."""
+
+Packed = tuple[bytes, bytes, int, int]
+"""Events as the C ABI takes them: data, lens, count and the set of attributes."""
+
+Batch = object
+"""``Packed`` events, or a capsule in which native code keeps them ready to be sent."""
 
 # What can be iterated over, but is not a batch.
 _SINGLE: Final = (bytes, bytearray, memoryview, str, NewEvent)
@@ -25,8 +31,23 @@ def listed(events: Iterable[Appendable], name: str) -> Sequence[Appendable]:
 
 
 @accelerated(NewEvent, NO_EXTRAS)
-def packed(events: Iterable[Appendable], /) -> tuple[bytes, bytes, int, int]:
-    """Returns a batch as the library takes it: data, lens, count and the set of attributes."""
+def batch_of(events: Iterable[Appendable], /) -> tuple[Batch, int]:
+    """Returns the batch of an append, and its number of events."""
+    if type(events) not in (list, tuple):
+        return batch_of(listed(events, "events"))
+    batch = packed(events)
+    return batch, batch[2]
+
+
+@accelerated()
+def to_packed(batch: Batch, /) -> Packed:
+    """Converts a batch of either kind."""
+    return cast("Packed", batch)
+
+
+@accelerated(NewEvent, NO_EXTRAS)
+def packed(events: Iterable[Appendable], /) -> Packed:
+    """Copies events into columns."""
     if type(events) not in (list, tuple):
         return packed(listed(events, "events"))
     # This is a copy, so that the columns have one length even if another thread changes the list.

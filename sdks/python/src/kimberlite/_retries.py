@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Any, Callable, TypeVar
 
+from kimberlite._batches import to_packed
 from kimberlite._completions import Completion, Operation
 from kimberlite._error_base import AppendKey, KimberliteError
 from kimberlite._generated import InvalidArgumentError
@@ -27,7 +28,10 @@ class CommittedKey(AppendKey):
 
 
 class Write(Operation[Any]):
-    """An append or a transaction, which remembers its outcome for an interrupted caller."""
+    """An append or a transaction, which remembers its outcome for an interrupted caller.
+
+    Its arguments end with a batch, the write's options and the call's options.
+    """
 
     is_write = True
     key: AppendKey | None = None
@@ -72,8 +76,10 @@ class Write(Operation[Any]):
         import zlib
 
         checksum = 0
-        # The last two arguments are options, which differ in a retry.
-        for part in self.arguments[:-2]:
+        # The options differ in a retry.
+        *streams, batch, _, _ = self.arguments
+        data, lens, count, _ = to_packed(batch)
+        for part in (*streams, data, len(data), lens, count):
             checksum = zlib.crc32(part if isinstance(part, bytes) else b"%a," % (part,), checksum)
         return checksum
 

@@ -6,8 +6,9 @@ import re
 from array import array
 from collections import OrderedDict
 from io import BytesIO
-from typing import Any, Final
+from typing import Final
 
+from kimberlite._batches import to_packed
 from kimberlite._generated import Attribute, Limit
 from kimberlite._retries import CommittedKey, Write
 
@@ -33,16 +34,11 @@ def _extended(metadata: bytes, member: bytes) -> bytes:
 class TracedWrite:
     """The packed events of an append or a transaction."""
 
-    def __init__(self, write: Write, data_index: int) -> None:
-        """Takes a write whose arguments have the data, its size and the lengths at an index."""
-        arguments: tuple[Any, ...] = write.arguments
+    def __init__(self, write: Write) -> None:
         self._write = write
-        self._data_index = data_index
-        self._data: bytes = arguments[data_index]
-        self._lens = array("I", arguments[data_index + 2])
-        self._attributes, *self._options = arguments[-2]
+        self._data, lens, self.count, self._attributes = to_packed(write.arguments[-3])
+        self._lens = array("I", lens)
         self._traceparent: str | None = None
-        self.count = len(self._lens) // (1 + bin(self._attributes).count("1"))
 
     def _column(self, attribute: Attribute) -> tuple[int, list[int]]:
         """Returns the index at which a column's lengths belong, and those lengths."""
@@ -72,8 +68,7 @@ class TracedWrite:
             return
         lens = self._lens[:first] + array("I", map(len, values))
         sent, submit = list(write.arguments), write.function
-        sent[self._data_index : self._data_index + 3] = data, len(data), lens.tobytes()
-        sent[-2] = self._attributes | 1 << Attribute.METADATA, *self._options
+        sent[-3] = data, lens.tobytes(), self.count, self._attributes | 1 << Attribute.METADATA
 
         # The write keeps its arguments, because a CommittedKey has their checksum.
         def submit_instead(client: object, queue: object, *rest: object) -> int:

@@ -31,8 +31,6 @@ from kimberlite._trace_context import TracedWrite
 from kimberlite.aio import AsyncClient
 from kimberlite.client import Client, version
 
-# Where the events are among the arguments of each write.
-_DATA_INDEX: Final = {"append": 1, "transact": 3}
 _IN_DRIVER_SPAN: Final = ContextVar("kimberlite_in_driver_span", default=False)
 
 
@@ -153,7 +151,7 @@ class _TracedQueue:
         if name is None or (name == "query" and _IN_DRIVER_SPAN.get()):
             yield
         elif isinstance(operation, Write):
-            write = TracedWrite(operation, _DATA_INDEX[name])
+            write = TracedWrite(operation)
             if write.count > 1:
                 attributes["db.operation.batch.size"] = write.count
             with self._span(name, attributes) as span:

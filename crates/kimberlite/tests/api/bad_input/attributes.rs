@@ -22,6 +22,10 @@ pub fn of_wire(table: &mut Table) {
     table.refused("EventBatch::from_buffer", "a long range", INVALID, &["range"], || {
         EventBatch::from_buffer([0; 4], 4..5, &[1], 0)
     });
+    table.refused("EventBatch::from_slices", "a short column", INVALID, &["columns"], || {
+        let values: &[&[u8]] = &[b"a", b"b"];
+        EventBatch::from_slices(values, [&values[..1]; Attribute::ALL.len()])
+    });
     table.refused("Attribute::of_set", "every bit", INVALID, &["0xffffffff"], || {
         Attribute::of_set(u32::MAX).map(drop)
     });
