@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kimberlite::{CallOptions, Client};
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, leave_backup_report};
-use kimberlite_log::{CommittedEntries, Disk, FolderKind, LogEntry, ReadOnlyLog, Redactor};
+use kimberlite_log::{CommittedEntries, Disk, LogEntry, ReadOnlyLog, Redactor};
 use kimberlite_wire::{
     BackupState, CopyLogRequest, CopyLogResponse, Error, ErrorCode, RemovalRecord,
 };
@@ -317,16 +317,7 @@ impl Folder {
 
     async fn report(&self, backup: BackupState) -> Result<(), Error> {
         let (disk, log_id) = (self.disk.clone(), self.log.log_id);
-        blocking(move || {
-            leave_backup_report(&*disk, log_id, backup)?;
-            if FolderKind::of(&*disk, &Default::default()) == Ok(FolderKind::Member) {
-                return Err(Error::invalid(
-                    "the other members learn of it only when this one leads",
-                ));
-            }
-            Ok(())
-        })
-        .await
+        blocking(move || leave_backup_report(&*disk, log_id, backup)).await
     }
 
     async fn engine(&mut self) -> Result<Engine, Error> {

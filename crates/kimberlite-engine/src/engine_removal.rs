@@ -6,6 +6,7 @@ use kimberlite_log::{Compactor, LogEntry};
 use kimberlite_wire::{Error, MemberCompaction, RemovalRecord};
 
 use crate::engine::Engine;
+use crate::removal::report_files::ReportFile;
 use crate::removal::{self, LaterChanges, LaterRule, MemberSurvey, RemovalSettings, RemovalStats};
 use crate::response::BoxFuture;
 use crate::wait::block_on;
@@ -55,6 +56,12 @@ impl Engine {
     /// Lets `_erasures` report on every member of a cluster. Only the first call has an effect.
     pub fn set_member_survey(&self, survey: Box<dyn MemberSurvey>) {
         self.removals().survey.get_or_init(|| survey);
+    }
+
+    /// Deletes the backup reports with these file names from the directory, and returns the rest,
+    /// for another member's [`MemberSurvey`]. It blocks.
+    pub fn report_files(&self, obsolete: &[String]) -> Result<Vec<ReportFile>, Error> {
+        removal::own_report_files(self.removals(), obsolete)
     }
 
     /// Compacts all removals without throttling, and blocks until that is done. INVALID_ARGUMENT on

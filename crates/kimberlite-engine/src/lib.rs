@@ -66,9 +66,10 @@ pub use options::{EngineOptions, Storage};
 pub use read::log_entries::BackupProgress;
 #[allow(deprecated)]
 pub use released::{Answer, Session, blocking};
-pub use removal::report_files::leave_backup_report;
+pub use removal::report_files::{ReportFile, leave_backup_report};
 pub use removal::{
-    LaterChanges, LaterRule, MemberProgress, MemberSurvey, RemovalSettings, RemovalStats,
+    LaterChanges, LaterRule, MemberProgress, MemberReports, MemberSurvey, RemovalSettings,
+    RemovalStats,
 };
 pub use response::{BoxFuture, EngineResponse, PayloadStream};
 pub use state::chains::ChainCheck;

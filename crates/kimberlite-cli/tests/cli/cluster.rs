@@ -297,3 +297,36 @@ fn open_erasures_outlast_the_leader() {
     assert_eq!((forget(), forget(), blockers(&home)[1]), (0, 1, 0));
     dev.stop();
 }
+
+/// A backup of any member's directory blocks requests at once, and can be forgotten.
+#[test]
+fn backups_of_member_directories_block_requests() {
+    let (mut home, listen) = (Home::new(), kimberlite_testbed::reserve_address().unwrap());
+    let dev = DevCluster::start_with(&mut home, &listen, &["--allow-removal"]);
+    voters(&home, 3);
+    let run = |line: &str| {
+        let result = home.run(&words(line));
+        assert_eq!(result.code, 0, "{line}: {result:?}");
+        result.out
+    };
+    run("append visits check-up --create phi --subject p7");
+    for n in 1..=3 {
+        let backup = format!("backup copy-{n} --address embedded:db/member-{n}/data");
+        wait_until("the member is backed up", || home.run(&words(&backup)).code == 0);
+    }
+    run("erase --subject p7 --reference r1 --yes --now");
+    let backups = || {
+        wait_for("a response from every member", || {
+            let open = run("removals open -f csv");
+            (!open.contains(",member,")).then(|| open.matches(",backup,").count())
+        })
+    };
+    assert_eq!(backups(), 3);
+    for n in 1..=3 {
+        wait_until("the backup is forgotten", || {
+            home.run(&words(&format!("removals forget-backup copy-{n}")));
+            backups() == 3 - n
+        });
+    }
+    dev.stop();
+}

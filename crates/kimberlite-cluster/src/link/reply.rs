@@ -1,5 +1,6 @@
 //! What members answer: `0 | fields`, or `1 | error`.
 
+use kimberlite_engine::ReportFile;
 use kimberlite_log::LogSpace;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{Error, ErrorBody};
@@ -128,6 +129,35 @@ impl Field for Report {
 fn take_space(reader: &mut Reader<'_>) -> Result<(u64, LogSpace), DecodeError> {
     let (index, bytes) = (reader.required("index")?, reader.required("bytes")?);
     Ok((index, LogSpace { bytes, bytes_with_reserve: reader.required("bytes_with_reserve")? }))
+}
+
+/// The backup reports in a member's directory.
+pub(crate) struct ReportFiles {
+    /// The log up to here has the reports whose files the member has deleted.
+    pub position: u64,
+    pub files: Vec<ReportFile>,
+}
+
+impl Field for ReportFiles {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+        (self.files.len() as u64).put(out);
+        for file in &self.files {
+            file.name.put(out);
+            file.report.put(out);
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ReportFiles, DecodeError> {
+        let (position, mut files) = (reader.required("position")?, Vec::new());
+        for _ in 0..reader.required::<u64>("count")? {
+            files.push(ReportFile {
+                name: reader.required("name")?,
+                report: reader.required("report")?,
+            });
+        }
+        Ok(ReportFiles { position, files })
+    }
 }
 
 pub(crate) struct AppendReply(pub AppendEntriesResponse<RaftTypes>);

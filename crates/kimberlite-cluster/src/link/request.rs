@@ -92,6 +92,11 @@ pub(crate) enum Request {
         position: u64,
         start: bool,
     },
+    /// Deletes these report files once the member has applied a position. Returns `ReportFiles`.
+    BackupReports {
+        position: u64,
+        obsolete: Vec<String>,
+    },
 }
 
 impl Request {
@@ -145,6 +150,10 @@ impl Request {
                 position.put(kind(16, out));
                 start.put(out);
             }
+            Request::BackupReports { position, obsolete } => {
+                position.put(kind(17, out));
+                obsolete.put(out);
+            }
         }
     }
 
@@ -190,6 +199,10 @@ impl Request {
             (GROUP, 16) => Request::Compaction {
                 position: reader.required("position")?,
                 start: reader.required("start")?,
+            },
+            (GROUP, 17) => Request::BackupReports {
+                position: reader.required("position")?,
+                obsolete: reader.required("obsolete")?,
             },
             (group, kind) => {
                 let detail =

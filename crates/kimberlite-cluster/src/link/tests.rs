@@ -60,6 +60,7 @@ fn requests() -> Vec<Request> {
         Request::DescribeLog,
         Request::AcceptLoss(vec![1]),
         Request::Roll(3),
+        Request::BackupReports { position: 3, obsolete: vec![".backup-1".into()] },
         Request::Compaction { position: 7, start: true },
         Request::Vote(VoteRequest::new(vote(), last)),
         Request::PreVote(VoteRequest::new(vote(), None)),

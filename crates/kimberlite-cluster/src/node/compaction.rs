@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kimberlite_engine::member::position_reached;
-use kimberlite_engine::{BoxFuture, MemberProgress, MemberSurvey};
+use kimberlite_engine::{BoxFuture, MemberProgress, MemberReports, MemberSurvey};
 use kimberlite_log::{CompactionStep, EntryDraft, EntryKind};
 use kimberlite_wire::{Error, ErrorCode, MemberCompaction};
 use tokio::runtime::Handle;
@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::admission::has_reserved_space;
+use super::backup_reports;
 use super::commit::propose;
 use super::state::{Node, Role};
 use crate::environment::{run_blocking, unavailable};
@@ -190,6 +191,15 @@ impl MemberSurvey for CompactionSurvey {
             let mut all = join_all(calls).await;
             all.sort_by(|a, b| a.name.cmp(&b.name));
             Some(all)
+        });
+        Box::pin(async move { survey.await.ok().flatten().ok_or_else(stopped) })
+    }
+
+    fn reports(&self, obsolete: Vec<String>) -> BoxFuture<'static, Result<MemberReports, Error>> {
+        let node = self.node.clone();
+        let survey = self.runtime.spawn(async move {
+            let node = node.upgrade()?;
+            Some(backup_reports::collect(&node, &obsolete).await)
         });
         Box::pin(async move { survey.await.ok().flatten().ok_or_else(stopped) })
     }

@@ -5,6 +5,7 @@
 
 pub(crate) mod accept_loss;
 mod admission;
+mod backup_reports;
 pub(crate) mod changes;
 mod clocks;
 mod commit;

@@ -18,7 +18,9 @@ use tokio::time::{Instant, timeout};
 
 use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
-use super::{accept_loss, changes, compaction, divergence, reads, recovery, repair, role};
+use super::{
+    accept_loss, backup_reports, changes, compaction, divergence, reads, recovery, repair, role,
+};
 use crate::environment::{Connection, Environment, unavailable};
 use crate::link::frame::{FrameReader, frame};
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
@@ -207,6 +209,9 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::Roll(segment) => reply::encode(compaction::roll(node, segment).await),
         Request::Compaction { position, start } => {
             reply::encode(Ok(compaction::local_status(node, position, start)))
+        }
+        Request::BackupReports { position, obsolete } => {
+            reply::encode(backup_reports::serve(node, position, obsolete).await)
         }
         Request::DescribeLog => reply::encode(Ok(recovery::log_report(node))),
         Request::AcceptLoss(by) => reply::encode(Ok(accept_loss::accept_here(node, by))),

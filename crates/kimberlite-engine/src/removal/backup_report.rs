@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kimberlite_wire::{BackupState, Error, ErrorCode, Operation, ReportBackupResponse, Response};
 use serde_json::json;
 
+use super::members::MemberReports;
 use super::removal_path::{REPORTS_TURN, RemovalPath};
 use super::report_files::{self, ReportFile, leave_backup_report};
 use super::task::Task;
@@ -13,12 +14,36 @@ use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult};
 use crate::state::{Backups, Command};
 
-/// What the log and the report files say together, and those files. It blocks.
-pub(super) fn known_backups(path: &RemovalPath) -> Result<(Backups, Vec<ReportFile>), Error> {
-    let applied = &path.reads.applied;
+/// Deletes some of this directory's report files, and reads the rest. It blocks.
+pub(crate) fn own_report_files(
+    path: &RemovalPath,
+    obsolete: &[String],
+) -> Result<Vec<ReportFile>, Error> {
+    if !obsolete.is_empty() && !path.ledgers.is_read_only {
+        report_files::remove(&*path.disk, obsolete)?;
+    }
+    report_files::read_all(&*path.disk, path.ledgers.log_id, path.reads.applied.position())
+}
+
+/// The same on the other members, if there are any.
+pub(super) async fn member_reports(
+    path: &RemovalPath,
+    obsolete: Vec<String>,
+) -> Result<MemberReports, Error> {
+    match path.survey.get() {
+        Some(survey) => survey.reports(obsolete).await,
+        None => Ok(MemberReports::default()),
+    }
+}
+
+/// What the log, the other members' files and this one's say together, and all files. It blocks.
+pub(super) fn known_backups(
+    path: &RemovalPath,
+    mut files: Vec<ReportFile>,
+) -> Result<(Backups, Vec<ReportFile>), Error> {
     // Reports move from files to the log, so the files are read first.
-    let files = report_files::read_all(&*path.disk, path.ledgers.log_id, applied.position())?;
-    let mut known = applied.catalogue().removals.backups.clone();
+    files.append(&mut own_report_files(path, &[])?);
+    let mut known = path.reads.applied.catalogue().removals.backups.clone();
     files.iter().for_each(|file| known.add_unordered(file.report.clone()));
     Ok((known, files))
 }
@@ -44,18 +69,18 @@ pub(crate) async fn report_backup(
             let detail = "the database is read-only, so it cannot record or forget a backup";
             return Err(Error::new(ErrorCode::PermissionDenied, detail));
         }
-        let is_logged = log(&mut task, &report).await?;
-        let stored = task.run(move |_| match is_logged {
-            true => report_files::remove(&*path.disk, &files, &report.location),
-            false => leave_backup_report(&*path.disk, path.ledgers.log_id, report),
-        });
-        stored.await?;
+        if log(&mut task, &report).await? {
+            remove_files(&mut task, &files, &report.location).await?;
+        } else {
+            task.run(move |_| leave_backup_report(&*path.disk, path.ledgers.log_id, report))
+                .await?;
+        }
     }
     let was_known = before.is_some();
     Ok(EngineResponse::new(Response::ReportBackup(ReportBackupResponse { was_known })))
 }
 
-/// Moves the report files into the log, from which other members and restores learn of them.
+/// Moves the report files of all members into the log, where they outlast their directories.
 pub(super) async fn log_report_files(path: &Arc<RemovalPath>) -> Result<(), Error> {
     let tenant_ids = path.reads.applied.catalogue().tenant_ids();
     let Some(&tenant_id) = tenant_ids.first().filter(|_| uses_removal(path)) else { return Ok(()) };
@@ -65,7 +90,7 @@ pub(super) async fn log_report_files(path: &Arc<RemovalPath>) -> Result<(), Erro
         if let Some(report) = known.get(&file.report.location) {
             report_files::check(report, &known, u64::MAX)?;
             if log(&mut task, report).await? {
-                report_files::remove(&*path.disk, &files, &report.location)?;
+                remove_files(&mut task, &files, &report.location).await?;
             }
         }
     }
@@ -76,7 +101,18 @@ async fn begin(task: &mut Task) -> Result<(Backups, Vec<ReportFile>), Error> {
     task.is_automatic = true;
     task.take_turn(REPORTS_TURN).await?;
     let path = task.path.clone();
-    task.run(move |_| known_backups(&path)).await
+    let files = member_reports(&path, Vec::new()).await?.files;
+    task.run(move |_| known_backups(&path, files)).await
+}
+
+/// A member that does not respond keeps its files, which can only keep requests open.
+async fn remove_files(task: &mut Task, files: &[ReportFile], location: &str) -> Result<(), Error> {
+    let (path, names) = (task.path.clone(), report_files::names_of(files, location));
+    if names.is_empty() {
+        return Ok(());
+    }
+    member_reports(&path, names.clone()).await?;
+    task.run(move |_| report_files::remove(&*path.disk, &names)).await
 }
 
 /// A database without removal keeps a log that earlier releases can open.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Attribute, BackupState, Error};
 
-use super::backup_report::known_backups;
+use super::backup_report::{known_backups, member_reports};
 use super::members::MemberProgress;
 use super::removal_path::RemovalPath;
 use super::request::{RequestState, audit_record};
@@ -14,6 +14,7 @@ use crate::clock::format_seconds;
 use crate::read::ReadPath;
 use crate::sql::{Blocker, ErasureRow, ErasureSource, ErasureSummary};
 use crate::state::{OffsetSet, Selection, Stream, column_values, parse_block};
+use crate::wait::block_on;
 
 impl ErasureSource for RemovalPath {
     fn rows(
@@ -23,9 +24,19 @@ impl ErasureSource for RemovalPath {
     ) -> Result<Vec<ErasureRow>, Error> {
         let reads = &*self.reads;
         let mut requests = Vec::from_iter(RequestState::load_all(reads, tenant_id)?);
+        if requests.is_empty() {
+            return Ok(Vec::new());
+        }
         requests.sort_by_key(|(_, state)| state.first_position);
-        let members = self.member_progress(requests.iter().map(|(_, state)| state.position))?;
-        let backups = known_backups(self)?.0.all().cloned().collect();
+        let mut members = self.member_progress(requests.iter().map(|(_, state)| state.position))?;
+        let reports = block_on(member_reports(self, Vec::new()))?;
+        for silent in reports.silent {
+            match members.iter_mut().find(|member| member.name == silent.name) {
+                Some(member) => *member = silent,
+                None => members.push(silent),
+            }
+        }
+        let backups = known_backups(self, reports.files)?.0.all().cloned().collect();
         let rules = &self.rules(tenant_id);
         let mut holds = HashMap::<u64, HoldNames<'_>>::new();
         for (name, hold) in &rules.retention.holds {
@@ -105,7 +116,7 @@ impl Situation<'_> {
                 "" => "`kimberlite removals status --now` starts it",
                 obstacle => obstacle,
             };
-            let detail = format!("{who} has not confirmed its compaction; {why}");
+            let detail = format!("{who} has not confirmed the removal; {why}");
             all.push(Blocker { name: name.clone(), ..Blocker::new("member", detail) });
         }
         self.add_generations(state, &mut all)?;

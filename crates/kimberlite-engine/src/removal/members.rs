@@ -1,9 +1,10 @@
-//! How the engine learns of the compaction on other members.
+//! How the engine learns of the compaction and the backup reports on other members.
 
 use std::fmt::Debug;
 
 use kimberlite_wire::Error;
 
+use super::report_files::ReportFile;
 use crate::response::BoxFuture;
 
 /// How far one member has compacted.
@@ -17,6 +18,15 @@ pub struct MemberProgress {
     pub obstacle: String,
 }
 
+/// What waits in the directories of the other members.
+#[derive(Debug, Default)]
+pub struct MemberReports {
+    /// The files of those that responded.
+    pub files: Vec<ReportFile>,
+    /// The others, which may know of any backup.
+    pub silent: Vec<MemberProgress>,
+}
+
 /// The members of a cluster.
 pub trait MemberSurvey: Debug + Send + Sync {
     /// Asks each member for the highest of these ascending positions that it has compacted. Any
@@ -25,4 +35,8 @@ pub trait MemberSurvey: Debug + Send + Sync {
         &self,
         positions: Vec<u64>,
     ) -> BoxFuture<'static, Result<Vec<MemberProgress>, Error>>;
+
+    /// Has the other members delete the report files with these names, and collects the rest. By
+    /// then, this member has applied every report whose file is gone.
+    fn reports(&self, obsolete: Vec<String>) -> BoxFuture<'static, Result<MemberReports, Error>>;
 }

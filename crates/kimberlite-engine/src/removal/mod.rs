@@ -28,7 +28,7 @@ mod status;
 mod takeover;
 mod task;
 
-pub(crate) use self::backup_report::report_backup;
+pub(crate) use self::backup_report::{own_report_files, report_backup};
 pub use self::carry_over::LaterRule;
 pub(crate) use self::carry_over::carry_over;
 pub(crate) use self::clock_calls::{clock_status, confirm_clock};
@@ -36,7 +36,7 @@ pub(crate) use self::erase::erase;
 pub(crate) use self::expire::{expire, expire_automatically, preview_policy};
 pub use self::later_changes::LaterChanges;
 pub(crate) use self::maintenance::{configure, finish_maintenance, resume_maintenance};
-pub use self::members::{MemberProgress, MemberSurvey};
+pub use self::members::{MemberProgress, MemberReports, MemberSurvey};
 pub(crate) use self::removal_path::RemovalPath;
 pub use self::removal_path::{RemovalSettings, RemovalStats};
 pub(crate) use self::restore::{copy_removals, reapply, record_skipped, removal_records};

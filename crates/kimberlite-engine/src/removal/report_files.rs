@@ -19,10 +19,13 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 /// How often reading starts again because the files have changed.
 const READ_ATTEMPTS: usize = 16;
 
-pub(super) struct ReportFile {
-    name: String,
+/// A backup report in a data directory.
+#[derive(Debug)]
+pub struct ReportFile {
+    /// The file's name, which is unique in a cluster.
+    pub name: String,
     /// An unreadable file stands for a backup with the file's name that may contain anything.
-    pub(super) report: BackupState,
+    pub report: BackupState,
 }
 
 impl ReportFile {
@@ -53,7 +56,7 @@ pub fn leave_backup_report(
     let unique = getrandom::u64().map_err(|e| failed(disk, &io::Error::other(e.to_string())))?;
     let name = format!("{PREFIX}{next:010}-{unique:016x}");
     write(disk, &name, &encode(log_id, &report)).map_err(|e| failed(disk, &e))?;
-    remove(disk, &files, &report.location)
+    remove(disk, &names_of(&files, &report.location))
 }
 
 /// Validates a report for a database that is at a position.
@@ -117,10 +120,16 @@ fn unbounded(location: String, numbers: &[u64]) -> BackupState {
     BackupState { location, last_removal: 0, generations: numbers.iter().map(generation).collect() }
 }
 
-/// Deletes those of the files that describe a location.
-pub(super) fn remove(disk: &dyn Disk, files: &[ReportFile], location: &str) -> Result<(), Error> {
-    for file in files.iter().filter(|file| file.report.location == location) {
-        match disk.remove(&file.name).and_then(|()| disk.sync_names()) {
+/// The names of the files that describe a location.
+pub(super) fn names_of(files: &[ReportFile], location: &str) -> Vec<String> {
+    let matching = files.iter().filter(|file| file.report.location == location);
+    matching.map(|file| file.name.clone()).collect()
+}
+
+/// Deletes the report files with these names, and ignores any other name.
+pub(super) fn remove(disk: &dyn Disk, obsolete: &[String]) -> Result<(), Error> {
+    for name in names(disk)?.iter().filter(|name| obsolete.contains(name)) {
+        match disk.remove(name).and_then(|()| disk.sync_names()) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(failed(disk, &e)),
             _ => {}
         }

@@ -49,7 +49,7 @@ pub(crate) async fn removal_status(
     let mut backed_up = logged.max(backup.map(|backup| backup.position));
     if backed_up.unwrap_or(0) < position {
         // The status is most useful when the disk is failing, so an error only means "no".
-        let known = task.run(move |_| known_backups(&path)).await;
+        let known = task.run(move |_| known_backups(&path, Vec::new())).await;
         backed_up = known.ok().and_then(|(known, _)| known.last_removal());
     }
     Ok(EngineResponse::new(Response::RemovalStatus(RemovalStatusResponse {

@@ -37,6 +37,9 @@ fn engine() {
         let disk = kimberlite_log::MemoryDisk::new();
         kimberlite_engine::leave_backup_report(&disk, [0; 16], BackupState::default())
     });
+    table.holds("Engine::report_files", "the name of another file", || {
+        engine.report_files(&["../lock".into()]).is_ok_and(|files| files.is_empty())
+    });
     removal(&mut table, &engine);
     membership(&mut table);
     grants(&mut table, &caller);
