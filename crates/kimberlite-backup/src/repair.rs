@@ -13,6 +13,7 @@ use crate::directory::{DataDirectory, inspect};
 use crate::layout::hex;
 use crate::object::entry_bytes;
 use crate::recovery_clock::RecoveryClock;
+use crate::restore::known_backups;
 use crate::source::Source;
 
 /// No segment holds more, so a source that sends more is not believed.
@@ -114,6 +115,9 @@ async fn remove_again(
         let engine = directory.open_engine(RecoveryClock::new(None, (log_ns, 0), &later))?;
         let removed = engine.reapply_erasures(&later).and_then(|_| {
             if engine.is_complete() {
+                if has_new_id || !later.is_empty() {
+                    known_backups::record(&engine, Vec::new(), None, position, None)?;
+                }
                 return engine.compact_now();
             }
             let detail = "the copy lacks events that expired after the directory's last entry, so \

@@ -72,5 +72,6 @@ pub use removal::{
     RemovalStats,
 };
 pub use response::{BoxFuture, EngineResponse, PayloadStream};
+pub use state::UNLISTED_BACKUPS;
 pub use state::chains::ChainCheck;
 pub use stats::{CommitStats, Histogram, Load};

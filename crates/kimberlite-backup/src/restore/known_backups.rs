@@ -1,8 +1,8 @@
-//! Tells a restored database which backups contain its events.
+//! Tells a restored or repaired database which backups contain its events.
 
 use std::collections::BTreeMap;
 
-use kimberlite_engine::Engine;
+use kimberlite_engine::{Engine, UNLISTED_BACKUPS};
 use kimberlite_wire::{
     BackupGeneration, BackupState, Error, ErrorCode, ReportBackupRequest, Request, Role,
 };
@@ -25,8 +25,14 @@ pub(super) async fn describe(restored: &Catalogue, all: &[&Catalogue]) -> Backup
     }
 }
 
-/// Records the reports after the target, and then the source. `reapplied` is the original position
-/// of the newest removal after the target.
+/// No log can show what was reported after its end, so only an operator can rule out more backups.
+fn unlisted() -> BackupState {
+    let generations = vec![BackupGeneration { number: 0, position: u64::MAX, clean_through: 0 }];
+    BackupState { location: UNLISTED_BACKUPS.into(), last_removal: 0, generations }
+}
+
+/// Records the reports after the target, the source, and that there may be other backups.
+/// `reapplied` is the original position of the newest removal after the target.
 pub(crate) fn record(
     engine: &Engine,
     later: Vec<BackupState>,
@@ -45,7 +51,7 @@ pub(crate) fn record(
         _ => position.min(target),
     };
     let mut newest = BTreeMap::<String, BackupState>::new();
-    for mut report in later.into_iter().chain(source) {
+    for mut report in later.into_iter().chain(source).chain([unlisted()]) {
         let known = newest.remove(&report.location).unwrap_or_default().generations;
         let known = BTreeMap::from_iter(known.iter().map(|g| (g.number, g.clean_through)));
         for BackupGeneration { number, position, clean_through } in &mut report.generations {
@@ -56,8 +62,10 @@ pub(crate) fn record(
         newest.insert(report.location.clone(), report);
     }
     let caller = engine.caller("local", tenant_id, Role::Admin, true);
+    // It goes first, because it also stands for the reports that exceed a limit.
+    let unlisted = newest.remove(UNLISTED_BACKUPS);
     // A forgotten path sorts before its copies, so it cannot be taken for a new one of them.
-    for backup in newest.into_values() {
+    for backup in unlisted.into_iter().chain(newest.into_values()) {
         let request = Request::ReportBackup(ReportBackupRequest { backup });
         match kimberlite::core::block_on(engine.handle(&caller, request, Default::default(), None))
         {

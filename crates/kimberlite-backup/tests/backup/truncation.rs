@@ -46,7 +46,8 @@ fn truncated_removals_and_holds_are_reapplied() {
     }
 }
 
-/// A backup that was reported after the damage still has the remaining events.
+/// A backup that was reported after the damage still has the remaining events. The damage may
+/// hide the reports of others.
 #[test]
 fn truncated_backup_reports_are_kept() {
     let place = Place::new();
@@ -59,8 +60,9 @@ fn truncated_backup_reports_are_kept() {
     damage_after(&db, end);
     salvage(&place).unwrap();
     Database::open(&db).erase("ann");
-    let sql = "SELECT count(*) FROM _erasures WHERE blocker = 'backup'";
-    assert_eq!(embedded(&db).query_as::<(i64,)>(sql, ()).unwrap(), [(1,)]);
+    let sql = "SELECT substr(name, 1, 16) FROM _erasures WHERE blocker = 'backup' ORDER BY 1";
+    let names = embedded(&db).query_as::<(String,)>(sql, ()).unwrap();
+    assert_eq!(names, [("generation 0 of ".into(),), ("unlisted-backups".into(),)]);
 }
 
 /// Nothing changes if the record itself is damaged, or if the log would end among expired events.

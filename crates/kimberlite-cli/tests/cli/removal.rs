@@ -120,17 +120,23 @@ fn backups_of_an_open_directory_block_requests() {
     assert_eq!(blockers.unwrap(), [("backup".into(),)]);
 }
 
-/// A database that enables removal only later still waits for the backup that it came from.
+/// A restored database waits for its source and for backups that it cannot know, even if it enables
+/// removal only later. Each restore raises that doubt again.
 #[test]
-fn a_restore_without_removals_knows_its_source() {
+fn a_restore_waits_for_unlisted_backups() {
     let mut home = imported(Home { address: "embedded:db".into(), ..Home::new() });
-    succeeds(&home, "backup bk");
-    succeeds(&home, "restore bk new");
-    home.address = "embedded:new?allow_removal=true".into();
-    succeeds(&home, &format!("{ERASE} --yes"));
-    assert_eq!(blocking_backups(&home), 1);
-    succeeds(&home, "removals forget-backup bk");
-    assert_eq!(blocking_backups(&home), 0);
+    for (round, subject) in [(1, "p7"), (2, "p9")] {
+        succeeds(&home, &format!("backup nightly-{round}"));
+        succeeds(&home, &format!("backup weekly-{round}"));
+        assert_eq!(home.run(&words(&format!("restore nightly-{round} db-{round}"))).err, "");
+        home.address = format!("embedded:db-{round}?allow_removal=true");
+        succeeds(&home, &format!("erase --subject {subject} --reference r1 --yes"));
+        assert_eq!(blocking_backups(&home), 2);
+        succeeds(&home, &format!("removals forget-backup nightly-{round}"));
+        assert!(succeeds(&home, "removals status r1").contains("forget-backup unlisted-backups"));
+        succeeds(&home, "removals forget-backup unlisted-backups");
+        assert_eq!(blocking_backups(&home), 0);
+    }
 }
 
 /// A restored database knows its source, even an unreported one, and the reports after its target.
@@ -148,7 +154,7 @@ fn restores_know_the_backups() {
     succeeds(&home, unreported);
     succeeds(&home, &format!("restore source new --at-position {position}"));
     home.address = "embedded:new".into();
-    for (left, name) in [(2, "source"), (1, "other"), (0, "clean")] {
+    for (left, name) in [(3, "unlisted-backups"), (2, "source"), (1, "other"), (0, "clean")] {
         assert_eq!(blocking_backups(&home), left);
         succeeds(&home, &format!("removals forget-backup {name}"));
     }

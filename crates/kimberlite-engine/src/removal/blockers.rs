@@ -13,7 +13,7 @@ use super::rules::Rules;
 use crate::clock::format_seconds;
 use crate::read::ReadPath;
 use crate::sql::{Blocker, ErasureRow, ErasureSource, ErasureSummary};
-use crate::state::{OffsetSet, Selection, Stream, column_values, parse_block};
+use crate::state::{OffsetSet, Selection, Stream, UNLISTED_BACKUPS, column_values, parse_block};
 use crate::wait::block_on;
 
 impl ErasureSource for RemovalPath {
@@ -193,7 +193,12 @@ impl Situation<'_> {
                         may_contain = self.stream(*stream_id)?.end_at(index, end)? > *lowest;
                     }
                 }
-                if may_contain {
+                if may_contain && location == UNLISTED_BACKUPS {
+                    let detail = "the database was restored or repaired, so it may not know all \
+                                  earlier backups; delete those that are not listed, then run \
+                                  `kimberlite removals forget-backup unlisted-backups`";
+                    all.push(Blocker { name: location.clone(), ..Blocker::new("backup", detail) });
+                } else if may_contain {
                     let name = format!("generation {} of {location}", generation.number);
                     let detail = format!(
                         "backup {name} may contain removed events; renew the backup, delete this \

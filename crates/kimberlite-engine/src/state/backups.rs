@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 
 use kimberlite_wire::{BackupState, Error};
 
+/// The location that stands for all backups whose reports a restore or repair may have lost.
+pub const UNLISTED_BACKUPS: &str = "unlisted-backups";
+
 /// By location. A backup without generations has been forgotten.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backups(pub(super) BTreeMap<String, BackupState>);
@@ -20,7 +23,8 @@ impl Backups {
 
     /// The newest removal whose records any backup has.
     pub(crate) fn last_removal(&self) -> Option<u64> {
-        self.all().map(|backup| backup.last_removal).max()
+        let listed = self.all().filter(|backup| backup.location != UNLISTED_BACKUPS);
+        listed.map(|backup| backup.last_removal).max()
     }
 
     /// The known location that a user means. A directory's `#ID` is optional if it is unique.

@@ -43,6 +43,7 @@ mod value_window;
 
 pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::backups::Backups;
+pub use self::backups::UNLISTED_BACKUPS;
 pub(crate) use self::block_cache::BlockCache;
 pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
