@@ -245,6 +245,7 @@ async fn open_copiers(
             && ErasureObjects::list(store, longest.generation).await?.check_whole().is_ok();
         if is_intact && longest.header.key == store.current_key() {
             let copier = Copier::open(source, readable, options.object_bytes).await?;
+            Reporter::start(source, &copier).await?;
             previous.insert(copier).catch_up(source, progress).await?;
         } else {
             check_history(source, &readable).await?;

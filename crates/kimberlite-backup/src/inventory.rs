@@ -107,7 +107,7 @@ pub(crate) async fn find_log_id(store: &Store) -> Result<Option<LogId>, Error> {
     marker.map(|marker| decode_marker(&marker, store.location())).transpose()
 }
 
-async fn require_log_id(store: &Store) -> Result<LogId, Error> {
+pub(crate) async fn require_log_id(store: &Store) -> Result<LogId, Error> {
     find_log_id(store).await?.ok_or_else(|| {
         let detail = format!(
             "there is no backup in {}: the file {MARKER} is missing; name the place that \

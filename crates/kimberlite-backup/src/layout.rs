@@ -7,6 +7,7 @@
 //! LOG_ID/small/START/FIRST-LAST         what follows those
 //! LOG_ID/sizes/FIRST-LAST-BYTES         empty; records the size of a large object
 //! LOG_ID/erasures/FIRST-LAST            the removal records at these positions
+//! LOG_ID/clean/POSITION                 empty; no event that was removed by then was copied
 //! LOG_ID/generations/N/                 a later generation: `header`, and the directories above
 //! ```
 //! A backup that follows the log writes a small object every second, and may delete nothing. It
@@ -77,6 +78,10 @@ impl Generation {
     /// The directory of size records. They let a listing reveal a truncated object.
     pub(crate) fn sizes_folder(self) -> String {
         format!("{}/sizes", self.root())
+    }
+
+    pub(crate) fn clean_folder(self) -> String {
+        format!("{}/clean", self.root())
     }
 
     pub(crate) fn erasures_folder(self) -> String {

@@ -28,6 +28,7 @@ mod directory;
 mod encryption;
 mod erasures;
 mod generation;
+mod identity;
 mod inventory;
 mod layout;
 mod object;
@@ -50,7 +51,7 @@ pub use erasures::decode_erasure_records;
 pub use inventory::{GenerationInfo, GenerationState, list_generations};
 pub use kimberlite_engine::LaterRule;
 pub use repair::{RepairedSegment, repair, repair_with};
-pub use report::forget;
+pub use report::{forget, register};
 pub use restore::{
     ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint, RestoreReport, restore,
     restore_with, verify,

@@ -1,14 +1,16 @@
 //! Tells a database which generations and removal records its backup has, so that it can show which
 //! erasures are still incomplete.
 
-use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
+use std::collections::BTreeMap;
 
 use kimberlite::{CallOptions, Client};
-use kimberlite_wire::{BackupGeneration, BackupState, Error};
+use kimberlite_wire::{BackupGeneration, BackupState, Error, ErrorCode};
 
-use crate::inventory::{GenerationState, list_generations};
-use crate::layout::{Generation, LogId, MAX_MARKER_BYTES, hex};
+use crate::erasures::ErasureObjects;
+use crate::identity::{assign_name, full_location};
+use crate::inventory::{GenerationState, Inventory, list_generations, require_log_id};
+use crate::layout::{Generation, hex};
+use crate::source::Source;
 use crate::store::Store;
 
 /// Tells a database that the backup at a location no longer exists. Returns whether the
@@ -24,61 +26,54 @@ pub async fn forget(client: &Client, location: &str) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// The report of a run that writes a generation.
-pub(crate) async fn describe_run(
+/// Tells a database about a backup whose runs could not, without updating it. This needs none of
+/// the backup's keys. OFFSET_MISMATCH if it is the backup of another database.
+pub async fn register(database: &mut Source, store: &Store) -> Result<(), Error> {
+    let log_id = require_log_id(store).await?;
+    if log_id != database.log_id() {
+        let (location, found, own) = (store.location(), hex(&log_id), hex(&database.log_id()));
+        let detail = format!("{location} is a backup of the database {found}, not of {own}");
+        return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+    }
+    let newest = Inventory::list(store, log_id).await?.newest.generation;
+    let last_removal = ErasureObjects::list(store, newest).await?.end();
+    database.report(describe(store, newest, last_removal)).await
+}
+
+/// Records that an empty generation will contain nothing that was removed up to a position.
+pub(crate) async fn mark_clean(
     store: &Store,
     generation: Generation,
-    clean_through: u64,
+    position: u64,
+) -> Result<(), Error> {
+    if position <= clean_through(store, generation).await? {
+        return Ok(());
+    }
+    store.create(&format!("{}/{position}", generation.clean_folder()), Default::default()).await
+}
+
+/// The position that [`mark_clean`] has recorded, or 0.
+pub(crate) async fn clean_through(store: &Store, generation: Generation) -> Result<u64, Error> {
+    store.highest_number(&generation.clean_folder()).await
+}
+
+/// The report of a backup. It includes the generation that is being written, even if that is empty.
+pub(crate) async fn describe(
+    store: &Store,
+    written: Generation,
     last_removal: u64,
 ) -> Result<BackupState, Error> {
-    let Generation { log_id, number } = generation;
-    let others = list_generations(store).await?.into_iter().filter(|g| g.number != number);
-    let mut generations = Vec::from_iter(others.map(|other| BackupGeneration {
-        number: other.number,
-        position: match other.state {
-            GenerationState::Deletable => other.position,
-            _ => u64::MAX,
-        },
-        clean_through: 0,
-    }));
-    generations.push(BackupGeneration { number, position: u64::MAX, clean_through });
-    if is_directory(store.location()) {
-        let id = format!("{:08x}\n", RandomState::new().hash_one(()) >> 32);
-        store.create_or_get(&id_path(&log_id), id.into(), MAX_MARKER_BYTES).await?;
+    let mut ends = BTreeMap::new();
+    for listed in list_generations(store).await? {
+        let is_final = listed.state == GenerationState::Deletable;
+        ends.insert(listed.number, if is_final { listed.position } else { u64::MAX });
     }
-    let location = identity(store, &log_id).await?;
+    ends.insert(written.number, u64::MAX);
+    let mut generations = Vec::new();
+    for (number, position) in ends {
+        let clean_through = clean_through(store, Generation { number, ..written }).await?;
+        generations.push(BackupGeneration { number, position, clean_through });
+    }
+    let location = assign_name(store, &written.log_id).await?;
     Ok(BackupState { location, last_removal, generations })
-}
-
-fn is_directory(location: &str) -> bool {
-    !location.contains("://")
-}
-
-fn id_path(log_id: &LogId) -> String {
-    format!("{}/copy-id", hex(log_id))
-}
-
-/// A backup's name in reports. A directory's includes its id, because disks can share a path.
-pub(crate) async fn identity(store: &Store, log_id: &LogId) -> Result<String, Error> {
-    let mut name = full_location(store.location());
-    if is_directory(&name)
-        && let Some(id) = store.get(&id_path(log_id), MAX_MARKER_BYTES).await?
-    {
-        name.push('#');
-        name.extend(id.iter().copied().map(char::from).filter(char::is_ascii_hexdigit).take(8));
-    }
-    Ok(name)
-}
-
-/// Makes a location independent of the working directory. It need not exist anymore.
-pub(crate) fn full_location(location: &str) -> String {
-    let Some(path) = std::path::absolute(location).ok().filter(|_| is_directory(location)) else {
-        return location.trim_end_matches('/').to_string();
-    };
-    let resolve = |existing: &Path| {
-        let mut full = existing.canonicalize().ok()?;
-        full.extend(path.strip_prefix(existing).ok()?);
-        Some(full)
-    };
-    path.ancestors().find_map(resolve).unwrap_or(path).display().to_string()
 }

@@ -3,13 +3,11 @@
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::copier::Copier;
-use crate::report::describe_run;
+use crate::report::{describe, mark_clean};
 use crate::source::Source;
 
 /// Reports for one run.
 pub(crate) struct Reporter {
-    /// The run's generation contains nothing that was removed up to this position.
-    clean_through: u64,
     /// The newest removal in the last report; `None` while a report is due.
     reported: Option<u64>,
 }
@@ -17,12 +15,13 @@ pub(crate) struct Reporter {
 impl Reporter {
     /// A generation is reported before the run adds any entry to it.
     pub(crate) async fn start(source: &mut Source, copier: &Copier) -> Result<Reporter, Error> {
-        let mut reporter = Reporter { clean_through: 0, reported: None };
-        if copier.catalogue.end() == 0 {
-            reporter.clean_through = source.clean_through().await?;
+        let catalogue = &copier.catalogue;
+        if catalogue.end() == 0 {
+            let position = source.clean_through().await?;
+            mark_clean(&catalogue.store, catalogue.generation, position).await?;
         }
-        reporter.update(source, copier).await;
-        Ok(Reporter { reported: None, ..reporter })
+        Reporter { reported: None }.update(source, copier).await;
+        Ok(Reporter { reported: None })
     }
 
     /// Reports at the first call, and after new removals. A failure must not stop the backup.
@@ -32,7 +31,7 @@ impl Reporter {
             return;
         }
         let (store, generation) = (&copier.catalogue.store, copier.catalogue.generation);
-        let report = describe_run(store, generation, self.clean_through, last_removal);
+        let report = describe(store, generation, last_removal);
         if let Err(error) = source.report(report).await {
             self.reported.take_if(|_| error.is_retryable() || error.code == ErrorCode::Timeout);
         }

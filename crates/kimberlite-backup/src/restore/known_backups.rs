@@ -8,20 +8,24 @@ use kimberlite_wire::{
 };
 
 use crate::catalogue::Catalogue;
-use crate::report::{full_location, identity};
+use crate::identity::{find_name, full_location};
+use crate::report::clean_through;
 
 /// Describes the backup that is being restored. A damaged id must not prevent that.
 pub(super) async fn describe(restored: &Catalogue, all: &[&Catalogue]) -> BackupState {
-    let location = identity(&restored.store, &restored.generation.log_id).await;
-    let generations = all.iter().filter(|one| one.end() > 0).map(|one| BackupGeneration {
-        number: one.generation.number,
-        position: u64::MAX,
-        clean_through: 0,
-    });
+    let (store, mut generations) = (&restored.store, Vec::new());
+    for one in all {
+        if one.end() > 0 {
+            let clean_through = clean_through(store, one.generation).await.unwrap_or(0);
+            let number = one.generation.number;
+            generations.push(BackupGeneration { number, position: u64::MAX, clean_through });
+        }
+    }
+    let name = find_name(store, &restored.generation.log_id).await.ok().flatten();
     BackupState {
-        location: location.unwrap_or_else(|_| full_location(restored.store.location())),
+        location: name.unwrap_or_else(|| full_location(store.location())),
         last_removal: u64::MAX,
-        generations: generations.collect(),
+        generations,
     }
 }
 

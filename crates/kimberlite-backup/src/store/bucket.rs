@@ -16,6 +16,7 @@ use super::retry::Retrier;
 pub(super) struct Bucket {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
+    pub service: Arc<str>,
     pub retrier: Retrier,
 }
 
@@ -40,7 +41,8 @@ impl Bucket {
         }
         let prefix = Path::parse(prefix)
             .map_err(|e| Error::invalid(format!("the path in the bucket is invalid: {e}")))?;
-        Ok(Bucket { store: connect(scheme, name, options)?, prefix, retrier: Retrier::default() })
+        let (store, service) = (connect(scheme, name, options)?, options.service(scheme).into());
+        Ok(Bucket { store, prefix, service, retrier: Retrier::default() })
     }
 
     fn path(&self, path: &str) -> Path {

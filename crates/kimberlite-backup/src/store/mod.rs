@@ -118,6 +118,11 @@ impl Store {
         &self.location
     }
 
+    /// What distinguishes a bucket from others of its name; `None` for a directory.
+    pub(crate) fn service(&self) -> Option<&str> {
+        self.bucket.as_ref().map(|bucket| &*bucket.service)
+    }
+
     /// What errors call an object, which for a folder is also its path.
     pub(crate) fn place(&self, path: &str) -> String {
         format!("{}/{path}", self.location.trim_end_matches('/'))
@@ -130,6 +135,12 @@ impl Store {
             Some(bucket) => bucket.list(path, &place).await,
             None => blocking(move || folder::list(place.as_ref())).await,
         }
+    }
+
+    /// The highest number among the names in a directory, or 0.
+    pub(crate) async fn highest_number(&self, path: &str) -> Result<u64, Error> {
+        let names = self.list(path).await?;
+        Ok(names.keys().filter_map(|name| name.parse::<u64>().ok()).max().unwrap_or(0))
     }
 
     /// An object; `None` if it does not exist. CORRUPTION if it is longer than `max_bytes`.

@@ -57,6 +57,21 @@ impl StoreOptions {
         Ok(settings)
     }
 
+    /// The server or account within which a bucket's name is unique; empty if the name is global.
+    pub(super) fn service(&self, scheme: &str) -> String {
+        let names: &[&str] = match scheme {
+            "s3" => &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"],
+            "az" => &["AZURE_STORAGE_ACCOUNT_NAME"],
+            _ => &[],
+        };
+        let values = names
+            .iter()
+            .filter_map(|wanted| self.variables.iter().find(|(name, _)| name == wanted));
+        let value = values.map(|(_, value)| value.trim()).find(|value| !value.is_empty());
+        // Only the host and port of a URL are certain not to be secret.
+        value.map_or("", |value| value.split('/').nth(2).unwrap_or(value)).to_string()
+    }
+
     fn has_http_endpoint(&self, prefix: &str) -> bool {
         self.variables.iter().any(|(name, value)| {
             let is_endpoint = name.contains("ENDPOINT") || name.ends_with("BASE_URL");

@@ -133,7 +133,7 @@ fn warn_of_unreported_run(error: &Error) {
     let reason = escape::text(&error.detail);
     note(&format!("warning: the database has not recorded this run: {reason}"));
     note("  an erasure request can show as complete while this backup contains its events");
-    note("  to record it, back up through a server, or from a single node's writable directory");
+    note("  to record it, run `kimberlite removals add-backup LOCATION` on the live database");
 }
 
 fn warn_of_postponed_renewal() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Error, ErrorCode, MemberRemoval, RemovalStatus, RemovalStatusOptions};
+use kimberlite_backup::{Source, register};
 
 use super::clock::print_warnings;
 use super::holds::ListArgs;
@@ -13,6 +14,7 @@ use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
+use crate::stores::{BucketOptions, failure, with_source};
 
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 
@@ -69,6 +71,11 @@ enum Action {
     /// Clears the blockers `interrupted` and `unknown`, so repeat those calls first. It erases
     /// nothing, needs allow_removal, and is audited. The exit code is 6 if events are still kept.
     Settle(SettleArgs),
+    /// Makes requests wait for a backup that could not report itself
+    ///
+    /// Use it for a backup of a read-only source or a snapshot, and for a copy of a backup. Repeat
+    /// it after deleting generations. Needs the admin role on all tenants, but no backup keys.
+    AddBackup(AddBackupArgs),
     /// Stops listing the generations of a backup that you have deleted
     ///
     /// Needs the admin role on all tenants. It does not change the backup.
@@ -90,6 +97,18 @@ struct StatusArgs {
     /// Compacts immediately and waits for every member; needs allow_removal
     #[arg(long)]
     now: bool,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct AddBackupArgs {
+    /// The backup's directory or bucket
+    location: String,
+
+    #[command(flatten)]
+    bucket: BucketOptions,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -142,6 +161,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         None => args.list.print(list_sql, signals).await,
         Some(Action::List(list)) => list.print(list_sql, signals).await,
         Some(Action::Open(list)) => list.print(open_sql, signals).await,
+        Some(Action::AddBackup(args)) => add_backup(args, signals).await,
         Some(Action::ForgetBackup { location, connection }) => {
             let work =
                 async |client: Client| signals.interruptible(forget(&client, location)).await;
@@ -165,6 +185,16 @@ async fn settle(client: &Client, args: &SettleArgs) -> CliResult<()> {
     print_blockers(&mut out, client, &args.reference).await?;
     out.flush()?;
     check_kept(settled.kept)
+}
+
+async fn add_backup(args: &AddBackupArgs, signals: &Signals) -> CliResult<()> {
+    let store = args.bucket.open(&args.location)?;
+    let is_read_only = args.connection.config()?.is_read_only();
+    let work = async |database: Source| {
+        let mut database = database.read_only(is_read_only).on_unreported(|_| {});
+        register(&mut database, &store).await.map_err(failure)
+    };
+    with_source(&args.connection, None, signals, work).await
 }
 
 async fn forget(client: &Client, location: &str) -> CliResult<()> {

@@ -110,7 +110,7 @@ fn verification_and_restore_targets() {
     let mut oldest = home.path("backup");
     while let Ok(children) = oldest.read_dir() {
         let paths = children.map(|child| child.unwrap().path());
-        oldest = paths.filter(|path| !path.ends_with("copy-id")).min().unwrap();
+        oldest = paths.filter(|path| !path.ends_with("copy-ids")).min().unwrap();
     }
     corrupt(&oldest, "first");
     failed(&home.run(&["backup", "backup", "--verify"]), 7, &["SHA-256"]);

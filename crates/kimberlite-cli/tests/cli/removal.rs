@@ -105,6 +105,56 @@ fn backups_of_a_directory_block_requests() {
     assert_eq!(blocking_backups(&home), 1);
 }
 
+fn delete_old_generations(home: &Home, backup: &str) {
+    let list = succeeds(home, &format!("backup {backup} --list"));
+    for line in list.lines().filter(|line| line.starts_with("can be")) {
+        // Not every listed directory exists.
+        _ = std::fs::remove_dir_all(home.path(line.split_once(": ").unwrap().1));
+    }
+}
+
+/// Of two disks that take turns at one path, each reports only for itself, even if one is a clone.
+#[test]
+fn a_cloned_backup_does_not_report_for_its_original() {
+    let home = embedded();
+    let rename = |from, to| std::fs::rename(home.path(from), home.path(to)).unwrap();
+    succeeds(&home, "backup mnt");
+    succeeds(&home, &format!("{ERASE} --yes"));
+    rename("mnt", "shelf");
+    let paths = [home.path("shelf"), home.path("mnt")];
+    assert!(std::process::Command::new("cp").arg("-a").args(paths).status().unwrap().success());
+    for left in [1, 0] {
+        succeeds(&home, "backup mnt --renew now");
+        assert_eq!(blocking_backups(&home), left + 1);
+        delete_old_generations(&home, "mnt");
+        succeeds(&home, "backup mnt");
+        assert_eq!(blocking_backups(&home), left);
+        rename("mnt", "swapped");
+        rename("shelf", "mnt");
+        rename("swapped", "shelf");
+    }
+}
+
+/// A backup of a read-only source can be added without its keys, and blocks until it is renewed.
+#[test]
+fn an_unreported_backup_can_be_added() {
+    let home = embedded();
+    let (backup, add) = ("backup bk --read-only --key-file keys", "removals add-backup bk");
+    failed(&home.run(&words(add)), 3, &["no backup"]);
+    succeeds(&home, "key new keys");
+    assert!(home.run(&words(backup)).err.contains("removals add-backup"));
+    succeeds(&home, "append visits x --create phi --address embedded:other");
+    failed(&home.run(&words(&format!("{add} --address embedded:other"))), 6, &["not of"]);
+    failed(&home.run(&words(&format!("{add} --read-only"))), 4, &["read-only"]);
+    succeeds(&home, add);
+    succeeds(&home, &format!("{ERASE} --yes"));
+    succeeds(&home, &format!("{backup} --renew now"));
+    delete_old_generations(&home, "bk");
+    assert_eq!(blocking_backups(&home), 1);
+    succeeds(&home, add);
+    assert_eq!(blocking_backups(&home), 0);
+}
+
 /// A backup needs neither the lock nor `allow_removal` to report, and warns if it must not write.
 #[test]
 fn backups_of_an_open_directory_block_requests() {
