@@ -356,29 +356,9 @@ struct ArrowArrayStream {
 #define KMB_READER_LEASE_MS 4000
 
 /**
- * KmbReadOptions flag: returns the newest events first.
- */
-#define KMB_READ_BACKWARDS 1
-
-/**
- * KmbReadOptions flag: before_offset is set.
- */
-#define KMB_READ_BEFORE_OFFSET 2
-
-/**
- * KmbReadOptions flag: skips expired events instead of failing with REMOVED.
- */
-#define KMB_READ_SKIP_EXPIRED 4
-
-/**
  * KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
  */
 #define KMB_SUBSCRIBE_ALL_STREAMS 1
-
-/**
- * KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
- */
-#define KMB_SUBSCRIBE_SKIP_EXPIRED 2
 
 /**
  * kmb_subscription_poll flag: the caller still has undelivered events.
@@ -484,6 +464,26 @@ struct ArrowArrayStream {
  * The kind of a record's field that is a string, bytes, a list or a nested record.
  */
 #define KMB_FIELD_BYTES 1
+
+/**
+ * KmbReadOptions flag: Returns the newest events first, each with its origin.
+ */
+#define KMB_READ_BACKWARDS 1
+
+/**
+ * KmbReadOptions flag: before_offset is set.
+ */
+#define KMB_READ_BEFORE_OFFSET 2
+
+/**
+ * KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
+ */
+#define KMB_READ_SKIP_EXPIRED 4
+
+/**
+ * KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
+ */
+#define KMB_SUBSCRIBE_SKIP_EXPIRED 2
 
 /**
  * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
@@ -1565,7 +1565,7 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET and KMB_READ_SKIP_EXPIRED.
+   * A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED.
    */
   uint32_t flags;
   /**
@@ -1713,7 +1713,7 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * A combination of KMB_SUBSCRIBE_ALL_STREAMS and KMB_SUBSCRIBE_SKIP_EXPIRED.
+   * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED.
    */
   uint32_t flags;
   /**
@@ -1741,6 +1741,12 @@ typedef struct {
    * The length of name in bytes.
    */
   size_t name_len;
+  /**
+   * Gives the commit time of the last event that the application processed. Subscribing fails
+   * with KMB_ERR_OFFSET_OUT_OF_RANGE if the database no longer has that history. In nanoseconds
+   * since the Unix epoch; 0 means unset.
+   */
+  uint64_t last_timestamp_ns;
 } KmbSubscribeOptions;
 
 /**

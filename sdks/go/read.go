@@ -4,6 +4,8 @@ import (
 	"context"
 	"iter"
 	"runtime"
+	// generated: go_imports(read_options)
+	// /generated
 	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
@@ -37,12 +39,19 @@ type ReadParams struct {
 	MaxBytes int
 	// Filter selects events by type and subject; nil selects all.
 	Filter *Filter
-	// Backwards returns the newest events first. Each has a [Source].
+
+	// generated: go_fields(read_options)
+
+	// Backwards returns the newest events first, each with its origin.
 	Backwards bool
-	// BeforeOffset is the exclusive offset at which a backwards read begins; nil means the end.
+	// BeforeOffset sets the exclusive upper bound of a read with Backwards; by default the end of
+	// the stream.
 	BeforeOffset *Offset
-	// SkipExpired skips expired events instead of returning [ErrRemoved].
+	// SkipExpired skips expired events instead of failing with [ErrRemoved].
 	SkipExpired bool
+
+	// /generated
+
 	// MinPosition makes the read wait for a position that another call returned.
 	MinPosition Position
 	// Stale allows older data, from a member that lags behind.
@@ -68,16 +77,7 @@ func (p *ReadParams) request(defaultEvents int) (r readRequest, err error) {
 		MaxEvents:  count(p.MaxEvents, defaultEvents),
 		MaxBytes:   count(p.MaxBytes, 0),
 	}
-	if p.Backwards {
-		r.options.Flags |= native.ReadBackwards
-	}
-	if p.SkipExpired {
-		r.options.Flags |= native.ReadSkipExpired
-	}
-	if p.BeforeOffset != nil {
-		r.options.Flags |= native.ReadBeforeOffset
-		r.options.BeforeOffset = uint64(*p.BeforeOffset)
-	}
+	p.pack(&r.options)
 	r.hasOrigins = p.Backwards || p.Filter != nil
 	r.filter, err = p.Filter.packed("", nil)
 	return r, err

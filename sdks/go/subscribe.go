@@ -3,6 +3,9 @@ package kimberlite
 import (
 	"context"
 	"runtime"
+	// generated: go_imports(subscribe_options)
+	"time"
+	// /generated
 	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
@@ -22,8 +25,18 @@ type SubscribeParams struct {
 	Prefix string
 	// DataClasses selects streams by class; nil selects all, and an empty list is rejected.
 	DataClasses []DataClass
-	// SkipExpired skips expired events instead of returning [ErrRemoved].
+
+	// generated: go_fields(subscribe_options)
+
+	// SkipExpired skips expired events instead of failing with [ErrRemoved].
 	SkipExpired bool
+	// LastTimestamp gives the commit time of the last event that the application processed.
+	// Subscribing fails with [ErrOffsetOutOfRange] if the database no longer has that history. The
+	// zero value means unset.
+	LastTimestamp time.Time
+
+	// /generated
+
 	// OnState is called when the subscription catches up, falls behind or is disconnected. It runs
 	// within [Subscription.Next] or [Subscription.Events], on the caller's goroutine.
 	OnState func(SubscriptionState)
@@ -61,15 +74,11 @@ func (c *Client) FollowWith(ctx context.Context, params SubscribeParams) (*Subsc
 
 // ReaderWith follows all streams from the place that the database stores under a name, which
 // [NamedReader.Commit] advances. Only a new reader begins at [SubscribeParams.From], which must be
-// a position without a stream or offset. A reader has one owner at a time: this waits until the
+// between positions, not within one. A reader has one owner at a time: this waits until the
 // previous owner closes it or loses its lease, and returns [ErrReaderTaken] at the deadline.
 func (c *Client) ReaderWith(
 	ctx context.Context, name string, params SubscribeParams,
 ) (*NamedReader, error) {
-	if params.From != (Place{Position: params.From.Position}) {
-		return nil, failed(ErrInvalidArgument,
-			"From has a stream or an offset, but a new reader begins at a position; set only that")
-	}
 	s, err := c.follow(ctx, &name, params)
 	if err != nil {
 		return nil, err
@@ -112,9 +121,7 @@ func (c *Client) subscribe(
 		return nil, err
 	}
 	defer call.Release()
-	if params.SkipExpired {
-		options.Flags |= native.SubscribeSkipExpired
-	}
+	params.pack(options)
 	options.Size, options.Filter = uint32(unsafe.Sizeof(*options)), filter.pinned(pinner)
 	err = c.finish(ctx, call, native.SubmitSubscriptionOpen(c.handle, call.Queue(), options,
 		&call.Options, call.Tag, &call.Operation, &call.Detail))

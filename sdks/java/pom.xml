@@ -146,8 +146,8 @@
         <version>2.29</version>
         <configuration>
           <style>aosp</style>
-          <!-- ScenarioAdmin is generated. -->
-          <filesNamePattern>(?!ScenarioAdmin).*\.java</filesNamePattern>
+          <!-- The excluded files are generated. -->
+          <filesNamePattern>(?!ScenarioAdmin|ScenarioGenerated).*\.java</filesNamePattern>
           <additionalSourceDirectories>
             <directory>../../examples/java</directory>
             <directory>../../benches</directory>

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::calls::{Call, CallResult};
 use crate::files;
+use crate::request_options::{OptionType, RequestOption};
 
 /// The whole contract.
 #[derive(Deserialize, Serialize)]
@@ -27,6 +28,10 @@ pub struct Contract {
     pub limits: Vec<Limit>,
     #[serde(rename = "option")]
     pub options: Vec<ClientOption>,
+    #[serde(default, rename = "read_option")]
+    pub read_options: Vec<RequestOption>,
+    #[serde(default, rename = "subscribe_option")]
+    pub subscribe_options: Vec<RequestOption>,
     #[serde(default, rename = "call")]
     pub calls: Vec<Call>,
     #[serde(default, rename = "result")]
@@ -217,7 +222,8 @@ impl Contract {
 
     /// Parses and checks a contract's text.
     pub fn parse(text: &str) -> Result<Contract, String> {
-        let contract: Contract = toml::from_str(text).map_err(|e| e.to_string())?;
+        let mut contract: Contract = toml::from_str(text).map_err(|e| e.to_string())?;
+        contract.add_option_flags()?;
         contract.check()?;
         Ok(contract)
     }
@@ -225,6 +231,32 @@ impl Contract {
     /// The errors without OK.
     pub fn failures(&self) -> impl Iterator<Item = &ErrorSpec> {
         self.errors.iter().filter(|error| error.number != 0)
+    }
+
+    /// Checks the options of reads and subscriptions, and adds their flags to the constants.
+    fn add_option_flags(&mut self) -> Result<(), String> {
+        for (request, options) in
+            [("Read", &self.read_options), ("Subscribe", &self.subscribe_options)]
+        {
+            unique("option", options.iter().map(|o| &o.name))?;
+            let label = format!("Kmb{request}Options flag:");
+            for option @ RequestOption { name, kind, flag, doc, .. } in options {
+                let flags = self.constants.iter().filter(|c| c.doc.starts_with(&label));
+                let used_flags = flags.fold(0, |bits, c| bits | c.value);
+                option.check(used_flags).map_err(|e| format!("option {name}: {e}"))?;
+                self.constants.extend(flag.map(|bit| Constant {
+                    name: format!("{request}_{name}").to_uppercase(),
+                    part: Part::Abi,
+                    kind: "u32".into(),
+                    value: bit.into(),
+                    doc: match kind {
+                        OptionType::Bool => format!("{label} {}", doc.replace('`', "")),
+                        _ => format!("{label} {name} is set."),
+                    },
+                }));
+            }
+        }
+        Ok(())
     }
 
     fn check(&self) -> Result<(), String> {

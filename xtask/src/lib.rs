@@ -27,6 +27,7 @@ pub mod process;
 pub mod prove;
 pub mod python;
 pub mod quickstart;
+pub mod request_options;
 pub mod rust;
 pub mod scenario;
 pub mod server;

@@ -297,20 +297,8 @@ pub const KMB_FROM_NOW: u64 = u64::MAX;
 /// How long a named reader's owner may be unresponsive before another can take over.
 pub const KMB_READER_LEASE_MS: u64 = 4000;
 
-/// KmbReadOptions flag: returns the newest events first.
-pub const KMB_READ_BACKWARDS: u32 = 1;
-
-/// KmbReadOptions flag: before_offset is set.
-pub const KMB_READ_BEFORE_OFFSET: u32 = 2;
-
-/// KmbReadOptions flag: skips expired events instead of failing with REMOVED.
-pub const KMB_READ_SKIP_EXPIRED: u32 = 4;
-
 /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 pub const KMB_SUBSCRIBE_ALL_STREAMS: u32 = 1;
-
-/// KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
-pub const KMB_SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
 
 /// kmb_subscription_poll flag: the caller still has undelivered events.
 pub const KMB_POLL_BUFFERED: u32 = 1;
@@ -384,6 +372,18 @@ pub const KMB_FIELD_NUMBER: u8 = 0;
 
 /// The kind of a record's field that is a string, bytes, a list or a nested record.
 pub const KMB_FIELD_BYTES: u8 = 1;
+
+/// KmbReadOptions flag: Returns the newest events first, each with its origin.
+pub const KMB_READ_BACKWARDS: u32 = 1;
+
+/// KmbReadOptions flag: before_offset is set.
+pub const KMB_READ_BEFORE_OFFSET: u32 = 2;
+
+/// KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
+pub const KMB_READ_SKIP_EXPIRED: u32 = 4;
+
+/// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
+pub const KMB_SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
 
 /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
 /// Settings that are omitted or false stay unchanged.

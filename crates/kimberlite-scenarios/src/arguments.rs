@@ -73,36 +73,9 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "condition_offsets",
         ],
     ),
-    (
-        "read",
-        &[
-            "stream",
-            "from_offset",
-            "max_events",
-            "max_bytes",
-            "min_position",
-            "backwards",
-            "before_offset",
-            "skip_expired",
-        ],
-    ),
-    (
-        "read_all",
-        &[
-            "stream",
-            "from_offset",
-            "page_events",
-            "with_types",
-            "with_subjects",
-            "backwards",
-            "before_offset",
-            "skip_expired",
-        ],
-    ),
-    (
-        "subscribe",
-        &["stream", "from_offset", "subscription", "with_types", "with_subjects", "skip_expired"],
-    ),
+    ("read", &["stream", "from_offset", "max_events", "max_bytes", "min_position"]),
+    ("read_all", &["stream", "from_offset", "page_events", "with_types", "with_subjects"]),
+    ("subscribe", &["stream", "from_offset", "subscription", "with_types", "with_subjects"]),
     ("take", &["subscription", "wanted"]),
     ("next", &["subscription", "wanted"]),
     ("query", &["sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"]),
@@ -135,19 +108,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "event_ids",
         ],
     ),
-    (
-        "read_filtered",
-        &[
-            "stream",
-            "from_offset",
-            "max_events",
-            "with_types",
-            "with_subjects",
-            "backwards",
-            "before_offset",
-            "skip_expired",
-        ],
-    ),
+    ("read_filtered", &["stream", "from_offset", "max_events", "with_types", "with_subjects"]),
     (
         "follow",
         &[
@@ -160,7 +121,6 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "from_now",
             "from_stream",
             "from_offset",
-            "skip_expired",
         ],
     ),
     ("place", &["subscription"]),
@@ -175,7 +135,6 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "with_subjects",
             "from_position",
             "from_now",
-            "skip_expired",
         ],
     ),
     ("commit", &["subscription", "event"]),
@@ -199,7 +158,8 @@ impl<'a> Arguments<'a> {
             self.0.as_object().ok_or_else(|| "the arguments are not an object".to_string())?;
         let unknown = keys.keys().map(String::as_str).find(|key| {
             let expected = key.starts_with("expected_") && *key != "expected_offset";
-            !(expected || key.starts_with("save_") || known.contains(key) || COMMON.contains(key))
+            let lists: [&[&str]; 3] = [known, &COMMON, Self::option_keys(operation)];
+            !(expected || key.starts_with("save_") || lists.iter().any(|list| list.contains(key)))
         });
         match unknown {
             Some(key) => Err(format!("{operation} has no argument {key}").into()),
@@ -252,10 +212,8 @@ impl<'a> Arguments<'a> {
     pub fn read_options(&self, limit: &str) -> Result<ReadOptions> {
         let mut read = ReadOptions::from_offset(self.u64("from_offset", 0)?);
         (read.max_events, read.max_bytes) = (self.u64(limit, 1000)?, self.u64("max_bytes", 0)?);
-        (read.backwards, read.filter) = (self.0["backwards"] == true, self.filter()?);
-        read.before_offset = self.optional("before_offset")?;
-        read.skip_expired = self.0["skip_expired"] == true;
-        Ok(read)
+        read.filter = self.filter()?;
+        self.with_read_options(read)
     }
 
     pub fn start_position(&self) -> Result<u64> {

@@ -5,6 +5,7 @@
 mod admin;
 mod arguments;
 mod events;
+mod generated_options;
 mod runner;
 mod steps;
 mod values;

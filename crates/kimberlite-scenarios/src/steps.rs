@@ -324,7 +324,7 @@ impl ScenarioState {
     }
 
     fn open(&mut self, a: &Arguments<'_>, start: SubscribeOptions) -> Result<Json> {
-        let mut subscribe = start.skip_expired(a.0["skip_expired"] == true);
+        let mut subscribe = a.with_subscribe_options(start)?;
         if let Some(filter) = a.filter()? {
             subscribe = subscribe.filter(filter);
         }

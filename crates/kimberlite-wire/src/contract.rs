@@ -21,16 +21,8 @@ pub mod constant {
     pub const FROM_NOW: u64 = u64::MAX;
     /// How long a named reader's owner may be unresponsive before another can take over.
     pub const READER_LEASE_MS: u64 = 4000;
-    /// KmbReadOptions flag: returns the newest events first.
-    pub const READ_BACKWARDS: u32 = 1;
-    /// KmbReadOptions flag: before_offset is set.
-    pub const READ_BEFORE_OFFSET: u32 = 2;
-    /// KmbReadOptions flag: skips expired events instead of failing with REMOVED.
-    pub const READ_SKIP_EXPIRED: u32 = 4;
     /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
     pub const SUBSCRIBE_ALL_STREAMS: u32 = 1;
-    /// KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
-    pub const SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
     /// kmb_subscription_poll flag: the caller still has undelivered events.
     pub const POLL_BUFFERED: u32 = 1;
     /// kmb_stream_create flag: rejects an existing stream whose name differs in case.
@@ -109,6 +101,14 @@ pub mod constant {
     pub const CLOCK_PROTOCOL_VERSION: u8 = 4;
     /// The size of a row batch header in bytes.
     pub const ROW_BATCH_HEADER_BYTES: usize = 16;
+    /// KmbReadOptions flag: Returns the newest events first, each with its origin.
+    pub const READ_BACKWARDS: u32 = 1;
+    /// KmbReadOptions flag: before_offset is set.
+    pub const READ_BEFORE_OFFSET: u32 = 2;
+    /// KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
+    pub const READ_SKIP_EXPIRED: u32 = 4;
+    /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
+    pub const SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
 }
 
 /// The event types that Kimberlite itself writes.

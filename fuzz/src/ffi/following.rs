@@ -1,5 +1,7 @@
 //! Filters, followers, named readers, and clients that act for a person.
 
+use std::iter::{from_fn, repeat_with};
+
 use kimberlite_ffi::*;
 
 use super::World;
@@ -152,14 +154,13 @@ impl World {
         };
         let options = &KmbReadOptions {
             size: size::<KmbReadOptions>(input),
-            flags: input.below(5) as u32,
             from_offset: input.number(),
-            before_offset: input.number(),
             max_events: input.number().wrapping_add(1),
             max_bytes: input.number(),
             filter: pointer(filter.as_ref()),
             stream_name,
             stream_name_len,
+            ..KmbReadOptions::from_packed(input.below(5) as u32, repeat_with(|| input.number()))
         };
         if input.flag() {
             let mut slot = Slot::new(input);
@@ -186,13 +187,16 @@ impl World {
         let (place, filter) = (place(input), filter(&mut self.arena, input));
         let options = &KmbSubscribeOptions {
             size: size::<KmbSubscribeOptions>(input),
-            flags: input.below(3) as u32,
             stream_id: if input.flag() { 0 } else { stream_id(input) },
             from_offset: input.number(),
             from: pointer(place.as_ref()),
             filter: pointer(filter.as_ref()),
             name,
             name_len,
+            ..KmbSubscribeOptions::from_packed(
+                input.below(3) as u32,
+                from_fn(|| (input.below(4) == 1).then(|| input.number())),
+            )
         };
         let subscription = self.either(
             submit,

@@ -16,6 +16,7 @@
 #include <kimberlite/kimberlite.hpp>
 
 #include "scenario_admin.hpp"
+#include "scenario_generated_options.hpp"
 #include "scenario_values.hpp"
 
 namespace {
@@ -73,9 +74,7 @@ class Arguments {
     kimberlite::PageOptions options{number("from_offset", 0), number(page_size, 1000),
                                     number("max_bytes", 0)};
     if (has_filter()) options.filter = filter();
-    options.backwards = flag("backwards");
-    options.skip_expired = flag("skip_expired");
-    if (has("before_offset")) options.before_offset = number("before_offset", 0);
+    scenario::add_read_options(*this, options);
     options.min_position = number("min_position", 0);
     options.timeout = timeout();
     return options;
@@ -122,14 +121,9 @@ const std::map<std::string, std::vector<std::string>> operations = {
     {"append_with_key",
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
       "producer_id", "sequence", "idempotent", "condition_subjects", "condition_offsets"}},
-    {"read",
-     {"stream", "backwards", "before_offset", "from_offset", "max_events", "max_bytes",
-      "min_position", "skip_expired"}},
-    {"read_all",
-     {"stream", "backwards", "before_offset", "from_offset", "page_events", "with_types",
-      "with_subjects", "skip_expired"}},
-    {"subscribe",
-     {"stream", "from_offset", "subscription", "with_types", "with_subjects", "skip_expired"}},
+    {"read", {"stream", "from_offset", "max_events", "max_bytes", "min_position"}},
+    {"read_all", {"stream", "from_offset", "page_events", "with_types", "with_subjects"}},
+    {"subscribe", {"stream", "from_offset", "subscription", "with_types", "with_subjects"}},
     {"next", {"subscription", "wanted"}},
     {"take", {"subscription", "wanted"}},
     {"acting_for", {"user", "purpose", "as"}},
@@ -137,16 +131,14 @@ const std::map<std::string, std::vector<std::string>> operations = {
      {"streams", "counts", "event_ids", "condition_streams", "offsets", "events", "types",
       "subjects", "unchanged_streams", "unchanged_offsets", "producer_id", "sequence", "idempotent",
       "condition_subjects", "condition_offsets"}},
-    {"read_filtered",
-     {"stream", "backwards", "before_offset", "from_offset", "max_events", "with_types",
-      "with_subjects", "skip_expired"}},
+    {"read_filtered", {"stream", "from_offset", "max_events", "with_types", "with_subjects"}},
     {"follow",
      {"subscription", "prefix", "data_classes", "with_types", "with_subjects", "from_position",
-      "from_now", "from_stream", "from_offset", "skip_expired"}},
+      "from_now", "from_stream", "from_offset"}},
     {"place", {"subscription"}},
     {"reader",
      {"name", "subscription", "prefix", "data_classes", "with_types", "with_subjects",
-      "from_position", "from_now", "skip_expired"}},
+      "from_position", "from_now"}},
     {"commit", {"subscription", "event"}},
     {"list_readers", {}},
     {"delete_reader", {"name"}},
@@ -370,7 +362,7 @@ class World {
 
   Json subscribe(Client &client, const Arguments &a) {
     kimberlite::SubscribeOptions options{a.number("from_offset", 0)};
-    options.skip_expired = a.flag("skip_expired");
+    scenario::add_subscribe_options(a, options);
     if (a.has_filter()) options.filter = a.filter();
     options.timeout = a.timeout();
     return keep(a, client.subscribe(stream(a), options));
@@ -378,7 +370,7 @@ class World {
 
   kimberlite::FollowOptions follow_options(const Arguments &a) {
     kimberlite::FollowOptions options;
-    options.skip_expired = a.flag("skip_expired");
+    scenario::add_subscribe_options(a, options);
     options.from = {a.number("from_position", 0), stream_of(a["from_stream"]),
                     a.number("from_offset", 0)};
     if (a.has("from_now") && a["from_now"].get<bool>()) options.from = kimberlite::Place::now();
@@ -604,7 +596,7 @@ void check_keys(const std::string &operation, const Json &keys) {
     const std::vector<std::string> &own = known->second;
     const bool is_own = std::find(own.begin(), own.end(), key) != own.end();
     if (!is_own && key != "client" && key != "timeout_ms" && key.rfind("save_", 0) != 0 &&
-        !is_expectation(key)) {
+        !is_expectation(key) && !scenario::is_option(operation, key)) {
       throw Mistake("it takes no " + key);
     }
   }

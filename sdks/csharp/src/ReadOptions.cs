@@ -4,7 +4,7 @@ namespace Kimberlite.Client
 {
     /// <summary>The options of <see cref="KimberliteClient.ReadWithAsync"/> and of the event and
     /// page iterators.</summary>
-    public sealed class ReadOptions
+    public sealed partial class ReadOptions
     {
         internal unsafe delegate uint Borrower(KmbReadOptions* options);
 
@@ -22,17 +22,6 @@ namespace Kimberlite.Client
         /// <summary>Selects events by type and subject; null selects all.</summary>
         public EventFilter? Filter { get; set; }
 
-        /// <summary>Returns the newest events first. Each has an origin.</summary>
-        public bool Backwards { get; set; }
-
-        /// <summary>The exclusive offset at which a backwards read begins; null means the
-        /// end.</summary>
-        public long? BeforeOffset { get; set; }
-
-        /// <summary>Skips expired events instead of throwing
-        /// <see cref="RemovedException"/>.</summary>
-        public bool SkipExpired { get; set; }
-
         /// <summary>Iterators start later, and must not see changes made in the meantime.</summary>
         internal static ReadOptions Snapshot(ReadOptions? options) =>
             (ReadOptions?)options?.MemberwiseClone() ?? new ReadOptions();
@@ -45,15 +34,12 @@ namespace Kimberlite.Client
                 var options = new KmbReadOptions
                 {
                     Size = (uint)sizeof(KmbReadOptions),
-                    Flags = (Backwards ? Abi.ReadBackwards : 0)
-                        | (SkipExpired ? Abi.ReadSkipExpired : 0)
-                        | (BeforeOffset.HasValue ? Abi.ReadBeforeOffset : 0),
                     FromOffset = Times.Count(FromOffset, "fromOffset"),
-                    BeforeOffset = Times.Count(BeforeOffset ?? 0, "beforeOffset"),
                     MaxEvents = Times.Count(MaxEvents ?? (long)defaultEvents, "maxEvents"),
                     MaxBytes = Times.Count(MaxBytes, "maxBytes"),
                     Filter = filter,
                 };
+                Pack(ref options);
                 return borrower(&options);
             });
     }

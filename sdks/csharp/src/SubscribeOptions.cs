@@ -5,7 +5,7 @@ namespace Kimberlite.Client
     /// <summary>The options of <see cref="KimberliteClient.SubscribeWithAsync"/>,
     /// <see cref="KimberliteClient.FollowWithAsync"/> and
     /// <see cref="KimberliteClient.OpenReaderWithAsync"/>.</summary>
-    public sealed class SubscribeOptions
+    public sealed partial class SubscribeOptions
     {
         internal unsafe delegate uint Borrower(KmbSubscribeOptions* options);
 
@@ -19,10 +19,6 @@ namespace Kimberlite.Client
         /// <summary>Selects streams and events; null selects all.</summary>
         public EventFilter? Filter { get; set; }
 
-        /// <summary>Skips expired events instead of throwing
-        /// <see cref="RemovedException"/>.</summary>
-        public bool SkipExpired { get; set; }
-
         /// <summary>Called when the subscription catches up, falls behind or is disconnected. It
         /// runs within the call or loop that waits for events, which throws any exception from
         /// it.</summary>
@@ -33,7 +29,7 @@ namespace Kimberlite.Client
         internal unsafe uint Lend(StreamId? stream, string? name, Borrower borrower) =>
             EventFilter.Lend(stream == null ? Filter ?? EventFilter.All : Filter, filter =>
             {
-                CheckStart(stream, name);
+                CheckStart(stream);
                 KmbPlace from = From.ToNative();
                 // With the terminator, an empty name is not a null pointer, which means no name.
                 byte[]? utf8 = name == null ? null : Text.Utf8(name + "\0", nameof(name));
@@ -42,8 +38,7 @@ namespace Kimberlite.Client
                     var options = new KmbSubscribeOptions
                     {
                         Size = (uint)sizeof(KmbSubscribeOptions),
-                        Flags = (stream == null ? Abi.SubscribeAllStreams : 0)
-                            | (SkipExpired ? Abi.SubscribeSkipExpired : 0),
+                        Flags = stream == null ? Abi.SubscribeAllStreams : 0,
                         StreamId = (ulong)(stream?.Value ?? 0),
                         FromOffset = Times.Count(FromOffset, "fromOffset"),
                         From = stream == null ? &from : null,
@@ -51,22 +46,17 @@ namespace Kimberlite.Client
                         Name = text,
                         NameLen = (UIntPtr)(utf8 == null ? 0 : utf8.Length - 1),
                     };
+                    Pack(ref options);
                     return borrower(&options);
                 }
             });
 
-        private void CheckStart(StreamId? stream, string? name)
+        private void CheckStart(StreamId? stream)
         {
             if (stream == null ? FromOffset != 0 : From != Place.Start)
             {
                 throw new InvalidArgumentException(
                     "FromOffset only applies to one stream, and From only to all streams");
-            }
-            if (name != null && (From.StreamId != default || From.Offset != 0))
-            {
-                throw new InvalidArgumentException(
-                    "from is within a position, but a new reader begins before one; "
-                    + "use Place.Before");
             }
         }
     }

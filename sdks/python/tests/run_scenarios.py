@@ -18,6 +18,7 @@ from typing import Any, Callable
 from kimberlite import AsyncClient, Client, KimberliteError
 from scenario_admin import AdminOperations
 from scenario_following import FollowingOperations
+from scenario_generated_options import OPTION_KEYS
 from scenario_values import Json, Named, ScenarioError, number, only, plain, same
 
 _ARGUMENT_NAMED_LIKE_AN_EXPECTATION = ("append", "append_with_key")
@@ -96,7 +97,10 @@ class Runner(FollowingOperations, AdminOperations):
             raise ScenarioError(f"unknown operation {operation}")
         # One key is a keyword of Python.
         arguments = {"as_" if key == "as" else key: value for key, value in arguments.items()}
-        known = inspect.signature(method).parameters
+        given = [key for key in OPTION_KEYS.get(operation, []) if key in arguments]
+        options = {key: plain(arguments.pop(key)) for key in given}
+        parameters = inspect.signature(method).parameters.values()
+        known = {one.name: one for one in parameters if one.kind is not one.VAR_KEYWORD}
         # An operation that ignored an argument would pass without testing it.
         unknown = [key for key in arguments if key not in (*known, "client", "timeout_ms")]
         if unknown:
@@ -107,7 +111,7 @@ class Runner(FollowingOperations, AdminOperations):
             raise ScenarioError(f"{operation} needs {missing[0]}")
         arguments = {key: value for key, value in arguments.items() if key in known}
         try:
-            value: dict[str, Json] = await method(**arguments)
+            value: dict[str, Json] = await method(**arguments, **options)
         except KimberliteError as error:
             return {
                 "error": error.name,

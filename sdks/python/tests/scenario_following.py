@@ -83,23 +83,19 @@ class FollowingOperations(Operations):
         stream: Json,
         from_offset: Json = 0,
         max_events: Json = 1000,
-        backwards: bool = False,
-        before_offset: Json = None,
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
-        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         page = await self.of(
             self.clients[client].read(
                 self.stream(stream),
                 plain(from_offset),
                 plain(max_events),
-                backwards=backwards,
-                before_offset=plain(before_offset),
                 **filter_of(with_types, with_subjects),
-                skip_expired=skip_expired,
+                **options,
                 timeout_ms=timeout_ms,
             )
         )
@@ -116,9 +112,9 @@ class FollowingOperations(Operations):
         from_stream: Json = 0,
         from_offset: Json = 0,
         from_now: bool = False,
-        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         place = Place(plain(from_position), self.stream(from_stream), plain(from_offset))
         self.subscriptions[subscription] = await self.of(
@@ -126,7 +122,7 @@ class FollowingOperations(Operations):
                 "now" if from_now else place,
                 **streams_of(prefix, data_classes),
                 **filter_of(with_types, with_subjects),
-                skip_expired=skip_expired,
+                **options,
                 timeout_ms=timeout_ms,
             )
         )
@@ -142,9 +138,9 @@ class FollowingOperations(Operations):
         with_subjects: list[Json] | None = None,
         from_position: Json = 0,
         from_now: bool = False,
-        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         self.subscriptions[subscription] = await self.of(
             self.clients[client].reader(
@@ -152,7 +148,7 @@ class FollowingOperations(Operations):
                 "now" if from_now else plain(from_position),
                 **streams_of(prefix, data_classes),
                 **filter_of(with_types, with_subjects),
-                skip_expired=skip_expired,
+                **options,
                 timeout_ms=timeout_ms,
             )
         )

@@ -237,23 +237,19 @@ class Operations:
         from_offset: Json = 0,
         max_events: Json = 1000,
         max_bytes: Json = 0,
-        backwards: bool = False,
-        before_offset: Json = None,
         min_position: Json = 0,
-        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         page = await self.of(
             self.clients[client].read(
                 self.stream(stream),
                 plain(from_offset),
                 plain(max_events),
-                backwards=backwards,
-                before_offset=plain(before_offset),
                 max_bytes=plain(max_bytes),
                 min_position=plain(min_position),
-                skip_expired=skip_expired,
+                **options,
                 timeout_ms=timeout_ms,
             )
         )
@@ -264,22 +260,18 @@ class Operations:
         stream: Json,
         from_offset: Json = 0,
         page_events: Json = 1000,
-        backwards: bool = False,
-        before_offset: Json = None,
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
-        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         events = self.clients[client].events(
             self.stream(stream),
             plain(from_offset),
             **filter_of(with_types, with_subjects),
-            backwards=backwards,
-            before_offset=plain(before_offset),
             page_events=plain(page_events),
-            skip_expired=skip_expired,
+            **options,
             timeout_ms=timeout_ms,
         )
         return page_result(await self.items(events))
@@ -291,16 +283,16 @@ class Operations:
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
         subscription: str = "sub",
-        skip_expired: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         self.subscriptions[subscription] = await self.of(
             self.clients[client].subscribe(
                 self.stream(stream),
                 plain(from_offset),
                 **filter_of(with_types, with_subjects),
-                skip_expired=skip_expired,
+                **options,
                 timeout_ms=timeout_ms,
             )
         )

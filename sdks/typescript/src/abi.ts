@@ -58,20 +58,8 @@ export const FROM_NOW = 18446744073709551615n;
 /** How long a named reader's owner may be unresponsive before another can take over. */
 export const READER_LEASE_MS = 4000;
 
-/** KmbReadOptions flag: returns the newest events first. */
-export const READ_BACKWARDS = 1;
-
-/** KmbReadOptions flag: before_offset is set. */
-export const READ_BEFORE_OFFSET = 2;
-
-/** KmbReadOptions flag: skips expired events instead of failing with REMOVED. */
-export const READ_SKIP_EXPIRED = 4;
-
 /** KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter. */
 export const SUBSCRIBE_ALL_STREAMS = 1;
-
-/** KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED. */
-export const SUBSCRIBE_SKIP_EXPIRED = 2;
 
 /** kmb_subscription_poll flag: the caller still has undelivered events. */
 export const POLL_BUFFERED = 1;
@@ -138,6 +126,18 @@ export const FIELD_NUMBER = 0;
 
 /** The kind of a record's field that is a string, bytes, a list or a nested record. */
 export const FIELD_BYTES = 1;
+
+/** KmbReadOptions flag: Returns the newest events first, each with its origin. */
+export const READ_BACKWARDS = 1;
+
+/** KmbReadOptions flag: before_offset is set. */
+export const READ_BEFORE_OFFSET = 2;
+
+/** KmbReadOptions flag: Skips expired events instead of failing with REMOVED. */
+export const READ_SKIP_EXPIRED = 4;
+
+/** KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED. */
+export const SUBSCRIBE_SKIP_EXPIRED = 2;
 
 /** What the consumer does after polling a subscription. */
 export const DeliveryAction = {

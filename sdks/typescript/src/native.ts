@@ -68,24 +68,29 @@ export interface NativeWrite {
   readonly conditions: readonly NativeCondition[];
 }
 
+/** The generated options of a read or a subscription. @internal */
+export interface PackedOptions {
+  readonly flags: number;
+  /** The options other than booleans, in the contract's order; undefined if none is set. */
+  readonly numbers: readonly U64[] | undefined;
+}
+
 /** The arguments of a read, which the addon takes faster than an object. @internal */
 export type NativeRead = readonly [
   fromOffset: U64,
-  backwards: boolean,
-  beforeOffset: U64 | undefined,
   maxEvents: U64,
   maxBytes: U64,
   filter: NativeFilter | undefined,
   minPosition: U64,
   stale: boolean,
-  skipExpired: boolean,
+  flags: number,
+  numbers: PackedOptions['numbers'],
 ];
 
 /** @internal */
-export interface NativeSubscription {
+export interface NativeSubscription extends PackedOptions {
   /** If false, it subscribes to the stream of `from`. */
   readonly allStreams: boolean;
-  readonly skipExpired: boolean;
   readonly from: NativePlace;
   readonly filter: NativeFilter | undefined;
   /** The name of a named reader. */

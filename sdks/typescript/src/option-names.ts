@@ -1,5 +1,6 @@
 /** The options of each method, and the names that are mistaken for them. @internal */
 
+import { READ_OPTIONS, SUBSCRIBE_OPTIONS } from './generated-options.js';
 import type * as types from './types.js';
 
 type Names<Options> = readonly (keyof Options)[];
@@ -12,13 +13,11 @@ const range = [
   ...consistency,
   ...filter,
   'fromOffset',
-  'backwards',
-  'beforeOffset',
-  'skipExpired',
+  ...READ_OPTIONS,
   'maxBytes',
   'zeroCopy',
 ] as const;
-const subscription = [...call, ...filter, 'onState', 'skipExpired'] as const;
+const subscription = [...call, ...filter, 'onState', ...SUBSCRIBE_OPTIONS] as const;
 
 /** @internal */
 export const OPTIONS = {

@@ -9,6 +9,7 @@ import type { EventDecoder } from './event-decoder.js';
 import type { StreamEvent } from './events.js';
 import { checked } from './failures.js';
 import { eventFilterOf } from './filters.js';
+import { packRead } from './generated-options.js';
 import type { StreamId } from './ids.js';
 import { FeedIterator } from './iterators.js';
 import type { NativeRead, Started, U64 } from './native.js';
@@ -20,17 +21,16 @@ import type { PageOptions, RangeOptions } from './types.js';
 
 /** Converts a read of at most `events` events. @internal */
 export function readOf(options: RangeOptions, events: U64): NativeRead {
-  const { beforeOffset } = options;
+  const { flags, numbers } = packRead(options);
   return [
     u64(options.fromOffset ?? 0, 'fromOffset'),
-    flag(options.backwards, 'backwards'),
-    beforeOffset === undefined ? undefined : u64(beforeOffset, 'beforeOffset'),
     events,
     u64(options.maxBytes ?? 0, 'maxBytes'),
     eventFilterOf(options),
     u64(options.minPosition ?? 0, 'minPosition'),
     flag(options.stale, 'stale'),
-    flag(options.skipExpired, 'skipExpired'),
+    flags,
+    numbers,
   ];
 }
 

@@ -1,11 +1,12 @@
 import './dispose.js';
-import { deadline, flag, u64, wrongType } from './arguments.js';
+import { deadline, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
 import { nativePlaceOf } from './filters.js';
+import { packSubscribe } from './generated-options.js';
 import type { SubscriptionState } from './generated.js';
 import { Consumer, FeedIterator } from './iterators.js';
-import type { NativeSubscription, Started } from './native.js';
+import type { NativeSubscription, PackedOptions, Started } from './native.js';
 import { OPTIONS } from './option-names.js';
 import { checkOptions } from './options.js';
 import { queue } from './queue.js';
@@ -18,19 +19,18 @@ export async function openFeed<E extends StreamEvent>(
   name: string,
   target: unknown,
   caller: Caller,
-  request: Omit<NativeSubscription, 'skipExpired'>,
+  request: Omit<NativeSubscription, keyof PackedOptions>,
   options: StateOptions,
 ): Promise<SubscriptionFeed<E>> {
   const { onState, signal } = options;
   if (onState !== undefined && typeof onState !== 'function') {
     throw wrongType('onState', 'a function', onState);
   }
-  const skipExpired = flag(options.skipExpired, 'skipExpired');
+  const packed = packSubscribe(options);
   const handle = await caller.run(
     name,
     target,
-    (client, timeoutMs, tag) =>
-      queue.subscribe(client, { ...request, skipExpired }, timeoutMs, tag),
+    (client, timeoutMs, tag) => queue.subscribe(client, { ...request, ...packed }, timeoutMs, tag),
     (answer) => answer.exact(0),
     options,
   );

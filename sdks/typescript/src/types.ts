@@ -199,8 +199,18 @@ export interface StateOptions extends CallOptions {
    * consuming call or loop, which awaits its result and receives any error that it throws.
    */
   onState?: ((state: SubscriptionState) => unknown) | undefined;
-  /** Skips expired events instead of throwing {@link RemovedError}. */
+  // generated: typescript_fields(subscribe_options)
+  /**
+   * Skips expired events instead of failing with {@link RemovedError}.
+   */
   skipExpired?: boolean | undefined;
+  /**
+   * Gives the commit time of the last event that the application processed. Subscribing fails with
+   * {@link OffsetOutOfRangeError} if the database no longer has that history. In nanoseconds since
+   * the Unix epoch; 0 means unset.
+   */
+  lastTimestampNs?: bigint | undefined;
+  // /generated
 }
 
 /** The options of {@link Client.follow}. */
@@ -222,12 +232,20 @@ export interface ReaderOptions extends StreamFilter, StateOptions {
 export interface RangeOptions extends ConsistencyOptions, EventFilter {
   /** The offset of the first event; 0 by default. Not allowed with `backwards`. */
   fromOffset?: Offset | bigint | undefined;
-  /** Reads the newest events first. Each is a {@link FollowedEvent}. */
+  // generated: typescript_fields(read_options)
+  /**
+   * Returns the newest events first, each with its origin.
+   */
   backwards?: boolean | undefined;
-  /** With `backwards`, reads the events before this offset; by default the stream's end. */
+  /**
+   * Sets the exclusive upper bound of a read with `backwards`; by default the end of the stream.
+   */
   beforeOffset?: Offset | bigint | undefined;
-  /** Skips expired events instead of throwing {@link RemovedError}. */
+  /**
+   * Skips expired events instead of failing with {@link RemovedError}.
+   */
   skipExpired?: boolean | undefined;
+  // /generated
   /**
    * The approximate size limit of a page in bytes, but at least one event is read; by default the
    * limit of the database.

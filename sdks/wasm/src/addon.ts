@@ -478,10 +478,10 @@ class Queue implements NativeQueue {
   }
 
   subscribe(client: U64, options: NativeSubscription, timeoutMs: U64, tag: number): Started {
-    const { allStreams, from, filter, name, skipExpired } = options;
-    const flags = [allStreams, name !== undefined, skipExpired].map(Number);
-    const start = [client, timeoutMs, 0, 0, ...flags];
-    const numbers = [...start, ...placeNumbers(from), ...filterNumbers(filter)];
+    const { allStreams, from, filter, name } = options;
+    const start = [client, timeoutMs, 0, 0, Number(allStreams), Number(name !== undefined)];
+    const packed = [options.flags, ...(options.numbers ?? [])];
+    const numbers = [...start, ...placeNumbers(from), ...filterNumbers(filter), ...packed];
     const pieces = [...filterPieces(filter), name ?? ''];
     return this.#call(CompletionKind.Subscribe, tag, numbers, pieces);
   }

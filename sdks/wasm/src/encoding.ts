@@ -158,13 +158,11 @@ export function readMessage(
   timeoutMs: U64,
   read: NativeRead,
 ): Encoded {
-  const [from, backwards, before, maxEvents, maxBytes, filter, minPosition, stale, skip] = read;
+  const [from, maxEvents, maxBytes, filter, minPosition, stale, flags, numbers = []] = read;
   const call = [client, timeoutMs, minPosition, Number(stale)];
-  const flags = [Number(backwards), Number(skip)];
   const [id, name] = streamMessage(stream);
-  const range = [...id, from, ...flags, ...(before === undefined ? [0] : [1, before])];
   return [
-    [...call, ...range, maxEvents, maxBytes, ...filterNumbers(filter)],
+    [...call, ...id, from, maxEvents, maxBytes, ...filterNumbers(filter), flags, ...numbers],
     [...name, ...filterPieces(filter)],
   ];
 }

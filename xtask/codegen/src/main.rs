@@ -2,12 +2,14 @@
 //! language, fills the generated parts of the documentation, and with `--check` proves that every
 //! file is up to date and that nothing that was released has changed.
 //!
-//! Each generated file has a template in xtask/templates and a row in [`FILES`] or in [`calls`].
+//! Each generated file has a template in xtask/templates and a row in [`FILES`], [`calls`] or
+//! [`options`].
 
 mod c_abi;
 mod calls;
 mod frozen;
 mod header;
+mod options;
 mod proofs;
 mod regions;
 mod spelling;
@@ -115,6 +117,11 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
         outputs.push((format!("{JAVA}/{class}.java"), text));
     }
     outputs.extend(calls::outputs(contract, &templates, JAVA)?);
+    outputs.extend(options::outputs(&templates)?);
+    let paths = Vec::from_iter(outputs.iter().map(|(path, _)| path));
+    let attributes = templates.render("gitattributes", context! { paths })?;
+    outputs.push((".gitattributes".into(), attributes));
+    outputs.extend(options::filled(root, &templates)?);
     for page in regions::pages(root) {
         let name = page.strip_prefix(root).unwrap_or(&page).display().to_string();
         let old = std::fs::read_to_string(&page).map_err(|e| format!("{name}: {e}"))?;
@@ -130,9 +137,12 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
 
 /// Writes every generated file.
 fn write(root: &Path) -> Result<(), String> {
-    // cbindgen reads these constants with the rest of the crate, so they come first.
-    let constants = Templates::new(root, &Contract::load(root)?)?.render("c/generated.rs", ())?;
-    write_changed(root, "crates/kimberlite-ffi/src/generated.rs", &constants)?;
+    // cbindgen reads these files with the rest of the crate, so they come first.
+    let templates = Templates::new(root, &Contract::load(root)?)?;
+    let constants = ("c/generated.rs", "crates/kimberlite-ffi/src/generated.rs");
+    for (template, path) in [constants, options::C_STRUCTS] {
+        write_changed(root, path, &templates.render(template, ())?)?;
+    }
     let outputs = outputs(root, &Sources::load(root)?)?;
     outputs.iter().try_for_each(|(path, text)| write_changed(root, path, text))
 }

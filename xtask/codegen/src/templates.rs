@@ -40,6 +40,8 @@ impl Templates {
         } = contract;
         let globals = context! {
             protocol, operations, structs, enums, errors, constants, limits, options,
+            read_options => contract.read_options,
+            subscribe_options => contract.subscribe_options,
             calls => contract.calls,
             results => contract.results,
             system_event_types => contract.system_event_types,
@@ -90,6 +92,12 @@ impl Templates {
         self.0.add_filter(name, move |value: ViaDeserialize<In>| -> Result<Value, Error> {
             Ok(filter(&abi, &value).map_err(|e| Error::new(ErrorKind::InvalidOperation, e))?.into())
         });
+    }
+
+    /// The result of calling a macro of the template `NAME.jinja`, as in `fields(read_options)`.
+    pub fn call_macro(&self, name: &str, call: &str) -> Result<String, String> {
+        let source = format!("{{% import '{name}.jinja' as macros %}}{{{{ macros.{call} }}}}");
+        self.0.render_str(&source, ()).map_err(|e| format!("{e:#}"))
     }
 
     /// The text of the template `NAME.jinja`, with further variables.

@@ -7,12 +7,10 @@ use std::ptr::null;
 use kimberlite_wire::limit;
 
 use super::api::{self, Object};
+use super::generated_options::read_options;
 use super::object::{Outcome, Owned, none, require, unsigned};
 use crate::calls::KmbCallOptions;
-use crate::generated::{
-    KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT, KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET,
-    KMB_READ_SKIP_EXPIRED,
-};
+use crate::generated::{KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT};
 use crate::numbers::KmbError;
 use crate::queue::{kmb_completion_free, kmb_queue_poll};
 use crate::reads::{KmbFilter, KmbReadOptions, kmb_submit_stream_read};
@@ -90,7 +88,7 @@ fn add_to_filter(values: &Object, text: &mut Vec<u8>, lens: &mut Vec<u32>) -> Ou
 pub(super) unsafe fn stream_read(_: &Object, arguments: &Object) -> Outcome {
     let [client, queue, stream, selection, max_events, max_bytes, call, tag, operation, detail] =
         arguments.unpack()?;
-    let [from_offset, types, subjects, backwards, before, skip_expired] = selection.unpack()?;
+    let [from_offset, types, subjects, options] = selection.unpack()?;
     let (mut strings, mut text, mut lens) = (Strings::default(), Vec::new(), Vec::new());
     let (stream, (stream_name, stream_name_len)) = strings.stream(stream)?;
     let filter = KmbFilter {
@@ -103,17 +101,13 @@ pub(super) unsafe fn stream_read(_: &Object, arguments: &Object) -> Outcome {
         data_classes: 0,
     };
     let options = &KmbReadOptions {
-        size: size_of::<KmbReadOptions>() as u32,
-        flags: flag(backwards.to_bool()?, KMB_READ_BACKWARDS)
-            | flag(before.optional().is_some(), KMB_READ_BEFORE_OFFSET)
-            | flag(skip_expired.to_bool()?, KMB_READ_SKIP_EXPIRED),
         from_offset: from_offset.to_u64()?,
-        before_offset: number_or_zero(before)?,
         max_events: max_events.to_u64()?,
         max_bytes: max_bytes.to_u64()?,
         filter: if lens.is_empty() { null() } else { &raw const filter },
         stream_name,
         stream_name_len,
+        ..read_options(options)?
     };
     require(options.max_events > 0)?;
     let (client, queue, call) = (client.to_pointer()?, queue.to_pointer()?, call_options(call)?);

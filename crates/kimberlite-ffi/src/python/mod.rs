@@ -13,6 +13,7 @@ mod api;
 mod batches;
 mod calls;
 mod events;
+mod generated_options;
 mod object;
 mod pages;
 mod rows;

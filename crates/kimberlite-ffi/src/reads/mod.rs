@@ -4,6 +4,7 @@
 mod compatibility;
 mod delivery;
 mod filter;
+mod generated_options;
 mod named_readers;
 mod options;
 mod page;
@@ -16,8 +17,8 @@ mod subscription_watch;
 pub use compatibility::*;
 pub use delivery::*;
 pub use filter::{KmbFilter, KmbPlace};
+pub use generated_options::{KmbReadOptions, KmbSubscribeOptions};
 pub use named_readers::*;
-pub use options::{KmbReadOptions, KmbSubscribeOptions};
 pub use page::*;
 pub use read_into::*;
 pub use read_result::*;

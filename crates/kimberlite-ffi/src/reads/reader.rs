@@ -5,7 +5,8 @@ use std::sync::Arc;
 use kimberlite_client::ReadOptions;
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::options::{KmbReadOptions, read_selection};
+use super::generated_options::KmbReadOptions;
+use super::options::read_selection;
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::boundary::stream_argument::StreamArgument;

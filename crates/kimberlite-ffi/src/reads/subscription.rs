@@ -6,7 +6,8 @@ use kimberlite_client::SubscribeOptions;
 use kimberlite_wire::{CompletionKind, Error, Place};
 
 use super::filter::KmbPlace;
-use super::options::{KmbSubscribeOptions, subscribe_selection};
+use super::generated_options::KmbSubscribeOptions;
+use super::options::subscribe_selection;
 use super::subscription_watch;
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;

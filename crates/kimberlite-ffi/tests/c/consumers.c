@@ -53,7 +53,11 @@ static void contradictory_options(KmbClient *c, uint64_t s) {
 /* Waits that are cancelled at random lose no event, and a commit survives the close after it. */
 static void cancel_commit_and_close(KmbClient *c, KmbQueue *q, uint64_t s) {
   KmbFilter filter = with_prefix("consumed");
-  KmbSubscribeOptions o = {sizeof o, KMB_SUBSCRIBE_ALL_STREAMS, 0, 0, NULL, &filter, TEXT("racer")};
+  KmbSubscribeOptions o = {.size = sizeof o,
+                           .flags = KMB_SUBSCRIBE_ALL_STREAMS,
+                           .filter = &filter,
+                           .name = "racer",
+                           .name_len = 5};
   uint64_t seed = 41, expected = 0, wait = 0;
   for (int round = 0; round < 10; round++) {
     KmbSubscription *reader =

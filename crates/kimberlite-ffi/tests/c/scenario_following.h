@@ -2,6 +2,7 @@
 #ifndef KIMBERLITE_SCENARIO_FOLLOWING_H
 #define KIMBERLITE_SCENARIO_FOLLOWING_H
 
+#include "generated_options.h"
 #include "scenario_events.h"
 #include "scenario_state.h"
 
@@ -43,12 +44,12 @@ static KmbError follow(const cJSON *a, const char *name) {
                    number(a, "from_offset", 0)};
   if (cJSON_IsTrue(argument(a, "from_now"))) from.position = KMB_FROM_NOW;
   KmbSubscribeOptions options = {.size = sizeof options,
-                                 .flags = KMB_SUBSCRIBE_ALL_STREAMS |
-                                          flag(a, "skip_expired", KMB_SUBSCRIBE_SKIP_EXPIRED),
+                                 .flags = KMB_SUBSCRIBE_ALL_STREAMS,
                                  .from = &from,
                                  .filter = &filter.raw,
                                  .name = name,
                                  .name_len = name == NULL ? 0 : strlen(name)};
+  add_subscribe_options(a, &options);
   KmbError error = kmb_subscription_open(client_of(a), &options, &call, &subscription, &detail);
   free_packed(filter.texts);
   if (error == KMB_OK) keep_subscription(a, subscription);

@@ -10,15 +10,13 @@ static const char *const states[] = {"CatchingUp", "CaughtUp", "Disconnected", "
 
 /* limit names the argument that limits a page's events. */
 static KmbReadOptions read_options(const cJSON *a, const char *limit, const KmbFilter *filter) {
-  return (KmbReadOptions){.size = sizeof(KmbReadOptions),
-                          .flags = flag(a, "backwards", KMB_READ_BACKWARDS) |
-                                   flag(a, "skip_expired", KMB_READ_SKIP_EXPIRED) |
-                                   flag(a, "before_offset", KMB_READ_BEFORE_OFFSET),
-                          .from_offset = number(a, "from_offset", 0),
-                          .before_offset = number(a, "before_offset", 0),
-                          .max_events = number(a, limit, 1000),
-                          .max_bytes = number(a, "max_bytes", 0),
-                          .filter = filter};
+  KmbReadOptions options = {.size = sizeof(KmbReadOptions),
+                            .from_offset = number(a, "from_offset", 0),
+                            .max_events = number(a, limit, 1000),
+                            .max_bytes = number(a, "max_bytes", 0),
+                            .filter = filter};
+  add_read_options(a, &options);
+  return options;
 }
 
 static KmbError read_page(const cJSON *a, cJSON *result, const KmbFilter *filter) {
@@ -69,10 +67,10 @@ static KmbError op_subscribe(const cJSON *a, cJSON *result) {
   KmbCallOptions call = call_of(a);
   Filter filter = filter_of(a);
   KmbSubscribeOptions options = {.size = sizeof options,
-                                 .flags = flag(a, "skip_expired", KMB_SUBSCRIBE_SKIP_EXPIRED),
                                  .stream_id = stream_of(a),
                                  .from_offset = number(a, "from_offset", 0),
                                  .filter = has_filter(a) ? &filter.raw : NULL};
+  add_subscribe_options(a, &options);
   KmbError error = kmb_subscription_open(client_of(a), &options, &call, &subscription, &detail);
   free_packed(filter.texts);
   if (error == KMB_OK) keep_subscription(a, subscription);

@@ -425,13 +425,11 @@ static const struct {
     {"append_with_key", op_append,
      " stream events types subjects event_ids times metadata expected_offset producer_id sequence"
      " idempotent condition_subjects condition_offsets "},
-    {"read", op_read,
-     " stream from_offset max_events max_bytes min_position backwards before_offset skip_expired "},
+    {"read", op_read, " stream from_offset max_events max_bytes min_position " READ_OPTION_KEYS},
     {"read_all", op_read_all,
-     " stream from_offset page_events with_types with_subjects backwards before_offset"
-     " skip_expired "},
+     " stream from_offset page_events with_types with_subjects " READ_OPTION_KEYS},
     {"subscribe", op_subscribe,
-     " stream from_offset subscription with_types with_subjects skip_expired "},
+     " stream from_offset subscription with_types with_subjects " SUBSCRIBE_OPTION_KEYS},
     {"take", op_take, " subscription wanted "},
     {"next", op_next, " subscription wanted "},
     {"acting_for", op_acting_for, " user purpose as "},
@@ -440,15 +438,14 @@ static const struct {
      " producer_id sequence event_ids"
      " idempotent condition_subjects condition_offsets condition_streams "},
     {"read_filtered", op_read_filtered,
-     " stream from_offset max_events with_types with_subjects backwards before_offset"
-     " skip_expired "},
+     " stream from_offset max_events with_types with_subjects " READ_OPTION_KEYS},
     {"follow", op_follow,
      " subscription prefix data_classes with_types with_subjects from_position from_now"
-     " from_stream from_offset skip_expired "},
+     " from_stream from_offset " SUBSCRIBE_OPTION_KEYS},
     {"place", op_place, " subscription "},
     {"reader", op_reader,
-     " name subscription prefix data_classes with_types with_subjects from_position from_now"
-     " skip_expired "},
+     " name subscription prefix data_classes with_types with_subjects from_position "
+     "from_now " SUBSCRIBE_OPTION_KEYS},
     {"commit", op_commit, " subscription event "},
     {"list_readers", op_list_readers, " "},
     {"delete_reader", op_delete_reader, " name "},

@@ -76,8 +76,13 @@ struct FollowOptions {
   Timeout timeout = std::nullopt;
   /// Reports changes of the state.
   StateCallback on_state{};
-  /// Skips expired events instead of failing with REMOVED.
+  // generated: cpp_fields(subscribe_options)
+  /// Skips expired events instead of failing with `REMOVED`.
   bool skip_expired = false;
+  /// Gives the commit time of the last event that the application processed. Subscribing fails with
+  /// `OFFSET_OUT_OF_RANGE` if the database no longer has that history. The zero value means unset.
+  Timestamp last_timestamp{};
+  // /generated
 };
 
 namespace internal {

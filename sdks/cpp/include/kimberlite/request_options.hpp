@@ -61,18 +61,22 @@ struct PageOptions {
   std::uint64_t max_bytes = 0;
   /// Reads only matching events. They have origins, and their offsets have gaps.
   std::optional<Filter> filter = std::nullopt;
-  /// Reads the newest event first. The events have origins.
+  // generated: cpp_fields(read_options, fixed_place=true)
+  /// Returns the newest events first, each with its origin.
   bool backwards = false;
-  /// The exclusive upper bound of a backward read; by default the end of the stream.
+  /// Sets the exclusive upper bound of a read with `backwards`; by default the end of the stream.
   std::optional<Offset> before_offset = std::nullopt;
+  // /generated
   /// Waits until the result reflects at least this position, which another call returned.
   Position min_position = 0;
   /// Allows older data, from a member of a cluster that lags behind.
   bool stale = false;
   /// The deadline of each page.
   Timeout timeout = std::nullopt;
-  /// Skips expired events instead of failing with REMOVED.
+  // generated: cpp_fields(read_options)
+  /// Skips expired events instead of failing with `REMOVED`.
   bool skip_expired = false;
+  // /generated
 };
 
 /// The options of `subscribe`.
@@ -85,8 +89,13 @@ struct SubscribeOptions {
   StateCallback on_state{};
   /// The deadline for opening.
   Timeout timeout = std::nullopt;
-  /// Skips expired events instead of failing with REMOVED.
+  // generated: cpp_fields(subscribe_options)
+  /// Skips expired events instead of failing with `REMOVED`.
   bool skip_expired = false;
+  /// Gives the commit time of the last event that the application processed. Subscribing fails with
+  /// `OFFSET_OUT_OF_RANGE` if the database no longer has that history. The zero value means unset.
+  Timestamp last_timestamp{};
+  // /generated
 };
 
 }  // namespace KIMBERLITE_MODE

@@ -11,6 +11,7 @@
 #include "call_options.hpp"
 #include "error.hpp"
 #include "filter.hpp"
+#include "generated_options.hpp"
 #include "request_options.hpp"
 #include "transaction.hpp"
 
@@ -84,13 +85,8 @@ Result<T> pass_read(StreamId stream, const PageOptions &options, std::uint64_t d
   if (!filter) {
     return filter.error();
   }
-  KmbReadOptions raw{};
-  raw.size = sizeof raw;
-  raw.flags |= options.backwards ? KMB_READ_BACKWARDS : 0U;
-  raw.flags |= options.before_offset ? KMB_READ_BEFORE_OFFSET : 0U;
-  raw.flags |= options.skip_expired ? KMB_READ_SKIP_EXPIRED : 0U;
+  KmbReadOptions raw = pack_read(options);
   raw.from_offset = options.from_offset;
-  raw.before_offset = options.before_offset.value_or(0);
   raw.max_events = options.max_events.value_or(default_events);
   raw.max_bytes = options.max_bytes;
   raw.filter = filter->raw();
@@ -104,9 +100,7 @@ Result<T> pass_subscribe(StreamId stream, const SubscribeOptions &options, Send 
   if (!filter) {
     return filter.error();
   }
-  KmbSubscribeOptions raw{};
-  raw.size = sizeof raw;
-  raw.flags |= options.skip_expired ? KMB_SUBSCRIBE_SKIP_EXPIRED : 0U;
+  KmbSubscribeOptions raw = pack_subscribe(options);
   raw.stream_id = stream.value;
   raw.from_offset = options.from_offset;
   raw.filter = filter->raw();
@@ -122,10 +116,8 @@ Result<T> pass_follow(std::optional<std::string_view> name, const FollowOptions 
     return filter.error();
   }
   const KmbPlace from = raw_place(options.from);
-  KmbSubscribeOptions raw{};
-  raw.size = sizeof raw;
-  raw.flags = KMB_SUBSCRIBE_ALL_STREAMS;
-  raw.flags |= options.skip_expired ? KMB_SUBSCRIBE_SKIP_EXPIRED : 0U;
+  KmbSubscribeOptions raw = pack_subscribe(options);
+  raw.flags |= KMB_SUBSCRIBE_ALL_STREAMS;
   raw.from = &from;
   raw.filter = filter->raw();
   if (name) {

@@ -31,23 +31,9 @@ namespace Kimberlite.Client
         /// over.</summary>
         internal const ulong ReaderLeaseMs = 4000;
 
-        /// <summary>KmbReadOptions flag: returns the newest events first.</summary>
-        internal const uint ReadBackwards = 1;
-
-        /// <summary>KmbReadOptions flag: before_offset is set.</summary>
-        internal const uint ReadBeforeOffset = 2;
-
-        /// <summary>KmbReadOptions flag: skips expired events instead of failing with
-        /// REMOVED.</summary>
-        internal const uint ReadSkipExpired = 4;
-
         /// <summary>KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match
         /// the filter.</summary>
         internal const uint SubscribeAllStreams = 1;
-
-        /// <summary>KmbSubscribeOptions flag: skips expired events instead of failing with
-        /// REMOVED.</summary>
-        internal const uint SubscribeSkipExpired = 2;
 
         /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
         internal const uint PollBuffered = 1;
@@ -127,6 +113,21 @@ namespace Kimberlite.Client
         /// <summary>The kind of a record's field that is a string, bytes, a list or a nested
         /// record.</summary>
         internal const uint FieldBytes = 1;
+
+        /// <summary>KmbReadOptions flag: Returns the newest events first, each with its
+        /// origin.</summary>
+        internal const uint ReadBackwards = 1;
+
+        /// <summary>KmbReadOptions flag: before_offset is set.</summary>
+        internal const uint ReadBeforeOffset = 2;
+
+        /// <summary>KmbReadOptions flag: Skips expired events instead of failing with
+        /// REMOVED.</summary>
+        internal const uint ReadSkipExpired = 4;
+
+        /// <summary>KmbSubscribeOptions flag: Skips expired events instead of failing with
+        /// REMOVED.</summary>
+        internal const uint SubscribeSkipExpired = 2;
 
         /// <summary>The client, cursor or subscription is closed.</summary>
         internal const uint ErrClosed = 20;
@@ -757,7 +758,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbSubscribeOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 56;
+        internal const int LayoutBytes = 64;
 
         internal uint Size;
         internal uint Flags;
@@ -767,6 +768,7 @@ namespace Kimberlite.Client
         internal KmbFilter* Filter;
         internal byte* Name;
         internal UIntPtr NameLen;
+        internal ulong LastTimestampNs;
     }
 
     /// <summary>Tenants by id.</summary>

@@ -245,16 +245,14 @@ namespace Kimberlite.Client.Tests.Scenarios
             arguments.Take(key) is { } value ? ScenarioArguments.Number(value, key) : (long?)null;
 
         private static ReadOptions Reading(
-            ScenarioArguments arguments, string limit, EventFilter? filter) => new ReadOptions
+            ScenarioArguments arguments, string limit, EventFilter? filter) =>
+            WithOptions(arguments, new ReadOptions
             {
                 FromOffset = arguments.Number("from_offset", 0),
                 MaxEvents = arguments.Number(limit, (long)Abi.ReadEvents),
                 MaxBytes = arguments.Number("max_bytes", 0),
                 Filter = filter,
-                Backwards = arguments.Take("backwards") is true,
-                SkipExpired = arguments.Take("skip_expired") is true,
-                BeforeOffset = OptionalNumber(arguments, "before_offset"),
-            };
+            });
 
         private async Task<Result> ReadAsync(ScenarioArguments arguments, EventFilter? filter)
         {
@@ -288,12 +286,8 @@ namespace Kimberlite.Client.Tests.Scenarios
         }
 
         private static SubscribeOptions Subscribing(
-            ScenarioArguments arguments, EventFilter? filter, Place from) => new SubscribeOptions
-            {
-                Filter = filter,
-                From = from,
-                SkipExpired = arguments.Take("skip_expired") is true,
-            };
+            ScenarioArguments arguments, EventFilter? filter, Place from) =>
+            WithOptions(arguments, new SubscribeOptions { Filter = filter, From = from });
 
         private async Task<Result> SubscribeAsync(ScenarioArguments arguments)
         {

@@ -23,16 +23,8 @@ const (
 	FromNow = 0xffffffffffffffff
 	// How long a named reader's owner may be unresponsive before another can take over.
 	ReaderLeaseMS = 0xfa0
-	// KmbReadOptions flag: returns the newest events first.
-	ReadBackwards = 0x1
-	// KmbReadOptions flag: before_offset is set.
-	ReadBeforeOffset = 0x2
-	// KmbReadOptions flag: skips expired events instead of failing with REMOVED.
-	ReadSkipExpired = 0x4
 	// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 	SubscribeAllStreams = 0x1
-	// KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
-	SubscribeSkipExpired = 0x2
 	// kmb_subscription_poll flag: the caller still has undelivered events.
 	PollBuffered = 0x1
 	// kmb_stream_create flag: rejects an existing stream whose name differs in case.
@@ -77,6 +69,14 @@ const (
 	FieldNumber = 0x0
 	// The kind of a record's field that is a string, bytes, a list or a nested record.
 	FieldBytes = 0x1
+	// KmbReadOptions flag: Returns the newest events first, each with its origin.
+	ReadBackwards = 0x1
+	// KmbReadOptions flag: before_offset is set.
+	ReadBeforeOffset = 0x2
+	// KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
+	ReadSkipExpired = 0x4
+	// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
+	SubscribeSkipExpired = 0x2
 	// The client, cursor or subscription is closed.
 	ErrClosed = 20
 )
@@ -441,14 +441,15 @@ type SubjectCondition struct {
 
 // SubscribeOptions is KmbSubscribeOptions: Selects the events of a subscription. Zero the struct and set size. It is copied before the call returns.
 type SubscribeOptions struct {
-	Size       uint32
-	Flags      uint32
-	StreamID   uint64
-	FromOffset uint64
-	From       uintptr
-	Filter     uintptr
-	Name       uintptr
-	NameLen    uintptr
+	Size            uint32
+	Flags           uint32
+	StreamID        uint64
+	FromOffset      uint64
+	From            uintptr
+	Filter          uintptr
+	Name            uintptr
+	NameLen         uintptr
+	LastTimestampNS uint64
 }
 
 // TenantList is KmbTenantList: Tenants by id.

@@ -11,8 +11,8 @@ import (
 
 const (
 	filterKeys = "with_types with_subjects"
-	followKeys = filterKeys +
-		" subscription prefix data_classes from_position from_now skip_expired"
+	followKeys = filterKeys + subscribeOptionKeys +
+		"subscription prefix data_classes from_position from_now"
 	transactKeys = "streams! counts! events! offsets types subjects unchanged_streams " +
 		"unchanged_offsets producer_id sequence event_ids condition_streams" + writeKeys
 )
@@ -134,6 +134,7 @@ func readFiltered(
 }
 
 func (r *run) followOptions(args arguments) (options kimberlite.SubscribeParams, err error) {
+	args.addSubscribeOptions(&options)
 	options.Prefix, options.Filter = args.text("prefix", ""), args.filter()
 	for _, name := range args.texts("data_classes") {
 		class, err := dataClass(name)
@@ -160,7 +161,6 @@ func follow(
 	if err != nil {
 		return nil, err
 	}
-	options.SkipExpired = args["skip_expired"] == true
 	follower, err := client.FollowWith(ctx, options)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = follower
@@ -175,7 +175,6 @@ func reader(
 	if err != nil {
 		return nil, err
 	}
-	options.SkipExpired = args["skip_expired"] == true
 	opened, err := client.ReaderWith(ctx, args.text("name", ""), options)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = opened.Subscription

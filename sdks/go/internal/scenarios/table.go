@@ -13,7 +13,8 @@ const (
 	writeKeys  = " idempotent condition_subjects condition_offsets"
 	appendKeys = "stream! events! types subjects event_ids times metadata expected_offset" +
 		writeKeys
-	readKeys = "stream! from_offset backwards before_offset skip_expired "
+	readKeys      = "stream! from_offset" + readOptionKeys
+	subscribeKeys = "stream! from_offset subscription" + subscribeOptionKeys
 )
 
 // operations are the operations of scenarios, performed through this SDK.
@@ -26,7 +27,7 @@ var operations = map[string]operation{
 	"open_producer":     {"", openProducer},
 	"read":              {readKeys + "max_events max_bytes min_position", reading},
 	"read_all":          {readKeys + "page_events " + filterKeys, readAll},
-	"subscribe":         {"stream! from_offset subscription skip_expired " + filterKeys, subscribe},
+	"subscribe":         {subscribeKeys + filterKeys, subscribe},
 	"next":              {"subscription wanted", next},
 	"take":              {"subscription wanted", take},
 	"read_filtered":     {readKeys + "max_events " + filterKeys, readFiltered},
@@ -206,13 +207,8 @@ func (a arguments) readParams(limit string) kimberlite.ReadParams {
 		MaxBytes:    int(a.number("max_bytes", 0)),
 		MinPosition: kimberlite.Position(a.number("min_position", 0)),
 		Filter:      a.filter(),
-		Backwards:   a["backwards"] == true,
-		SkipExpired: a["skip_expired"] == true,
 	}
-	if a["before_offset"] != nil {
-		before := kimberlite.Offset(a.number("before_offset", 0))
-		params.BeforeOffset = &before
-	}
+	a.addReadOptions(&params)
 	return params
 }
 
@@ -251,7 +247,7 @@ func subscribe(
 	}
 	from := kimberlite.Offset(args.number("from_offset", 0))
 	params := kimberlite.SubscribeParams{FromOffset: from, Filter: args.filter()}
-	params.SkipExpired = args["skip_expired"] == true
+	args.addSubscribeOptions(&params)
 	subscription, err := client.SubscribeWith(ctx, stream, params)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = subscription

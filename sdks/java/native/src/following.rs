@@ -42,19 +42,16 @@ fn pointer<T>(value: Option<&T>) -> *const T {
     value.map_or(std::ptr::null(), std::ptr::from_ref)
 }
 
-/// `packed` has the struct's numbers in order. The result points to the filter.
+/// `packed` has the offset, the two page limits and the generated options. The result points to the
+/// filter.
 fn read_options(env: Env, packed: jlongArray, filter: Option<&KmbFilter>) -> KmbReadOptions {
-    let numbers = env.longs(packed, 5);
+    let numbers = env.all_longs(packed);
     KmbReadOptions {
-        size: size_of::<KmbReadOptions>() as u32,
-        flags: numbers[0] as u32,
-        from_offset: numbers[1],
-        before_offset: numbers[2],
-        max_events: numbers[3],
-        max_bytes: numbers[4],
+        from_offset: numbers[0],
+        max_events: numbers[1],
+        max_bytes: numbers[2],
         filter: pointer(filter),
-        stream_name: std::ptr::null(),
-        stream_name_len: 0,
+        ..KmbReadOptions::from_packed(numbers[3] as u32, numbers[4..].iter().copied())
     }
 }
 
@@ -128,8 +125,8 @@ pub extern "system" fn Java_com_kimberlite_Native_readerOpen(
     })
 }
 
-/// `packed` has the flags, the stream and the offset, then the three numbers of a place if there is
-/// one. `name` is null except for a named reader.
+/// `packed` has the scope flag, the stream, the offset, the three numbers of a place and the
+/// generated options. `name` is null except for a named reader.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_com_kimberlite_Native_subscribe(
     env: *mut JNIEnv,
@@ -150,17 +147,16 @@ pub extern "system" fn Java_com_kimberlite_Native_subscribe(
         let filter = Filter::new(env, text, shape);
         let filter = filter.as_ref().map(Filter::borrowed);
         let (numbers, name_bytes) = (env.all_longs(packed), env.all_bytes(name));
-        let from =
-            numbers.get(3..6).map(|n| KmbPlace { position: n[0], stream_id: n[1], offset: n[2] });
+        let from = KmbPlace { position: numbers[3], stream_id: numbers[4], offset: numbers[5] };
+        let option_flags = (numbers[0] | numbers[6]) as u32;
         let subscribe = KmbSubscribeOptions {
-            size: size_of::<KmbSubscribeOptions>() as u32,
-            flags: numbers[0] as u32,
             stream_id: numbers[1],
             from_offset: numbers[2],
-            from: pointer(from.as_ref()),
+            from: &from,
             filter: pointer(filter.as_ref()),
             name: if name.is_null() { std::ptr::null() } else { name_bytes.as_ptr().cast() },
             name_len: name_bytes.len(),
+            ..KmbSubscribeOptions::from_packed(option_flags, numbers[7..].iter().copied())
         };
         // SAFETY: client and queue are handles, and what the options point to outlives the call.
         unsafe {

@@ -20,16 +20,8 @@ FROM_NOW: Final = 18446744073709551615
 """The starting position that selects only new events."""
 READER_LEASE_MS: Final = 4000
 """How long a named reader's owner may be unresponsive before another can take over."""
-READ_BACKWARDS: Final = 1
-"""KmbReadOptions flag: returns the newest events first."""
-READ_BEFORE_OFFSET: Final = 2
-"""KmbReadOptions flag: before_offset is set."""
-READ_SKIP_EXPIRED: Final = 4
-"""KmbReadOptions flag: skips expired events instead of failing with REMOVED."""
 SUBSCRIBE_ALL_STREAMS: Final = 1
 """KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter."""
-SUBSCRIBE_SKIP_EXPIRED: Final = 2
-"""KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED."""
 POLL_BUFFERED: Final = 1
 """kmb_subscription_poll flag: the caller still has undelivered events."""
 CREATE_EXACT_NAME: Final = 1
@@ -74,6 +66,14 @@ FIELD_NUMBER: Final = 0
 """The kind of a record's field that is an integer or a boolean."""
 FIELD_BYTES: Final = 1
 """The kind of a record's field that is a string, bytes, a list or a nested record."""
+READ_BACKWARDS: Final = 1
+"""KmbReadOptions flag: Returns the newest events first, each with its origin."""
+READ_BEFORE_OFFSET: Final = 2
+"""KmbReadOptions flag: before_offset is set."""
+READ_SKIP_EXPIRED: Final = 4
+"""KmbReadOptions flag: Skips expired events instead of failing with REMOVED."""
+SUBSCRIBE_SKIP_EXPIRED: Final = 2
+"""KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED."""
 APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQ")
 """KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len."""
 APPENDED: Final = Struct("=QQQII")
@@ -138,8 +138,8 @@ STREAM_PART: Final = Struct("=QQQ")
 """KmbStreamPart: stream_id, offset, count."""
 SUBJECT_CONDITION: Final = Struct("=QQQQ")
 """KmbSubjectCondition: stream_id, since_offset, subject, subject_len."""
-SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQ")
-"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len."""
+SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQ")
+"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, last_timestamp_ns."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
 TRANSACTED: Final = Struct("=QQQQ")

@@ -13,14 +13,14 @@ from kimberlite._abi import (
     READER_LIST,
     SUBSCRIBE_ALL_STREAMS,
     SUBSCRIBE_OPTIONS,
-    SUBSCRIBE_SKIP_EXPIRED,
 )
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._events import Event, Place
 from kimberlite._filters import Filter
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_options import Options, pack_subscribe
 from kimberlite._native import quick, string_at, u64, utf8
-from kimberlite._operations import address_of, call_options, flag, nothing
+from kimberlite._operations import address_of, call_options, nothing
 
 if TYPE_CHECKING:
     from kimberlite._results import ReaderInfo
@@ -49,21 +49,21 @@ def _open(
     start: tuple[int, int] | bytes,
     name: bytes | None,
     wanted: Filter,
-    skip_expired: bool,
+    options: Options,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     """Opens a subscription at a stream and offset, or to all streams at a packed place."""
     keep: list[bytes] = []
-    flags = flag(skip_expired, "skip_expired", SUBSCRIBE_SKIP_EXPIRED)
+    flags, *numbers = pack_subscribe(options)
     if isinstance(start, bytes):
         source = flags | SUBSCRIBE_ALL_STREAMS, 0, 0, address_of(start, keep)
     else:
         source = flags, *start, 0
     filter_at = 0 if wanted is None else ctypes.addressof(wanted)
     named = (0, 0) if name is None else (address_of(name, keep), len(name))
-    options = SUBSCRIBE_OPTIONS.pack(SUBSCRIBE_OPTIONS.size, *source, filter_at, *named)
-    arguments, decode = (options, call_options(timeout_ms)), partial(adopted, adopt)
+    packed = SUBSCRIBE_OPTIONS.pack(SUBSCRIBE_OPTIONS.size, *source, filter_at, *named, *numbers)
+    arguments, decode = (packed, call_options(timeout_ms)), partial(adopted, adopt)
     return Operation(quick.kmb_submit_subscription_open, client, arguments, decode, (keep, wanted))
 
 
@@ -72,19 +72,19 @@ def subscribe(
     stream_id: int,
     from_offset: int,
     wanted: Filter,
-    skip_expired: bool,
+    options: Options,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     start = u64(stream_id, "stream_id"), u64(from_offset, "from_offset")
-    return _open(client, start, None, wanted, skip_expired, timeout_ms, adopt)
+    return _open(client, start, None, wanted, options, timeout_ms, adopt)
 
 
 def follow(
     client: int,
     start: int | Place | Literal["now"],
     wanted: Filter,
-    skip_expired: bool,
+    options: Options,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
@@ -92,7 +92,7 @@ def follow(
         place = _packed_place(start, "start")
     else:
         place = PLACE.pack(_start_position(start, "a position, a Place"), 0, 0)
-    return _open(client, place, None, wanted, skip_expired, timeout_ms, adopt)
+    return _open(client, place, None, wanted, options, timeout_ms, adopt)
 
 
 def open_reader(
@@ -100,12 +100,12 @@ def open_reader(
     name: str,
     start: int | Literal["now"],
     wanted: Filter,
-    skip_expired: bool,
+    options: Options,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     text, position = utf8(name, "name"), _start_position(start, "a position")
-    return _open(client, PLACE.pack(position, 0, 0), text, wanted, skip_expired, timeout_ms, adopt)
+    return _open(client, PLACE.pack(position, 0, 0), text, wanted, options, timeout_ms, adopt)
 
 
 def wait(subscription: int, ticket: int, timeout_ms: int) -> Operation[None]:

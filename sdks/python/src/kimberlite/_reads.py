@@ -6,15 +6,16 @@ import ctypes
 from functools import partial
 from typing import Any, Callable
 
-from kimberlite._abi import READ_BACKWARDS, READ_BEFORE_OFFSET, READ_OPTIONS, READ_SKIP_EXPIRED
+from kimberlite._abi import READ_OPTIONS
 from kimberlite._accelerator import accelerated
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation
 from kimberlite._filters import Texts, packed_filter
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_options import BACKWARDS_INDEX, READ_DEFAULTS, Options, pack_read
 from kimberlite._memory import Owned, OwnedPage, memory_of
 from kimberlite._native import check, quick, u64
-from kimberlite._operations import call_options, flag, stream_fields
+from kimberlite._operations import call_options, stream_fields
 from kimberlite._pages import Page, decode_page
 
 
@@ -27,35 +28,27 @@ class Selection:
         from_offset: int,
         types: Texts = None,
         subjects: Texts = None,
-        backwards: bool = False,
-        before_offset: int | None = None,
-        skip_expired: bool = False,
+        options: Options = READ_DEFAULTS,
     ) -> None:
         self.stream_id = stream_id
         self._from_offset = from_offset
         self._wanted = packed_filter(types, subjects)
         self._keep: list[bytes] = []
-        self._backwards = backwards
-        self._before_offset = before_offset
-        self._skip_expired = skip_expired
-        self.sourced = backwards or self._wanted is not None
+        self._options = options
+        self.sourced = options[BACKWARDS_INDEX] or self._wanted is not None
         """Whether the pages have origins."""
 
     def arguments(self, max_events: int, name: str, max_bytes: int) -> tuple[int, bytes]:
         """Returns the stream and a KmbReadOptions, which is valid as long as this object."""
         stream_id, *stream_name = stream_fields(self.stream_id, self._keep)
         start = u64(self._from_offset, "from_offset")
-        flags, before = flag(self._backwards, "backwards", READ_BACKWARDS), 0
-        flags |= flag(self._skip_expired, "skip_expired", READ_SKIP_EXPIRED)
-        if self._before_offset is not None:
-            flags |= READ_BEFORE_OFFSET
-            before = u64(self._before_offset, "before_offset")
+        flags, before, *numbers = pack_read(self._options)
         # The library would call this argument max_events in every case.
         if not u64(max_events, name):
             raise InvalidArgumentError(f"{name} is 0; ask for at least 1 event")
         wanted = 0 if self._wanted is None else ctypes.addressof(self._wanted)
         fields = flags, start, before, max_events, u64(max_bytes, "max_bytes"), wanted
-        return stream_id, READ_OPTIONS.pack(READ_OPTIONS.size, *fields, *stream_name)
+        return stream_id, READ_OPTIONS.pack(READ_OPTIONS.size, *fields, *stream_name, *numbers)
 
 
 @accelerated()
@@ -91,15 +84,13 @@ def read(
     call: bytes | None,
     types: Texts = None,
     subjects: Texts = None,
-    backwards: bool = False,
-    before_offset: int | None = None,
-    skip_expired: bool = False,
+    options: Options = READ_DEFAULTS,
     max_bytes: int = 0,
 ) -> Operation[Page]:
-    options = from_offset, types, subjects, backwards, before_offset, skip_expired
-    is_plain = types is None and subjects is None and backwards is False
+    selection = from_offset, types, subjects, options
+    is_plain = types is None and subjects is None and options[BACKWARDS_INDEX] is False
     decode = _plain_page if is_plain else _sourced_page
-    return Operation(stream_read, client, (stream, options, max_events, max_bytes, call), decode)
+    return Operation(stream_read, client, (stream, selection, max_events, max_bytes, call), decode)
 
 
 class Reader:

@@ -284,9 +284,11 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        # /generated
         max_bytes: int = 0,
         min_position: int = 0,
         stale: bool = False,
@@ -298,22 +300,29 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
         The page has at most ``max_events`` events and about ``max_bytes`` bytes (0 means the limit
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
-        Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end, and RemovedError at
-        expired events unless ``skip_expired`` is true.
+        Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
 
         ``types`` and ``subjects``, each a string or a non-empty list, select only matching events.
-        ``backwards`` reads the newest events first, starting below ``before_offset`` or at the end.
         To continue, pass the page's ``resume_offset`` as ``from_offset``, or as ``before_offset``
         when reading backwards.
+
+        Read options:
+            - ``backwards``: Returns the newest events first, each with its origin.
+            - ``before_offset``: Sets the exclusive upper bound of a read with ``backwards``; by
+              default the end of the stream.
+            - ``skip_expired``: Skips expired events instead of failing with ``RemovedError``.
 
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
         behind.
         """
         call = operations.call_options(timeout_ms, min_position, stale)
+        # generated: python_tuple(read_options)
+        options = backwards, before_offset, skip_expired
+        # /generated
         read = reads.read(
             self._handle, stream_id, from_offset, max_events, call,
-            types, subjects, backwards, before_offset, skip_expired, max_bytes,
+            types, subjects, options, max_bytes,
         )  # fmt: skip
         return self._queue.run(read)
 
@@ -324,9 +333,11 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
         timeout_ms: int | None = None,
@@ -336,9 +347,10 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         The options are those of ``read``; limits and the timeout apply to each page. After an error
         or a cancellation, the iterator continues where it stopped.
         """
-        selection = reads.Selection(
-            stream_id, from_offset, types, subjects, backwards, before_offset, skip_expired
-        )
+        # generated: python_tuple(read_options)
+        options = backwards, before_offset, skip_expired
+        # /generated
+        selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
 
     def pages(
@@ -348,17 +360,20 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
         timeout_ms: int | None = None,
     ) -> Iterator[Page]:
         """Iterates like ``events``, but over whole pages."""
-        selection = reads.Selection(
-            stream_id, from_offset, types, subjects, backwards, before_offset, skip_expired
-        )
+        # generated: python_tuple(read_options)
+        options = backwards, before_offset, skip_expired
+        # /generated
+        selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
 
     def _iterate(
@@ -376,9 +391,11 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        # /generated
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
@@ -391,9 +408,10 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
             frame = client.event_table(visits).to_polars()
         """
-        selection = reads.Selection(
-            stream_id, from_offset, types, subjects, backwards, before_offset, skip_expired
-        )
+        # generated: python_tuple(read_options)
+        options = backwards, before_offset, skip_expired
+        # /generated
+        selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         arguments = selection, page_events, 0, timeout_ms
         return EventTable(lambda: reads.Reader(self._handle, *arguments), attributes)
 
@@ -439,24 +457,36 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
+        # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> Subscription:
         """Delivers the events from an offset on, then each new event as it is committed.
 
-        ``types``, ``subjects`` and ``skip_expired`` are as in ``read``. ``on_state`` is called with
-        each new ``SubscriptionState``, from within the loop or ``next_page``::
+        Subscription options:
+            - ``skip_expired``: Skips expired events instead of failing with ``RemovedError``.
+            - ``last_timestamp_ns``: Gives the commit time of the last event that the application
+              processed. Subscribing fails with ``OffsetOutOfRangeError`` if the database no longer
+              has that history. In nanoseconds since the Unix epoch; 0 means unset.
+
+        ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
+        ``SubscriptionState``, from within the loop or ``next_page``::
 
             with client.subscribe(visits) as subscription:
                 for event in subscription:
                     print(event.offset, event.data)
         """
+        # generated: python_tuple(subscribe_options)
+        options = skip_expired, last_timestamp_ns
+        # /generated
         wanted = packed_filter(types, subjects)
         opened = self._opener(Subscription, wanted is not None, on_state)
         return self._queue.run(
             following.subscribe(
-                self._handle, stream_id, from_offset, wanted, skip_expired, timeout_ms, opened
+                self._handle, stream_id, from_offset, wanted, options, timeout_ms, opened
             )
         )
 
@@ -477,7 +507,10 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
+        # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> Follower:
@@ -492,10 +525,13 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
                 for event in follower:
                     print(event.stream, event.offset, event.type)
         """
+        # generated: python_tuple(subscribe_options)
+        options = skip_expired, last_timestamp_ns
+        # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(Follower, True, on_state)
         return self._queue.run(
-            following.follow(self._handle, start, wanted, skip_expired, timeout_ms, opened)
+            following.follow(self._handle, start, wanted, options, timeout_ms, opened)
         )
 
     def reader(
@@ -507,7 +543,10 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
+        # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> NamedReader:
@@ -522,12 +561,13 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
                     handle(event)
                     reader.commit(event)
         """
+        # generated: python_tuple(subscribe_options)
+        options = skip_expired, last_timestamp_ns
+        # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(NamedReader, True, on_state)
         return self._queue.run(
-            following.open_reader(
-                self._handle, name, start, wanted, skip_expired, timeout_ms, opened
-            )
+            following.open_reader(self._handle, name, start, wanted, options, timeout_ms, opened)
         )
 
     def list_readers(self, *, timeout_ms: int | None = None) -> list[ReaderInfo]:

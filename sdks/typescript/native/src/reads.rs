@@ -1,13 +1,13 @@
 //! Reads of one page, and readers of a whole stream.
 
 use kimberlite_ffi::{
-    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KmbReadOptions,
-    kmb_reader_close, kmb_reader_open, kmb_submit_reader_next, kmb_submit_stream_read,
+    KmbReadOptions, kmb_reader_close, kmb_reader_open, kmb_submit_reader_next,
+    kmb_submit_stream_read,
 };
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 
-use crate::calls::{Queue, flag, handle, reading, start};
+use crate::calls::{Queue, handle, reading, start};
 use crate::failure::{Failure, call};
 use crate::filters::{Filter, with_filter};
 use crate::js_thread::Started;
@@ -19,25 +19,19 @@ use crate::stream::Stream;
 fn range(
     stream: &Stream,
     from: U64,
-    backwards: bool,
-    before: Option<U64>,
     events: U64,
     bytes: U64,
-    skip_expired: bool,
+    flags: u32,
+    numbers: Option<Vec<U64>>,
 ) -> KmbReadOptions {
     let (stream_name, stream_name_len) = stream.raw_name();
     KmbReadOptions {
-        size: size_of::<KmbReadOptions>() as u32,
-        flags: flag(backwards, KMB_READ_BACKWARDS)
-            | flag(before.is_some(), KMB_READ_BEFORE_OFFSET)
-            | flag(skip_expired, KMB_READ_SKIP_EXPIRED),
         from_offset: from.0,
-        before_offset: before.map_or(0, |offset| offset.0),
         max_events: events.0,
         max_bytes: bytes.0,
-        filter: std::ptr::null(),
         stream_name,
         stream_name_len,
+        ..KmbReadOptions::from_packed(flags, numbers.into_iter().flatten().map(|n| n.0))
     }
 }
 
@@ -53,24 +47,15 @@ impl Queue {
         timeout_ms: U64,
         tag: u32,
         from_offset: U64,
-        backwards: bool,
-        before_offset: Option<U64>,
         max_events: U64,
         max_bytes: U64,
         filter: Option<Filter>,
         min_position: U64,
         stale: bool,
-        skip_expired: bool,
+        flags: u32,
+        numbers: Option<Vec<U64>>,
     ) -> Started {
-        let range = range(
-            &stream,
-            from_offset,
-            backwards,
-            before_offset,
-            max_events,
-            max_bytes,
-            skip_expired,
-        );
+        let range = range(&stream, from_offset, max_events, max_bytes, flags, numbers);
         let (call, tag) = (reading(timeout_ms, min_position, stale), page_tag(tag, zero_copy));
         with_filter(filter, |filter| {
             let options = KmbReadOptions { filter, ..range };
@@ -86,24 +71,15 @@ impl Queue {
         stream: Stream,
         timeout_ms: U64,
         from_offset: U64,
-        backwards: bool,
-        before_offset: Option<U64>,
         max_events: U64,
         max_bytes: U64,
         filter: Option<Filter>,
         min_position: U64,
         stale: bool,
-        skip_expired: bool,
+        flags: u32,
+        numbers: Option<Vec<U64>>,
     ) -> Either<U64, Failure> {
-        let range = range(
-            &stream,
-            from_offset,
-            backwards,
-            before_offset,
-            max_events,
-            max_bytes,
-            skip_expired,
-        );
+        let range = range(&stream, from_offset, max_events, max_bytes, flags, numbers);
         let (each, mut reader) = (reading(timeout_ms, min_position, stale), std::ptr::null_mut());
         let opened = with_filter(filter, |filter| {
             let options = KmbReadOptions { filter, ..range };

@@ -4,10 +4,10 @@ use std::mem::MaybeUninit;
 use std::ptr::{null, null_mut};
 
 use kimberlite_ffi::{
-    KMB_POLL_BUFFERED, KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED, KmbDelivery,
-    KmbPlace, KmbSubscribeOptions, kmb_submit_delete_reader, kmb_submit_list_readers,
-    kmb_submit_named_reader_commit, kmb_submit_subscription_open, kmb_submit_subscription_wait,
-    kmb_subscription_close, kmb_subscription_place, kmb_subscription_poll,
+    KMB_POLL_BUFFERED, KMB_SUBSCRIBE_ALL_STREAMS, KmbDelivery, KmbPlace, KmbSubscribeOptions,
+    kmb_submit_delete_reader, kmb_submit_list_readers, kmb_submit_named_reader_commit,
+    kmb_submit_subscription_open, kmb_submit_subscription_wait, kmb_subscription_close,
+    kmb_subscription_place, kmb_subscription_poll,
 };
 use napi::bindgen_prelude::Either;
 use napi::{Env, Result, sys};
@@ -31,8 +31,10 @@ pub struct SubscribeOptions {
     pub filter: Option<Filter>,
     /// The name of a named reader.
     pub name: Option<String>,
-    /// Whether expired events are skipped.
-    pub skip_expired: bool,
+    /// The flags of the generated options.
+    pub flags: u32,
+    /// Their numbers, if any is set.
+    pub numbers: Option<Vec<U64>>,
 }
 
 /// The result of a poll.
@@ -65,19 +67,18 @@ impl Queue {
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
-        let SubscribeOptions { all_streams, from, filter, name, skip_expired } = options;
+        let SubscribeOptions { all_streams, from, filter, name, flags, numbers } = options;
+        let flags = flags | flag(all_streams, KMB_SUBSCRIBE_ALL_STREAMS);
         let from = KmbPlace::from(from);
         with_filter(filter, |filter| {
             let options = KmbSubscribeOptions {
-                size: size_of::<KmbSubscribeOptions>() as u32,
-                flags: flag(all_streams, KMB_SUBSCRIBE_ALL_STREAMS)
-                    | flag(skip_expired, KMB_SUBSCRIBE_SKIP_EXPIRED),
                 stream_id: if all_streams { 0 } else { from.stream_id },
                 from_offset: if all_streams { 0 } else { from.offset },
                 from: if all_streams { &from } else { null() },
                 filter,
                 name: name.as_ref().map_or(null(), |name| name.as_ptr().cast()),
                 name_len: name.as_ref().map_or(0, String::len),
+                ..KmbSubscribeOptions::from_packed(flags, numbers.iter().flatten().map(|n| n.0))
             };
             start!(self, kmb_submit_subscription_open(client, &options), deadline(timeout_ms), tag)
         })

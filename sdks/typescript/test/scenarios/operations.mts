@@ -25,6 +25,12 @@ import {
 } from '@kimberlite/client';
 import { ADMIN_CALLS } from './admin.mjs';
 import {
+  READ_OPTION_KEYS,
+  SUBSCRIBE_OPTION_KEYS,
+  readOptions,
+  subscribeOptions,
+} from './generated-options.mjs';
+import {
   type Json,
   type JsonObject,
   Named,
@@ -88,17 +94,11 @@ export class Arguments {
     return this.json('from_now') === true ? 'now' : this.number('from_position', 0);
   }
 
-  get reading(): Pick<RangeOptions, 'timeoutMs' | 'skipExpired'> {
-    return { ...this.call, skipExpired: this.json('skip_expired') === true };
-  }
-
   get range(): RangeOptions {
     return {
-      ...this.reading,
+      ...readOptions(this),
       ...this.eventFilter,
       fromOffset: this.number('from_offset'),
-      backwards: this.json('backwards') === true,
-      beforeOffset: this.number('before_offset'),
     };
   }
 
@@ -261,8 +261,8 @@ const APPEND = ['stream', 'events'];
 const ATTRIBUTES = ['types', 'subjects', 'event_ids', 'times', 'metadata'];
 const FILTER = ['with_types', 'with_subjects'];
 const CHECKS = ['idempotent', 'condition_subjects', 'condition_offsets'];
-const RANGE = ['from_offset', 'backwards', 'before_offset', 'skip_expired'];
-const SUBSCRIBE = [...FILTER, 'subscription', 'skip_expired'];
+const RANGE = ['from_offset', ...READ_OPTION_KEYS];
+const SUBSCRIBE = [...FILTER, 'subscription', ...SUBSCRIBE_OPTION_KEYS];
 const FOLLOW = [...SUBSCRIBE, 'prefix', 'data_classes', 'from_position', 'from_now'];
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
@@ -353,7 +353,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
     optional: ['from_offset', ...SUBSCRIBE],
     async run(given) {
       const options = {
-        ...given.reading,
+        ...subscribeOptions(given),
         ...given.eventFilter,
         fromOffset: given.number('from_offset', 0) as number,
       };
@@ -416,7 +416,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         offset: given.number('from_offset', 0) as number,
       };
       const from = given.has('from_stream') || given.has('from_offset') ? place : given.from;
-      const options = { ...given.reading, ...given.streamFilter, from };
+      const options = { ...subscribeOptions(given), ...given.streamFilter, from };
       const follower = await this.client(given).follow(options);
       this.subscriptions.set(given.text('subscription', 'sub'), follower);
       return {};
@@ -434,7 +434,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
     required: ['name'],
     optional: FOLLOW,
     async run(given) {
-      const options = { ...given.reading, ...given.streamFilter, from: given.from };
+      const options = { ...subscribeOptions(given), ...given.streamFilter, from: given.from };
       const reader = await this.client(given).reader(given.text('name', ''), options);
       this.subscriptions.set(given.text('subscription', 'sub'), reader);
       return {};

@@ -10,6 +10,7 @@ use kimberlite_client::{
 use kimberlite_wire::CompletionKind;
 use kimberlite_wire::constant::{ANY_OFFSET, FOREVER};
 
+use crate::generated_options;
 use crate::handles::{self, Exclusive, Handle};
 use crate::message::{Arguments, write};
 use crate::response::{CallResponse, CallResult};
@@ -160,7 +161,7 @@ async fn connect(a: &mut Arguments) -> CallResult {
 /// Subscribes to one stream, follows many, or opens a named reader.
 async fn subscribe(a: &mut Arguments) -> CallResult {
     let (client, options) = (handles::client(a.number())?, options(a));
-    let (of_many, has_name, skip_expired, from) = (a.flag(), a.flag(), a.flag(), place(a));
+    let (of_many, has_name, from) = (a.flag(), a.flag(), place(a));
     let filter = filter(a)?;
     let mut subscribe = match (has_name, of_many) {
         (true, _) => SubscribeOptions::all_streams(from).name(a.text()?),
@@ -171,7 +172,7 @@ async fn subscribe(a: &mut Arguments) -> CallResult {
         subscribe = subscribe.filter(filter);
     }
     let subscription =
-        client.subscribe_with(subscribe.skip_expired(skip_expired), &options).await?;
+        client.subscribe_with(generated_options::subscribe(a, subscribe), &options).await?;
     Ok(CallResponse::of(&[handles::add(Handle::Subscription(subscription.into()))], Vec::new()))
 }
 

@@ -10,6 +10,7 @@
 mod calls;
 mod cloud_events;
 mod exports;
+mod generated_options;
 mod handles;
 mod imports;
 mod logging;

@@ -7,6 +7,7 @@ use kimberlite_client::{
 };
 use kimberlite_wire::{AtKind, TransactRequest, ValueType};
 
+use crate::generated_options;
 use crate::message::Arguments;
 
 /// How a call selects its stream.
@@ -41,17 +42,14 @@ pub fn write_options(a: &mut Arguments) -> Result<AppendOptions, Error> {
     Ok(options)
 }
 
-/// The range, the limits and the filter of a read.
+/// The start, the limits, the filter and the generated options of a read.
 pub fn read_options(a: &mut Arguments) -> Result<ReadOptions, Error> {
     let mut options = ReadOptions::default();
     options.from_offset = a.number();
-    options.backwards = a.flag();
-    options.skip_expired = a.flag();
-    options.before_offset = a.flag().then(|| a.number());
     options.max_events = a.number();
     options.max_bytes = a.number();
     options.filter = filter(a)?;
-    Ok(options)
+    Ok(generated_options::read(a, options))
 }
 
 /// Packed events: the set of their attributes, their lengths, and their data and values.

@@ -3,6 +3,7 @@
 //! The table drives validation and rendering; test-fixtures/README.md explains it.
 
 mod calls;
+mod generated_options;
 
 use Kind::*;
 
@@ -181,9 +182,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_events", Number),
             ("max_bytes", Number),
             ("min_position", Number),
-            ("backwards", Bool),
-            ("before_offset", Number),
-            ("skip_expired", Bool),
         ],
         results: &[
             ("count", Number),
@@ -208,9 +206,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("page_events", Number),
             ("with_types", TEXTS),
             ("with_subjects", TEXTS),
-            ("backwards", Bool),
-            ("before_offset", Number),
-            ("skip_expired", Bool),
         ],
         results: SOURCED_PAGE,
     },
@@ -223,7 +218,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("subscription", Text),
             ("with_types", TEXTS),
             ("with_subjects", TEXTS),
-            ("skip_expired", Bool),
         ],
         results: &[],
     },
@@ -353,9 +347,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_events", Number),
             ("with_types", TEXTS),
             ("with_subjects", TEXTS),
-            ("backwards", Bool),
-            ("before_offset", Number),
-            ("skip_expired", Bool),
         ],
         results: SOURCED_PAGE,
     },
@@ -372,7 +363,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("from_now", Bool),
             ("from_stream", Stream),
             ("from_offset", Number),
-            ("skip_expired", Bool),
         ],
         results: &[],
     },
@@ -394,7 +384,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("with_subjects", TEXTS),
             ("from_position", Number),
             ("from_now", Bool),
-            ("skip_expired", Bool),
         ],
         results: &[],
     },
@@ -446,7 +435,7 @@ impl Shape {
 
     /// What this key means in a step of this operation.
     pub fn role(&self, key: &str) -> Option<Role> {
-        let arguments = self.arguments.iter().chain(COMMON);
+        let arguments = self.arguments.iter().chain(generated_options::of(self.name)).chain(COMMON);
         if let Some((_, kind)) = arguments.clone().find(|(name, _)| *name == key) {
             return Some(Role::Argument(*kind));
         }

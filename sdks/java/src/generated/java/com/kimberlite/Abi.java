@@ -41,29 +41,9 @@ final class Abi {
     static final long READER_LEASE_MS = 4000L;
 
     /**
-     * KmbReadOptions flag: returns the newest events first.
-     */
-    static final int READ_BACKWARDS = 1;
-
-    /**
-     * KmbReadOptions flag: before_offset is set.
-     */
-    static final int READ_BEFORE_OFFSET = 2;
-
-    /**
-     * KmbReadOptions flag: skips expired events instead of failing with REMOVED.
-     */
-    static final int READ_SKIP_EXPIRED = 4;
-
-    /**
      * KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
      */
     static final int SUBSCRIBE_ALL_STREAMS = 1;
-
-    /**
-     * KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
-     */
-    static final int SUBSCRIBE_SKIP_EXPIRED = 2;
 
     /**
      * kmb_subscription_poll flag: the caller still has undelivered events.
@@ -181,6 +161,26 @@ final class Abi {
      * The kind of a record's field that is a string, bytes, a list or a nested record.
      */
     static final int FIELD_BYTES = 1;
+
+    /**
+     * KmbReadOptions flag: Returns the newest events first, each with its origin.
+     */
+    static final int READ_BACKWARDS = 1;
+
+    /**
+     * KmbReadOptions flag: before_offset is set.
+     */
+    static final int READ_BEFORE_OFFSET = 2;
+
+    /**
+     * KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
+     */
+    static final int READ_SKIP_EXPIRED = 4;
+
+    /**
+     * KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
+     */
+    static final int SUBSCRIBE_SKIP_EXPIRED = 2;
 
     /**
      * Protected health information: every read and query is audited.

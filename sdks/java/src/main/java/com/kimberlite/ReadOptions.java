@@ -7,14 +7,12 @@ package com.kimberlite;
  * Page newest = client.read(visits, ReadOptions.DEFAULT.withBackwards(true).withMaxEvents(10));
  * }</pre>
  */
-public final class ReadOptions {
+public final class ReadOptions extends GeneratedReadOptions {
     /** Reads forwards from the start of the stream, without a filter. */
     public static final ReadOptions DEFAULT =
-            new ReadOptions(0, null, 0, null, 0, PackedFilter.NONE, false);
+            new ReadOptions(0, UNSET, null, 0, PackedFilter.NONE, false);
 
     private final long fromOffset;
-    private final Long beforeOffset;
-    private final int flags;
     private final Long maxEvents;
     private final long maxBytes;
     private final PackedFilter filter;
@@ -22,15 +20,13 @@ public final class ReadOptions {
 
     private ReadOptions(
             long fromOffset,
-            Long beforeOffset,
-            int flags,
+            long[] packed,
             Long maxEvents,
             long maxBytes,
             PackedFilter filter,
             boolean zeroCopy) {
+        super(packed);
         this.fromOffset = fromOffset;
-        this.beforeOffset = beforeOffset;
-        this.flags = flags;
         this.maxEvents = maxEvents;
         this.maxBytes = maxBytes;
         this.filter = filter;
@@ -44,51 +40,12 @@ public final class ReadOptions {
      * @return a copy with this option
      */
     public ReadOptions withFromOffset(long fromOffset) {
-        return new ReadOptions(
-                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
+        return new ReadOptions(fromOffset, packed, maxEvents, maxBytes, filter, zeroCopy);
     }
 
-    /**
-     * Reads the newest event first. The events {@linkplain Event#hasOrigin have origins}.
-     *
-     * @param backwards whether to read backwards
-     * @return a copy with this option
-     */
-    public ReadOptions withBackwards(boolean backwards) {
-        return withFlag(Abi.READ_BACKWARDS, backwards);
-    }
-
-    /**
-     * Skips expired events instead of failing with {@link RemovedException}.
-     *
-     * @param skipExpired whether to skip them
-     * @return a copy with this option
-     */
-    public ReadOptions withSkipExpired(boolean skipExpired) {
-        return withFlag(Abi.READ_SKIP_EXPIRED, skipExpired);
-    }
-
-    private ReadOptions withFlag(int flag, boolean isSet) {
-        int changed = isSet ? flags | flag : flags & ~flag;
-        return new ReadOptions(
-                fromOffset, beforeOffset, changed, maxEvents, maxBytes, filter, zeroCopy);
-    }
-
-    /**
-     * Sets where a backward read starts. Default: the end of the stream.
-     *
-     * @param beforeOffset the exclusive upper bound, such as a {@link Page#resumeOffset}
-     * @return a copy with this option
-     */
-    public ReadOptions withBeforeOffset(long beforeOffset) {
-        return new ReadOptions(
-                fromOffset,
-                AppendOptions.checkOffset(beforeOffset, "beforeOffset"),
-                flags,
-                maxEvents,
-                maxBytes,
-                filter,
-                zeroCopy);
+    @Override
+    ReadOptions withPacked(long[] changed) {
+        return new ReadOptions(fromOffset, changed, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -99,8 +56,7 @@ public final class ReadOptions {
      * @return a copy with this option
      */
     public ReadOptions withMaxEvents(long maxEvents) {
-        return new ReadOptions(
-                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
+        return new ReadOptions(fromOffset, packed, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -110,8 +66,7 @@ public final class ReadOptions {
      * @return a copy with this option
      */
     public ReadOptions withMaxBytes(long maxBytes) {
-        return new ReadOptions(
-                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
+        return new ReadOptions(fromOffset, packed, maxEvents, maxBytes, filter, zeroCopy);
     }
 
     /**
@@ -123,13 +78,7 @@ public final class ReadOptions {
      */
     public ReadOptions withFilter(EventFilter filter) {
         return new ReadOptions(
-                fromOffset,
-                beforeOffset,
-                flags,
-                maxEvents,
-                maxBytes,
-                PackedFilter.of(filter),
-                zeroCopy);
+                fromOffset, packed, maxEvents, maxBytes, PackedFilter.of(filter), zeroCopy);
     }
 
     /**
@@ -142,16 +91,12 @@ public final class ReadOptions {
      * @return a copy with this option
      */
     public ReadOptions withZeroCopy(boolean zeroCopy) {
-        return new ReadOptions(
-                fromOffset, beforeOffset, flags, maxEvents, maxBytes, filter, zeroCopy);
+        return new ReadOptions(fromOffset, packed, maxEvents, maxBytes, filter, zeroCopy);
     }
 
-    /** The numbers of the library's options, in order. */
+    /** The offset, the two page limits and the generated options. */
     long[] numbers(long defaultEvents) {
-        long events = maxEvents == null ? defaultEvents : maxEvents;
-        int all = flags | (beforeOffset == null ? 0 : Abi.READ_BEFORE_OFFSET);
-        long before = beforeOffset == null ? 0 : beforeOffset;
-        return new long[] {all, fromOffset, before, events, maxBytes};
+        return packedAfter(fromOffset, maxEvents == null ? defaultEvents : maxEvents, maxBytes);
     }
 
     PackedFilter filter() {

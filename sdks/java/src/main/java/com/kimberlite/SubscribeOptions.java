@@ -10,28 +10,27 @@ import java.util.function.Consumer;
  * client.follow(SubscribeOptions.DEFAULT.withFrom(Place.NOW).withOnState(System.out::println))
  * }</pre>
  */
-public final class SubscribeOptions {
+public final class SubscribeOptions extends GeneratedSubscribeOptions {
     /** Delivers all events from the start. */
     public static final SubscribeOptions DEFAULT =
-            new SubscribeOptions(0, null, PackedFilter.NONE, state -> {}, false);
+            new SubscribeOptions(0, Place.START, PackedFilter.NONE, state -> {}, UNSET);
 
     private final long fromOffset;
     private final Place from;
     private final PackedFilter filter;
     private final Consumer<? super SubscriptionState> onState;
-    private final boolean skipExpired;
 
     private SubscribeOptions(
             long fromOffset,
             Place from,
             PackedFilter filter,
             Consumer<? super SubscriptionState> onState,
-            boolean skipExpired) {
+            long[] packed) {
+        super(packed);
         this.fromOffset = fromOffset;
         this.from = from;
         this.filter = filter;
         this.onState = onState;
-        this.skipExpired = skipExpired;
     }
 
     /**
@@ -41,7 +40,7 @@ public final class SubscribeOptions {
      * @return a copy with this option
      */
     public SubscribeOptions withFromOffset(long fromOffset) {
-        return new SubscribeOptions(fromOffset, from, filter, onState, skipExpired);
+        return new SubscribeOptions(fromOffset, from, filter, onState, packed);
     }
 
     /**
@@ -53,7 +52,7 @@ public final class SubscribeOptions {
      */
     public SubscribeOptions withFrom(Place from) {
         return new SubscribeOptions(
-                fromOffset, Objects.requireNonNull(from, "from"), filter, onState, skipExpired);
+                fromOffset, Objects.requireNonNull(from, "from"), filter, onState, packed);
     }
 
     /**
@@ -63,8 +62,7 @@ public final class SubscribeOptions {
      * @return a copy with this option
      */
     public SubscribeOptions withFilter(EventFilter filter) {
-        return new SubscribeOptions(
-                fromOffset, from, PackedFilter.of(filter), onState, skipExpired);
+        return new SubscribeOptions(fromOffset, from, PackedFilter.of(filter), onState, packed);
     }
 
     /**
@@ -77,28 +75,18 @@ public final class SubscribeOptions {
      */
     public SubscribeOptions withOnState(Consumer<? super SubscriptionState> onState) {
         return new SubscribeOptions(
-                fromOffset, from, filter, Objects.requireNonNull(onState, "onState"), skipExpired);
+                fromOffset, from, filter, Objects.requireNonNull(onState, "onState"), packed);
     }
 
-    /**
-     * Skips expired events instead of failing with {@link RemovedException}.
-     *
-     * @param skipExpired whether to skip them
-     * @return a copy with this option
-     */
-    public SubscribeOptions withSkipExpired(boolean skipExpired) {
-        return new SubscribeOptions(fromOffset, from, filter, onState, skipExpired);
+    @Override
+    SubscribeOptions withPacked(long[] changed) {
+        return new SubscribeOptions(fromOffset, from, filter, onState, changed);
     }
 
-    /** The flags, the stream and the offset, then the place if there is one. */
+    /** The scope flag, the stream, the offset, the place and the generated options. */
     long[] numbers(int scope, long stream) {
-        int flags = scope | (skipExpired ? Abi.SUBSCRIBE_SKIP_EXPIRED : 0);
-        if (from == null) {
-            return new long[] {flags, stream, fromOffset};
-        }
-        return new long[] {
-            flags, stream, fromOffset, from.position(), from.streamId().value(), from.offset()
-        };
+        return packedAfter(
+                scope, stream, fromOffset, from.position(), from.streamId().value(), from.offset());
     }
 
     PackedFilter filter() {

@@ -88,15 +88,10 @@ final class ScenarioArguments {
     /** Takes the options of a read, whose page size has the given key. */
     ReadOptions readOptions(String pageSize, boolean alwaysFiltered) {
         ReadOptions options =
-                ReadOptions.DEFAULT
+                ScenarioGeneratedOptions.read(this)
                         .withFromOffset(number("from_offset", 0))
                         .withMaxEvents(number(pageSize, Abi.READ_EVENTS))
-                        .withMaxBytes(number("max_bytes", 0))
-                        .withSkipExpired(flag("skip_expired"))
-                        .withBackwards(flag("backwards"));
-        if (left.containsKey("before_offset")) {
-            options = options.withBeforeOffset(number("before_offset"));
-        }
+                        .withMaxBytes(number("max_bytes", 0));
         EventFilter filter = filter();
         return alwaysFiltered || !filter.equals(EventFilter.ALL)
                 ? options.withFilter(filter)
@@ -105,7 +100,7 @@ final class ScenarioArguments {
 
     /** Takes the options that every kind of subscription has. */
     SubscribeOptions subscribeOptions() {
-        return SubscribeOptions.DEFAULT.withSkipExpired(flag("skip_expired"));
+        return ScenarioGeneratedOptions.subscribe(this);
     }
 
     /** Takes the options of an append or a transaction. */
