@@ -6,6 +6,7 @@
 use kimberlite_wire::block::{Hash as Sha256, content_hash};
 use kimberlite_wire::codec::{Field, put_bytes};
 use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, EventFilter, Origin};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::deliveries::{Deliveries, Delivery};
@@ -19,10 +20,11 @@ pub(crate) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBa
             fields[name] = json!(text);
         }
     }
-    EventBatch::from_events([fields.to_string()]).map_err(|error| {
-        let detail = format!("an audit record could not be encoded: {}", error.detail);
-        Error::new(ErrorCode::Internal, detail)
-    })
+    EventBatch::from_events([fields.to_string()]).map_err(|error| not_encoded(&error.detail))
+}
+
+fn not_encoded(why: &str) -> Error {
+    Error::new(ErrorCode::Internal, format!("an audit record could not be encoded: {why}"))
 }
 
 /// How much of a statement is stored, because callers that may only read must not be able to fill
@@ -60,17 +62,6 @@ pub(super) struct StartTerms<'a> {
     pub(super) window_name: &'a str,
 }
 
-impl StartTerms<'_> {
-    /// Adds the fields of an access that has no last offset.
-    fn add_open_end(&self, fields: &mut Value, first: &Delivery) {
-        fields["until_ns"] = json!(self.until_ns);
-        fields["delivered"] = Deliveries::of(first).to_json();
-        if let Some(access_id) = self.access_id {
-            fields["access_id"] = json!(access_id);
-        }
-    }
-}
-
 /// A read of the log that returns events of a tenant. It covers later entries, too, up to a time.
 pub(super) fn log_read(
     by: Origin<'_>,
@@ -83,8 +74,12 @@ pub(super) fn log_read(
         "tenant_id": tenant_id,
         "from_position": positions.requested.start,
         "from_ns": from_ns,
+        "until_ns": terms.until_ns,
+        "delivered": Deliveries::of(positions).to_json(),
     });
-    terms.add_open_end(&mut fields, positions);
+    if let Some(access_id) = terms.access_id {
+        fields["access_id"] = json!(access_id);
+    }
     encode_record(by, fields)
 }
 
@@ -148,6 +143,40 @@ fn add_list(fields: &mut Value, name: &str, values: &[String]) {
     }
 }
 
+/// Most reads of PHI wait for this record, so it is serialized without building a map. Like those of
+/// all records, its fields are in alphabetical order.
+#[derive(Serialize)]
+struct AccessStarted<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    acting_for: &'a str,
+    data_class: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delivered: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end_offset: Option<u64>,
+    event: &'a str,
+    from_offset: u64,
+    operation: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    partial: bool,
+    principal: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    purpose: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sent_end: Option<u64>,
+    sent_from: u64,
+    stream: &'a str,
+    stream_id: u64,
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    subjects: &'a [String],
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    types: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    until_ns: Option<u64>,
+}
+
 /// The start of an access that the records of its window do not cover yet.
 pub(super) fn access_started(
     by: Origin<'_>,
@@ -155,29 +184,30 @@ pub(super) fn access_started(
     terms: &StartTerms<'_>,
 ) -> Result<EventBatch, Error> {
     let Delivery { requested, sent } = &access.delivery;
-    let mut fields = json!({
-        "event": "access_started",
-        "operation": access.operation,
-        "stream_id": access.stream_id,
-        "stream": access.stream,
-        "data_class": access.data_class.name(),
-        "from_offset": requested.start,
-        "sent_from": sent.start,
-    });
-    if access.is_open_ended {
-        terms.add_open_end(&mut fields, &access.delivery);
-    } else {
-        fields["end_offset"] = json!(requested.end);
-        fields["sent_end"] = json!(sent.end);
-    }
-    if let Some(filter) = access.filter {
-        add_list(&mut fields, "subjects", &filter.subjects);
-        add_list(&mut fields, "types", &filter.types);
-        if filter.is_partial {
-            fields["partial"] = json!(true);
-        }
-    }
-    encode_record(by, fields)
+    let is_open = access.is_open_ended;
+    let record = AccessStarted {
+        access_id: terms.access_id.filter(|_| is_open),
+        acting_for: by.acting_for,
+        data_class: access.data_class.name(),
+        delivered: is_open.then(|| Deliveries::of(&access.delivery).to_json()),
+        end_offset: (!is_open).then_some(requested.end),
+        event: "access_started",
+        from_offset: requested.start,
+        operation: access.operation,
+        partial: access.filter.is_some_and(|filter| filter.is_partial),
+        principal: by.written_by,
+        purpose: by.purpose,
+        sent_end: (!is_open).then_some(sent.end),
+        sent_from: sent.start,
+        stream: access.stream,
+        stream_id: access.stream_id,
+        subjects: access.filter.map_or(&[], |filter| &filter.subjects),
+        types: access.filter.map_or(&[], |filter| &filter.types),
+        until_ns: is_open.then_some(terms.until_ns),
+    };
+    let mut json = Vec::with_capacity(512);
+    serde_json::to_writer(&mut json, &record).map_err(|error| not_encoded(&error.to_string()))?;
+    EventBatch::from_events([json]).map_err(|error| not_encoded(&error.detail))
 }
 
 /// A statement that is about to run.
