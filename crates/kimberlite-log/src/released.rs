@@ -132,7 +132,15 @@ impl LogIndex {
         blocks: &[BlockLocation],
     ) -> WindowMatches {
         let (offsets, numbers, locate) = (0..u64::MAX, 0..blocks.len() as u32, &|_| None);
-        let search = RecentSearch { stream_id, filter, offsets, backwards: false, numbers, locate };
+        let search = RecentSearch {
+            stream_id,
+            filter,
+            offsets,
+            backwards: false,
+            numbers,
+            locate,
+            copy_cached: &|_, _| false,
+        };
         let (numbers, searched) = search.select_among(&self.segments, blocks).unwrap_or_default();
         WindowMatches { covered: searched.len(), numbers }
     }

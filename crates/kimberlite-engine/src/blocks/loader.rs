@@ -44,7 +44,7 @@ pub(crate) struct BlockLoader {
     pub(crate) partial_reads: Arc<PartialReads>,
     pub(crate) later_removals: Arc<LaterRemovals>,
     role: LogRole,
-    cache: Option<Arc<BlockCache>>,
+    pub(crate) cache: Option<Arc<BlockCache>>,
 }
 
 impl BlockLoader {

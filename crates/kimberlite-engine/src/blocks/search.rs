@@ -35,8 +35,8 @@ impl<'a> BlockSearch<'a> {
         stream: &Stream,
         mut visit: impl FnMut(&BlockLocation) -> Result<Option<T>, Error>,
     ) -> Result<Option<T>, Error> {
-        let found =
-            stream.candidates(loader.index(), self.filter, self.rest.clone(), self.backwards)?;
+        let sources = (loader.index(), loader.cache.as_deref());
+        let found = stream.candidates(sources, self.filter, self.rest.clone(), self.backwards)?;
         for block in &found.blocks {
             let value = visit(block)?;
             match self.backwards {

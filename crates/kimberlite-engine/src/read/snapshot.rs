@@ -478,7 +478,7 @@ impl EventTable for StreamSnapshot {
     ) -> Result<Option<Candidates>, Error> {
         self.stream.check_alive()?;
         let (index, ids) = (self.loader.index(), ids.start..ids.end.min(self.count));
-        self.stream.candidates(index, filter, ids, backwards).map(Some)
+        self.stream.candidates((index, None), filter, ids, backwards).map(Some)
     }
 }
 

@@ -14,6 +14,8 @@ const MAX_BLOCK_BYTES: usize = 1 << 10;
 /// A page holds the blocks that begin in this much of a segment, at their positions.
 const PAGE_SPAN: u64 = 32 << 10;
 const PAGE_BYTES: usize = PAGE_SPAN as usize + MAX_BLOCK_BYTES;
+const BLOCKS_AT_ONCE: usize = 32;
+const CACHE_LINE_BYTES: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct BlockCache(RwLock<CachedPages>);
@@ -21,9 +23,50 @@ pub(crate) struct BlockCache(RwLock<CachedPages>);
 #[derive(Default)]
 struct CachedPages {
     max_pages: usize,
-    /// The segment and page number of each page, in ascending order.
-    keys: VecDeque<u64>,
-    pages: VecDeque<Box<[u8]>>,
+    page_count: usize,
+    /// In ascending order, and none is empty.
+    segments: VecDeque<SegmentPages>,
+}
+
+struct SegmentPages {
+    segment: u64,
+    /// With their numbers, which ascend.
+    pages: VecDeque<(u64, Box<[u8]>)>,
+}
+
+impl CachedPages {
+    /// The bytes at a block's position, which are zero if it was left out.
+    fn bytes_at(&self, block: &BlockLocation) -> Option<&[u8]> {
+        let segment = self.segments.binary_search_by_key(&u64::from(block.segment), |s| s.segment);
+        let pages = &self.segments[segment.ok()?].pages;
+        let (number, at) = page_and_position(block.start.into());
+        // Unless larger blocks have left gaps, the number gives the index.
+        let dense = pages.get(number.checked_sub(pages.front()?.0)? as usize);
+        let search = || pages.get(pages.binary_search_by_key(&number, |page| page.0).ok()?);
+        dense.filter(|page| page.0 == number).or_else(search)?.1.get(at..at + block.len())
+    }
+
+    /// The newest page, which is added if necessary.
+    fn newest_page(&mut self, segment: u64, number: u64) -> Option<&mut [u8]> {
+        (self.max_pages > 0).then_some(())?;
+        if self.segments.back().is_none_or(|last| last.segment != segment) {
+            self.segments.push_back(SegmentPages { segment, pages: VecDeque::new() });
+        }
+        let pages = &mut self.segments.back_mut()?.pages;
+        if pages.back().is_none_or(|last| last.0 != number) {
+            pages.push_back((number, vec![0; PAGE_BYTES].into()));
+            self.page_count += 1;
+        }
+        if self.page_count > self.max_pages {
+            let oldest = &mut self.segments.front_mut()?.pages;
+            oldest.pop_front();
+            self.page_count -= 1;
+            if oldest.is_empty() {
+                self.segments.pop_front();
+            }
+        }
+        Some(&mut self.segments.back_mut()?.pages.back_mut()?.1[..])
+    }
 }
 
 impl std::fmt::Debug for BlockCache {
@@ -33,8 +76,8 @@ impl std::fmt::Debug for BlockCache {
     }
 }
 
-fn page_and_position(segment: u64, start: u64) -> (u64, usize) {
-    ((segment << 32) | (start / PAGE_SPAN), (start % PAGE_SPAN) as usize)
+fn page_and_position(start: u64) -> (u64, usize) {
+    (start / PAGE_SPAN, (start % PAGE_SPAN) as usize)
 }
 
 impl BlockCache {
@@ -50,8 +93,8 @@ impl BlockCache {
 
     pub(super) fn clear(&self) {
         let mut cached = self.write();
-        cached.keys.clear();
-        cached.pages.clear();
+        cached.segments.clear();
+        cached.page_count = 0;
     }
 
     /// Copies the log's next block from the start of `bytes`. Events without attributes are left
@@ -59,17 +102,8 @@ impl BlockCache {
     pub(super) fn add(&self, (segment, start): (u64, u64), header: &BlockHeader, bytes: &[u8]) {
         let suits = header.has_attributes() && header.block_len() <= MAX_BLOCK_BYTES;
         let Some(block) = bytes.get(..header.block_len()).filter(|_| suits) else { return };
-        let (key, at) = page_and_position(segment, start);
-        let mut cached = self.write();
-        if cached.max_pages > 0 && cached.keys.back() != Some(&key) {
-            if cached.keys.len() == cached.max_pages {
-                cached.keys.pop_front();
-                cached.pages.pop_front();
-            }
-            cached.keys.push_back(key);
-            cached.pages.push_back(vec![0; PAGE_BYTES].into());
-        }
-        if let Some(page) = cached.pages.back_mut() {
+        let (number, at) = page_and_position(start);
+        if let Some(page) = self.write().newest_page(segment, number) {
             page[at..at + block.len()].copy_from_slice(block);
         }
     }
@@ -78,16 +112,26 @@ impl BlockCache {
     /// how many precede them.
     pub(crate) fn copy_last(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> usize {
         let cached = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let mut end = buffer.len();
-        for (number, block) in blocks.iter().enumerate().rev() {
-            let (key, at) = page_and_position(block.segment.into(), block.start.into());
-            let page = cached.keys.binary_search(&key).ok().map(|page| &cached.pages[page]);
-            let bytes = page.and_then(|page| page.get(at..at + block.len()));
-            let Some(bytes) = bytes.filter(|bytes| bytes.starts_with(&BLOCK_MAGIC)) else {
-                return number + 1;
-            };
-            buffer[end - bytes.len()..end].copy_from_slice(bytes);
-            end -= bytes.len();
+        let (mut end, mut left) = (buffer.len(), blocks.len());
+        for chunk in blocks.rchunks(BLOCKS_AT_ONCE) {
+            let mut found: [&[u8]; BLOCKS_AT_ONCE] = [&[]; BLOCKS_AT_ONCE];
+            let found = &mut found[..chunk.len()];
+            for (bytes, block) in found.iter_mut().zip(chunk) {
+                *bytes = cached.bytes_at(block).unwrap_or_default();
+            }
+            // Scattered blocks miss the CPU's caches. In a loop this short, the misses overlap.
+            for at in [0, 2 * CACHE_LINE_BYTES, 4 * CACHE_LINE_BYTES] {
+                for bytes in found.iter() {
+                    std::hint::black_box(bytes.get(at.min(bytes.len().saturating_sub(1))).copied());
+                }
+            }
+            for bytes in found.iter().rev() {
+                if !bytes.starts_with(&BLOCK_MAGIC) {
+                    return left;
+                }
+                buffer[end - bytes.len()..end].copy_from_slice(bytes);
+                (end, left) = (end - bytes.len(), left - 1);
+            }
         }
         0
     }

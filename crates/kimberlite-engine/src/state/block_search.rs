@@ -6,6 +6,7 @@ use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, LogIndex, Recen
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::block_cache::BlockCache;
 use super::stream::Stream;
 
 /// How many blocks a step returns that has no index to ask.
@@ -17,18 +18,19 @@ impl Stream {
     /// A step does bounded work and may find nothing; the search continues with its `rest`.
     pub(crate) fn candidates(
         &self,
-        index: &LogIndex,
+        (index, cache): (&LogIndex, Option<&BlockCache>),
         filter: &AttributeFilter,
         offsets: Range<u64>,
         backwards: bool,
     ) -> Result<Candidates, Error> {
-        SearchStep { stream: self, index, filter, offsets, backwards }.run()
+        SearchStep { stream: self, index, cache, filter, offsets, backwards }.run()
     }
 }
 
 struct SearchStep<'a> {
     stream: &'a Stream,
     index: &'a LogIndex,
+    cache: Option<&'a BlockCache>,
     filter: &'a AttributeFilter,
     offsets: Range<u64>,
     backwards: bool,
@@ -65,7 +67,11 @@ impl SearchStep<'_> {
         let (segment, numbers) = stream.blocks().recent.numbers(at, &offsets)?;
         // The lock is not held while blocks are read, because the committer waits for it.
         let locate = &|number| stream.blocks().recent.get(segment, number);
-        let search = RecentSearch { stream_id, filter, offsets, backwards, numbers, locate };
+        let copy_cached = &|block: &BlockLocation, bytes: &mut [u8]| {
+            self.cache.is_some_and(|cache| cache.copy_last(std::slice::from_ref(block), bytes) == 0)
+        };
+        let search =
+            RecentSearch { stream_id, filter, offsets, backwards, numbers, locate, copy_cached };
         self.index.recent_candidates(&search)
     }
 

@@ -218,3 +218,40 @@ fn the_block_cache_serves_only_reads() {
     let payload = client.call(Request::ReadStored(stored)).unwrap().payload.unwrap();
     assert_eq!(code(drain(payload, 1 << 18)), ErrorCode::Corruption);
 }
+
+/// Listing the block of the previous command takes no read either.
+#[test]
+fn cached_commands_by_subject_read_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = writer(&counted(folder.path(), 64 << 20));
+    client.engine.enable_removal();
+    client.engine.set_block_cache_bytes(1 << 20);
+    let stream = client.stream("shared");
+    append_round(&client, stream, 0);
+    for count in 1..40 {
+        let work = work_of(|| assert_eq!(read(&client, stream, "s/7").unwrap().len(), count));
+        assert_eq!(work.reads, 0);
+        append(&client, stream, &[NewEvent::new("next").subject("s/7")]);
+    }
+}
+
+/// Once one search has read the directories of new footers, others find all their pages cached.
+#[test]
+fn the_pages_of_new_footers_are_cached() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = writer(&counted(folder.path(), 1 << 20));
+    client.engine.enable_removal();
+    client.engine.set_block_cache_bytes(8 << 20);
+    let (stream, filler) = (client.stream("shared"), client.stream("filler"));
+    let event = |n| NewEvent::new("").subject(format!("s/{n}"));
+    append(&client, stream, &Vec::from_iter((0..3_000).map(event)));
+    for _ in 0..5 {
+        client.append(filler, &[&vec![0; 600_000]]).unwrap();
+    }
+    wait_until("indexing", || folder.path().join(format!("footer-0-{:020}", 3)).exists());
+    let reads = |n: u64| {
+        work_of(|| assert_eq!(read(&client, stream, &format!("s/{n}")), Ok(vec![n]))).reads
+    };
+    assert!(reads(0) > 0);
+    (1..30).for_each(|n| assert_eq!(reads(100 * n), 0));
+}

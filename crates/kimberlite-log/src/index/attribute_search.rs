@@ -166,7 +166,8 @@ impl AttributeSearch<'_> {
             let page = self.index.locations(footer, &refs[page_of(&numbers[0])]);
             let page = page.inspect_err(|_| step.blocks.truncate(known))?;
             // Another stream with the same key may have more blocks than this one.
-            step.blocks.extend(page.pick(numbers.iter().map(|n| *n as usize % BLOCKS_PER_PAGE)));
+            step.blocks
+                .extend(numbers.iter().map_while(|n| page.get(*n as usize % BLOCKS_PER_PAGE)));
         }
         if self.backwards {
             step.blocks[known..].reverse();

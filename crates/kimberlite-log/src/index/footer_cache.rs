@@ -109,6 +109,10 @@ impl FooterCache {
         self.lock().insert((footer, part), cached, bytes);
     }
 
+    pub(super) fn has_room(&self) -> bool {
+        self.lock().has_room()
+    }
+
     /// Removes all parts of a footer.
     pub(super) fn remove(&self, footer: FooterId) {
         self.lock().retain(|(of, _)| *of != footer);

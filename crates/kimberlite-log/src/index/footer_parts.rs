@@ -111,9 +111,7 @@ impl SegmentIndex {
         page: &PageRef,
     ) -> FooterResult<Arc<LocationPage>> {
         cached!(self, footer, FooterPart::Locations(page.at), Locations, |reader| {
-            let encoded = reader.checked(page.at, page.len as usize, page.crc)?;
-            let segment = u32::try_from(footer.number).map_err(|_| DamagedFooter)?;
-            LocationPage::new(segment, encoded).ok_or(DamagedFooter)
+            LocationPage::new(&reader.blocks(footer.number, page)?).ok_or(DamagedFooter)
         })
     }
 

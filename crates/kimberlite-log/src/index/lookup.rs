@@ -8,7 +8,6 @@ use kimberlite_wire::Error;
 use super::BlockPage;
 use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_parts::FooterResult;
-use super::footer_reader::{DamagedFooter, FooterReader, read_from};
 use super::segment_index::SegmentIndex;
 use super::short_stream::{MAX_SHORT_BLOCKS, ShortStream};
 use crate::format::block_location::BlockLocation;
@@ -53,25 +52,6 @@ impl SegmentIndex {
             let part = FooterPart::ShortStream(stream_id);
             self.cache.insert(ALL_FOOTERS, part, CachedPart::ShortStream(stream));
         }
-    }
-
-    /// Keeps the locations of a new footer's short streams in memory.
-    pub(super) fn cache_short_streams(&self, footer: &[u8]) -> Result<(), DamagedFooter> {
-        let reader = FooterReader { read: &read_from(footer) };
-        let root = reader.root()?;
-        for chunk in 0..root.stream_chunks.len() {
-            for stream in reader.streams(&root, chunk)? {
-                if let [page] = &reader.page_refs(&stream)?[..] {
-                    self.extend_short_stream(
-                        stream.stream_id,
-                        &reader.blocks(root.id.number, page)?,
-                    );
-                }
-            }
-            // Commits must not wait for a core.
-            std::thread::yield_now();
-        }
-        Ok(())
     }
 
     /// The page before or after `near` in the same segment, if it holds the offset.

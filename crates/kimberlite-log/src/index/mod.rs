@@ -8,6 +8,7 @@ pub(crate) mod attribute_filter;
 mod attribute_merge;
 mod attribute_search;
 mod backlog;
+mod cache_warming;
 pub(crate) mod checkpoint_files;
 pub(crate) mod footer_builder;
 mod footer_cache;

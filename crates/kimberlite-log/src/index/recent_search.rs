@@ -37,6 +37,8 @@ pub struct RecentSearch<'a> {
     pub numbers: Range<u32>,
     /// Finds a block by its number.
     pub locate: &'a dyn Fn(u32) -> Option<BlockLocation>,
+    /// Fills a buffer with a block if that is in memory.
+    pub copy_cached: &'a dyn Fn(&BlockLocation, &mut [u8]) -> bool,
 }
 
 impl std::fmt::Debug for RecentSearch<'_> {
@@ -140,16 +142,24 @@ impl RecentSearch<'_> {
         blocks: &[BlockLocation],
     ) -> Option<RecentList> {
         blocks.iter().all(|block| block.body_len as usize <= MAX_BLOCK_BODY_BYTES).then_some(())?;
-        let file = index.files.segment(blocks.first()?.segment.into()).ok()?;
         let (mut bytes, mut postings, mut number) = (Vec::new(), Vec::new(), numbers.start);
         let end_of = |block: &BlockLocation| u64::from(block.start) + block.len() as u64;
         let is_close = |a: &BlockLocation, b: &BlockLocation| {
             u64::from(b.start).checked_sub(end_of(a)).is_some_and(|gap| gap <= MAX_GAP_BYTES)
         };
         for adjacent in blocks.chunk_by(is_close) {
-            let start = adjacent.first()?.start;
+            let BlockLocation { segment, start, .. } = *adjacent.first()?;
             bytes.resize((end_of(adjacent.last()?) - u64::from(start)) as usize, 0);
-            (file.read_at(u64::from(start), &mut bytes).ok()? == bytes.len()).then_some(())?;
+            let is_cached = adjacent.iter().all(|block| {
+                (self.copy_cached)(
+                    block,
+                    &mut bytes[(block.start - start) as usize..][..block.len()],
+                )
+            });
+            if !is_cached {
+                let file = index.files.segment(segment.into()).ok()?;
+                (file.read_at(u64::from(start), &mut bytes).ok()? == bytes.len()).then_some(())?;
+            }
             for block in adjacent {
                 let stored = StoredBlock::parse(&bytes[(block.start - start) as usize..]).ok()?;
                 block.describes(self.stream_id, &stored.header).then_some(())?;

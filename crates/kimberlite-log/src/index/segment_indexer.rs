@@ -237,7 +237,7 @@ impl SegmentIndexer {
         }
         self.index.set_indexed(segment);
         // A lookup reads the footer itself if this fails.
-        let _ = self.index.cache_short_streams(&bytes);
+        let _ = self.index.cache_new_footer(&bytes);
         self.database.segments_indexed(segment);
         self.update_backlog();
         let Some(replica) = &mut work.replica else { return Ok(true) };

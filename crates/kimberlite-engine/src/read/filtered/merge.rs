@@ -369,7 +369,8 @@ impl Round {
             false => stream.check_retained(offset),
         };
         if self.backwards {
-            let found = cursor.stream.candidates(index, filter, offsets.clone(), true)?;
+            let cache = reads.cached_loader.cache.as_deref();
+            let found = cursor.stream.candidates((index, cache), filter, offsets.clone(), true)?;
             check_retained(&cursor.stream, wanted.end.saturating_sub(1))?;
             // The next search reports the expired offsets, after the retained events.
             let end = found.rest.end.max(cursor.stream.first_offset()).min(wanted.end);
@@ -390,7 +391,7 @@ impl Round {
             }
         } else {
             let mut search = BlockSearch::new(filter, offsets.clone());
-            search.step(&reads.loader, &cursor.stream, |block| {
+            search.step(&reads.cached_loader, &cursor.stream, |block| {
                 cursor.blocks.push_back(*block);
                 Ok((cursor.blocks.len() > most).then_some(()))
             })?;

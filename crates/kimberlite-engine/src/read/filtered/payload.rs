@@ -147,9 +147,7 @@ impl RunsPayload {
         {
             self.told = if runs.bytes.is_empty() { self.told } else { Some(place) };
             self.must_yield = runs.count == 0;
-            self.record(runs.audited);
-            self.unsent = runs.bytes.into();
-            return;
+            return self.release(runs);
         }
         let mut runs = WrittenRuns::default();
         let mut result = Ok(());
@@ -195,6 +193,14 @@ impl RunsPayload {
         if self.is_audited_read() && self.end.is_none() && runs.bytes.len() < GATHERED_BYTES {
             self.gathered = runs;
             return;
+        }
+        self.release(runs);
+    }
+
+    fn release(&mut self, mut runs: WrittenRuns) {
+        if runs.bytes.len() < runs.bytes.capacity() / 4 {
+            // Flow control counts only the length of what a slow subscriber holds.
+            runs.bytes.shrink_to_fit();
         }
         self.record(runs.audited);
         self.unsent = runs.bytes.into();

@@ -66,10 +66,32 @@ impl WrittenRuns {
     }
 }
 
+/// One comparison costs much less than a hash.
+enum WantedValues {
+    One(Box<[u8]>),
+    Many(HashSet<Box<[u8]>>),
+}
+
+impl WantedValues {
+    fn new(values: &[String]) -> WantedValues {
+        match values {
+            [only] => WantedValues::One(only.as_bytes().into()),
+            _ => WantedValues::Many(values.iter().map(|value| value.as_bytes().into()).collect()),
+        }
+    }
+
+    fn contains(&self, value: &[u8]) -> bool {
+        match self {
+            WantedValues::One(only) => **only == *value,
+            WantedValues::Many(all) => all.contains(value),
+        }
+    }
+}
+
 pub(super) struct RunWriter {
     pub(super) filter: EventFilter,
     /// For types and for subjects, if the filter has any: those that pass.
-    wanted: Vec<(Attribute, HashSet<Box<[u8]>>)>,
+    wanted: Vec<(Attribute, WantedValues)>,
     bounds: RunBounds,
     /// The exclusive upper bound of a backward read, which prefers the newest events of a block.
     pub(super) before_offset: Option<u64>,
@@ -84,9 +106,9 @@ pub(super) struct RunWriter {
 impl RunWriter {
     pub(super) fn new(filter: EventFilter, bounds: RunBounds) -> RunWriter {
         let lists = [(Attribute::Type, &filter.types), (Attribute::Subject, &filter.subjects)];
-        let set = |values: &[String]| values.iter().map(|value| value.as_bytes().into()).collect();
         let wanted = lists.into_iter().filter(|(_, values)| !values.is_empty());
-        let wanted = wanted.map(|(attribute, values)| (attribute, set(values))).collect();
+        let wanted =
+            wanted.map(|(attribute, values)| (attribute, WantedValues::new(values))).collect();
         let principal = (0, "".into());
         RunWriter {
             filter,
@@ -155,7 +177,9 @@ impl RunWriter {
         starts: Vec<usize>,
         runs: &mut WrittenRuns,
     ) -> Result<(), Error> {
-        runs.bytes.reserve(self.estimate_bytes(bytes.len()));
+        // The index selects a block of one event only if that is likely to match.
+        let likely = blocks.iter().filter(|b| b.location.count == 1).map(|b| b.location.len());
+        runs.bytes.reserve(self.estimate_bytes(bytes.len()).max(likely.sum()));
         for start in starts {
             let Some(block) = blocks.front().filter(|_| !self.is_full()) else { break };
             let upto = self.write_block(reads, block, (bytes, start), runs)?;
@@ -204,7 +228,7 @@ impl RunWriter {
         let fits = u64::from(header.count) <= self.bounds.events
             && u64::from(header.body_len) <= self.bounds.bytes
             && self.before_offset.is_none_or(|before| view.end_offset() <= before);
-        let (indexes, looked) = match self.wanted.is_empty() && skipped == 0 && fits {
+        let (indexes, looked) = match skipped == 0 && fits && self.wants_whole(view) {
             true => (None, header.count),
             false => {
                 let picked = self.pick(view, skipped);
@@ -236,6 +260,18 @@ impl RunWriter {
         Ok(header.first_offset + u64::from(looked))
     }
 
+    /// Whether all events evidently pass: there is no filter, or the only event matches.
+    fn wants_whole(&self, view: &BlockView<'_>) -> bool {
+        self.wanted.iter().all(|(attribute, wanted)| {
+            view.header.count == 1
+                && view.erased().is_none()
+                && view.attributes().column(*attribute).is_some_and(|mut column| {
+                    column.next().is_some_and(|value| wanted.contains(value))
+                        && column.is_complete()
+                })
+        })
+    }
+
     /// The indexes of the events that pass and fit, and how many of the block's were looked at.
     fn pick(&mut self, view: &BlockView<'_>, skipped: u32) -> Option<(Vec<u32>, u32)> {
         let count = view.header.count;
@@ -244,14 +280,10 @@ impl RunWriter {
             let Some(mut column) = view.attributes().column(*attribute) else {
                 return Some((Vec::new(), count));
             };
-            // One comparison costs much less than a hash.
-            let only = wanted.iter().next().filter(|_| wanted.len() == 1);
-            let is_wanted =
-                |value: &[u8]| only.map_or_else(|| wanted.contains(value), |only| **only == *value);
             let mut next = 0;
             indexes.retain(|index| {
                 let passed = index - std::mem::replace(&mut next, index + 1);
-                column.nth(passed as usize).is_some_and(is_wanted)
+                column.nth(passed as usize).is_some_and(|value| wanted.contains(value))
             });
             column.by_ref().for_each(drop);
             column.is_complete().then_some(())?;

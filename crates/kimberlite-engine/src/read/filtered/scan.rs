@@ -84,10 +84,6 @@ impl LogScan {
             None => write_progress_at(&mut runs.bytes, place, timestamp_ns),
         }
         (runs.bytes.len() as u64 <= limit::BATCH_BYTES).then_some(())?;
-        if runs.bytes.len() < runs.bytes.capacity() / 4 {
-            // Flow control counts only the length of what a slow subscriber holds.
-            runs.bytes.shrink_to_fit();
-        }
         self.place = self.place.max(place);
         self.has_ended =
             !self.allowance.charge(scanned.cost, runs.count) || place.position > self.upto;

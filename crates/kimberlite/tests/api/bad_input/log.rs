@@ -372,6 +372,7 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
                 backwards: false,
                 numbers,
                 locate,
+                copy_cached: &|_, _| true,
             };
             index.recent_candidates(&search).is_none_or(|found| found.blocks.is_empty())
         });
