@@ -219,6 +219,11 @@ impl Connection {
         self.ping = None;
     }
 
+    /// Whether the server is known to have received every request.
+    pub(super) const fn has_delivered_all(&self) -> bool {
+        self.unconfirmed_bytes == 0
+    }
+
     /// Notes that the server has received this request, and thus everything before it.
     pub(super) fn note_arrived(&mut self, request_id: u64) {
         while let Some((id, bytes)) = self.unconfirmed.front().copied()

@@ -96,6 +96,8 @@ pub struct Session {
     next_connection: u64,
     /// Connections that accept requests, all to one server.
     usable: Vec<ConnectionId>,
+    /// The stream whose appends use the first of them. Other streams follow in the order of ids.
+    first_stream_id: u64,
     /// A connection was busy, so the pool may grow.
     grow: bool,
     /// A connection is silent although callers wait.
@@ -143,6 +145,7 @@ impl Session {
             connections: ConnectionMap::default(),
             next_connection: 0,
             usable: Vec::new(),
+            first_stream_id: 0,
             grow: false,
             has_suspects: false,
             addresses,

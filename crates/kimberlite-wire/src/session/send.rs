@@ -82,6 +82,11 @@ impl Session {
     }
 
     fn send_next_append(&mut self, stream_id: u64, now_ms: u64) -> AppendTurn {
+        // A lone caller's reads and appends then reach the same server thread, whose CPU caches are
+        // warm. At any other time, an append could overtake one that was cancelled.
+        if self.connections.values().all(|conn| conn.has_delivered_all()) {
+            self.first_stream_id = stream_id;
+        }
         let Some(queue) = self.append_queues.get(stream_id) else {
             return AppendTurn::Idle;
         };
@@ -122,7 +127,7 @@ impl Session {
     /// The connection for a stream without appends in flight.
     fn preferred_connection(&self, stream_id: u64) -> Option<ConnectionId> {
         let count = self.usable.len() as u64;
-        let index = stream_id.checked_rem(count)?;
+        let index = stream_id.wrapping_sub(self.first_stream_id).checked_rem(count)?;
         self.usable.get(index as usize).copied()
     }
 

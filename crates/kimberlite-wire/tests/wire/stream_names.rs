@@ -213,3 +213,28 @@ fn a_new_connection_suspends_the_cache() {
     script.read("b");
     assert_eq!(script.sent()[2..], ["read 1", "read 2"]);
 }
+
+/// A lone caller stays on one connection. Concurrent appends still spread, and a stream's next append
+/// follows a cancelled one.
+#[test]
+fn lone_appends_share_the_connection_of_reads() {
+    let mut script = Script::new(2);
+    for _ in 0..9 {
+        script.call(None, Request::Read(Default::default()));
+    }
+    let first = script.requests[0].0;
+    (0..9).for_each(|_| script.respond(0, Response::Read(Default::default())));
+    for stream_id in 1..5 {
+        script.append(None, stream_id, stream_id);
+        assert_eq!(script.requests[0].0, first);
+        script.respond(0, Response::Append(Default::default()));
+    }
+    let cancelled = script.append(None, 7, 5);
+    script.session.cancel(cancelled, 0);
+    script.append(None, 8, 6);
+    script.append(None, 7, 7);
+    assert_eq!(
+        Vec::from_iter(script.requests.iter().map(|sent| sent.0 == first)),
+        [true, false, true]
+    );
+}
