@@ -679,6 +679,25 @@ scenarios:
 
   # --- Following --------------------------------------------------------------------------------------
 
+  - name: resuming_checks_the_last_event
+    doc: A saved start is rejected if its event's commit time is unknown, or if it would skip a later event.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], types: [x], save_position: p, save_timestamp_ns: t}
+      - append: {stream: s, events: [b], types: [y]}
+      - append: {stream: s, events: [c], types: [x], save_position: q}
+    steps:
+      - subscribe: {stream: s, from_offset: 1, last_timestamp_ns: $t}
+      - next: {wanted: 2, expected_events: [b, c]}
+      - subscribe: {subscription: filtered, stream: s, from_offset: 2, with_types: [x], last_timestamp_ns: $t}
+      - next: {subscription: filtered, expected_events: [c]}
+      - follow: {subscription: all, from_position: $p, from_stream: s, from_offset: 1, last_timestamp_ns: $t}
+      - next: {subscription: all, wanted: 2, expected_events: [b, c]}
+      - subscribe: {subscription: lost, stream: s, from_offset: 1, last_timestamp_ns: 7, expected_error: OFFSET_OUT_OF_RANGE, expected_error_detail_contains: last_timestamp_ns is 7}
+      - subscribe: {subscription: lost, stream: s, from_offset: 2, with_types: [y], last_timestamp_ns: $t, expected_error: OFFSET_OUT_OF_RANGE, expected_error_detail_contains: would skip}
+      - follow: {subscription: lost, from_position: $q, last_timestamp_ns: $t, expected_error: OFFSET_OUT_OF_RANGE, expected_error_detail_contains: would skip}
+      - reader: {subscription: lost, name: r, last_timestamp_ns: 7, expected_error: OFFSET_OUT_OF_RANGE}
+
   - name: follow_in_one_order
     doc: Live and replayed the order is the same, new streams join, and a place resumes within a position.
     setup:

@@ -215,6 +215,8 @@ impl Member {
             Request::Append(_) | Request::Transact(_) | Request::AppendIf(_) => true,
             Request::CreateStream(_) | Request::OpenProducer(_) => true,
             Request::ClaimReader(_) | Request::CommitReader(_) => true,
+            // An entry that this member has yet to apply must not look like a rollback.
+            Request::CommitChecked(commit) => commit.seen_position <= node.engine.position(),
             Request::ListReaders(_) | Request::DeleteReader(_) => true,
             Request::ReadFiltered(read) => read.stale,
             Request::ReadBackwards(read) => read.stale,

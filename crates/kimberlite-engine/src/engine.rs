@@ -481,6 +481,12 @@ impl Engine {
             }
             Request::ClaimReader(request) => change_reader(ReaderChange::Claim(request)),
             Request::CommitReader(request) => change_reader(ReaderChange::Commit(request)),
+            Request::CommitChecked(request) => match read::check_commit(reads, caller, request) {
+                Ok(commit) => {
+                    Box::pin(read::as_checked(change_reader(ReaderChange::Commit(commit))))
+                }
+                Err(error) => ready(Err(error)),
+            },
             Request::DeleteReader(request) => {
                 change_reader(ReaderChange::Delete { name: request.name })
             }

@@ -1484,6 +1484,8 @@ pub enum Operation {
     SettleErasure = 44,
     /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
     ReadStored = 45,
+    /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
+    CommitChecked = 46,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1501,7 +1503,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 45] = [
+    pub const ALL: [Operation; 46] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1547,6 +1549,7 @@ impl Operation {
         Operation::DescribePermissions,
         Operation::SettleErasure,
         Operation::ReadStored,
+        Operation::CommitChecked,
     ];
 
     /// The operation with this number, if there is one.
@@ -1597,6 +1600,7 @@ impl Operation {
             43 => Some(Operation::DescribePermissions),
             44 => Some(Operation::SettleErasure),
             45 => Some(Operation::ReadStored),
+            46 => Some(Operation::CommitChecked),
             _ => None,
         }
     }
@@ -1654,6 +1658,7 @@ impl Operation {
             Operation::DescribePermissions => "describe_permissions",
             Operation::SettleErasure => "settle_erasure",
             Operation::ReadStored => "read_stored",
+            Operation::CommitChecked => "commit_checked",
         }
     }
 
@@ -1705,6 +1710,7 @@ impl Operation {
             Operation::DescribePermissions => Role::Reader,
             Operation::SettleErasure => Role::Admin,
             Operation::ReadStored => Role::Reader,
+            Operation::CommitChecked => Role::Reader,
         }
     }
 
@@ -1756,6 +1762,7 @@ impl Operation {
             Operation::DescribePermissions => SentTwice::Read,
             Operation::SettleErasure => SentTwice::Same,
             Operation::ReadStored => SentTwice::Read,
+            Operation::CommitChecked => SentTwice::Same,
         }
     }
 }

@@ -3586,6 +3586,70 @@ impl ReadStoredResponse {
     }
 }
 
+/// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommitCheckedRequest {
+    /// The reader.
+    pub name: String,
+    /// The number from claim_reader.
+    pub owner: u64,
+    /// Where the reader resumes; ignored if it precedes the current place.
+    pub place: Place,
+    /// Releases the lease, so that the next owner need not wait.
+    pub release: bool,
+    /// The position of the newest entry that the owner has seen.
+    pub seen_position: u64,
+    /// That entry's commit time; 0 skips the check.
+    pub seen_timestamp_ns: u64,
+}
+
+impl CommitCheckedRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.owner.put(out);
+        self.place.put(out);
+        self.release.put(out);
+        self.seen_position.put(out);
+        self.seen_timestamp_ns.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CommitCheckedRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CommitCheckedRequest {
+            name: reader.field("name")?,
+            owner: reader.field("owner")?,
+            place: reader.field("place")?,
+            release: reader.field("release")?,
+            seen_position: reader.field("seen_position")?,
+            seen_timestamp_ns: reader.field("seen_timestamp_ns")?,
+        })
+    }
+}
+
+/// The answer to [`CommitCheckedRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommitCheckedResponse {
+    /// A position at which the commit is in effect.
+    pub position: u64,
+}
+
+impl CommitCheckedResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CommitCheckedResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CommitCheckedResponse { position: reader.required("position")? })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -3679,6 +3743,8 @@ pub enum Request {
     SettleErasure(SettleErasureRequest),
     /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
     ReadStored(ReadStoredRequest),
+    /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
+    CommitChecked(CommitCheckedRequest),
 }
 
 impl Request {
@@ -3730,6 +3796,7 @@ impl Request {
             Request::DescribePermissions(_) => Operation::DescribePermissions,
             Request::SettleErasure(_) => Operation::SettleErasure,
             Request::ReadStored(_) => Operation::ReadStored,
+            Request::CommitChecked(_) => Operation::CommitChecked,
         }
     }
 
@@ -3781,6 +3848,7 @@ impl Request {
             Request::DescribePermissions(body) => body.encode(out),
             Request::SettleErasure(body) => body.encode(out),
             Request::ReadStored(body) => body.encode(out),
+            Request::CommitChecked(body) => body.encode(out),
         }
     }
 
@@ -3836,6 +3904,7 @@ impl Request {
             }
             Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::decode(body)?),
             Operation::ReadStored => Request::ReadStored(ReadStoredRequest::decode(body)?),
+            Operation::CommitChecked => Request::CommitChecked(CommitCheckedRequest::decode(body)?),
         })
     }
 }
@@ -3933,6 +4002,8 @@ pub enum Response {
     SettleErasure(SettleErasureResponse),
     /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
     ReadStored(ReadStoredResponse),
+    /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
+    CommitChecked(CommitCheckedResponse),
 }
 
 impl Response {
@@ -3984,6 +4055,7 @@ impl Response {
             Response::DescribePermissions(_) => Operation::DescribePermissions,
             Response::SettleErasure(_) => Operation::SettleErasure,
             Response::ReadStored(_) => Operation::ReadStored,
+            Response::CommitChecked(_) => Operation::CommitChecked,
         }
     }
 
@@ -4035,6 +4107,7 @@ impl Response {
             Response::DescribePermissions(body) => body.encode(out),
             Response::SettleErasure(body) => body.encode(out),
             Response::ReadStored(body) => body.encode(out),
+            Response::CommitChecked(body) => body.encode(out),
         }
     }
 
@@ -4100,6 +4173,9 @@ impl Response {
                 Response::SettleErasure(SettleErasureResponse::decode(body)?)
             }
             Operation::ReadStored => Response::ReadStored(ReadStoredResponse::decode(body)?),
+            Operation::CommitChecked => {
+                Response::CommitChecked(CommitCheckedResponse::decode(body)?)
+            }
         })
     }
 }

@@ -14,9 +14,6 @@ use crate::sync::lock;
 use crate::types::unexpected_response;
 use crate::wait::background::now_ms;
 
-/// Commits this soon after a check need no check of their own. Replacing a database takes longer.
-const FRESH_MS: u64 = 20;
-
 /// The evidence of the history that a subscription has seen. Its receiver and lease share it.
 #[derive(Default)]
 pub(super) struct SeenHistory(Mutex<Evidence>);
@@ -26,15 +23,13 @@ struct Evidence {
     place: Place,
     /// The commit time of what precedes the place; 0 until the server has stated one.
     timestamp_ns: u64,
-    fresh_until_ms: u64,
 }
 
 impl SeenHistory {
     /// Notes a later place and the commit time before it, unless that is unknown.
     pub(super) fn advance(&self, place: Place, timestamp_ns: u64) {
         if timestamp_ns != 0 {
-            let mut evidence = lock(&self.0);
-            (evidence.place, evidence.timestamp_ns) = (place, timestamp_ns);
+            *lock(&self.0) = Evidence { place, timestamp_ns };
         }
     }
 
@@ -58,41 +53,20 @@ impl SeenHistory {
             }
             _ => from,
         };
-        // The connection may be lost before a block or run brings the first evidence.
-        if from != Place::default() && lock(&self.0).timestamp_ns == 0 {
-            self.advance(from, compare(backend, from, 0, options).await?);
-            return Ok(());
-        }
-        self.check(backend, options).await
-    }
-
-    /// OFFSET_OUT_OF_RANGE if the database no longer has this history.
-    pub(super) async fn check(
-        &self,
-        backend: &Backend,
-        options: &CallOptions,
-    ) -> Result<(), Error> {
-        let Evidence { place, timestamp_ns, .. } = *lock(&self.0);
+        let Evidence { place, timestamp_ns } = *lock(&self.0);
         if timestamp_ns != 0 {
             compare(backend, place, timestamp_ns, options).await?;
+        } else if from != Place::default() {
+            // The connection may be lost before a block or run brings the first evidence.
+            self.advance(from, compare(backend, from, 0, options).await?);
         }
         Ok(())
     }
 
-    /// The same before a commit, because a place from a lost history would make the reader's next
-    /// owner skip events. Returns the options with the time that remains.
-    pub(super) async fn check_commit(
-        &self,
-        backend: &Backend,
-        options: &CallOptions,
-    ) -> Result<CallOptions, Error> {
-        let started_ms = now_ms();
-        if started_ms < lock(&self.0).fresh_until_ms {
-            return Ok(*options);
-        }
-        self.check(backend, options).await?;
-        lock(&self.0).fresh_until_ms = started_ms + FRESH_MS;
-        remaining(backend, options, started_ms)
+    /// The position and commit time of the newest entry that a subscription to all streams has seen.
+    pub(super) fn newest_entry(&self) -> (u64, u64) {
+        let Evidence { place, timestamp_ns } = *lock(&self.0);
+        (place.position.saturating_sub(u64::from(place.stream_id == 0)), timestamp_ns)
     }
 }
 

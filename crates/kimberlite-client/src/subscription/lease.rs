@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{
-    CheckReaderRequest, ClaimReaderRequest, CommitReaderRequest, Error, ErrorCode, EventFilter,
-    Place, Request, Response,
+    CheckReaderRequest, ClaimReaderRequest, CommitCheckedRequest, CommitReaderRequest, Error,
+    ErrorCode, EventFilter, Place, Request, Response,
 };
 
 use super::history::SeenHistory;
@@ -223,17 +223,16 @@ impl ReaderLease {
         options: &CallOptions,
     ) -> Result<(), Error> {
         let advances = place > lock(&self.state).committed;
-        let (place, options) = match advances {
-            true => (place, self.history.check_commit(&self.backend, options).await?),
-            false => (Place::default(), *options),
-        };
-        let (name, owner) = (self.name.clone(), self.owner);
-        let request = Request::CommitReader(CommitReaderRequest { name, owner, place, release });
-        match self.backend.call(request, Bytes::new(), &options, None).await {
-            // A copy that predates the claim does not know this owner.
-            Err(taken) if taken.code == ErrorCode::ReaderTaken => {
-                let cause = self.history.check(&self.backend, &options).await.err();
-                Err(cause.filter(|e| e.code == ErrorCode::OffsetOutOfRange).unwrap_or(taken))
+        let (owner, place) = (self.owner, if advances { place } else { Place::default() });
+        let (seen_position, seen_timestamp_ns) = self.history.newest_entry();
+        let call = |request| self.backend.call(request, Bytes::new(), options, None);
+        let name = self.name.clone();
+        let checked =
+            CommitCheckedRequest { name, owner, place, release, seen_position, seen_timestamp_ns };
+        match call(Request::CommitChecked(checked)).await {
+            Err(e) if e.code == ErrorCode::VersionMismatch => {
+                let plain = CommitReaderRequest { name: self.name.clone(), owner, place, release };
+                call(Request::CommitReader(plain)).await.map(drop)
             }
             result => result.map(drop),
         }

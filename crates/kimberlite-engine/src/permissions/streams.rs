@@ -17,8 +17,8 @@ pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(
         Hello | ListStreams | StreamInfo | CreateStream | OpenProducer | Append | AppendIf
         | Transact | DescribePermissions => return Ok(()),
         Read | ReadStored | ReadFiltered | ReadBackwards | Subscribe | Follow | FollowRetained
-        | Query | Verify | Prove | ClaimReader | CommitReader | CheckReader | CheckHistory
-        | ListReaders | DeleteReader => (grants.read_anything(), "a read grant"),
+        | Query | Verify | Prove | ClaimReader | CommitReader | CommitChecked | CheckReader
+        | CheckHistory | ListReaders | DeleteReader => (grants.read_anything(), "a read grant"),
         // The ledger has records of all streams.
         SignLedger | ReadLedger => {
             (may_read_audit(caller.role(), Some(grants)), "the grant read:_audit")

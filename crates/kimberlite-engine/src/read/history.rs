@@ -5,12 +5,13 @@
 //! members, and the index keeps them through erasure, expiry and compaction.
 
 use kimberlite_wire::{
-    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, Operation, Place, Response,
+    CheckHistoryRequest, CheckHistoryResponse, CommitCheckedRequest, CommitCheckedResponse,
+    CommitReaderRequest, Error, ErrorCode, Operation, Place, Response,
 };
 
 use super::read_path::ReadPath;
 use crate::caller::Caller;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{BoxFuture, EngineResponse, OperationResult};
 use crate::state::{Stream, check_position};
 
 /// JavaScript's largest safe integer. In a place, it and all larger numbers mean "after all".
@@ -71,11 +72,50 @@ pub(crate) fn check_history(
     }
     let (unit, value) =
         if is_in_stream { ("offset", place.offset) } else { ("position", place.position) };
+    Err(changed_history(unit, value))
+}
+
+/// Returns the commit if its owner has seen this log. A place from a lost history would make the
+/// reader's next owner skip events.
+pub(crate) fn check_commit(
+    reads: &ReadPath,
+    caller: &Caller,
+    request: CommitCheckedRequest,
+) -> Result<CommitReaderRequest, Error> {
+    reads.check(caller, Operation::CommitChecked)?;
+    let CommitCheckedRequest { name, owner, place, release, seen_position, seen_timestamp_ns } =
+        request;
+    if let Some(earlier_ns) = seen_timestamp_ns.checked_sub(1) {
+        let position_at = |time| reads.applied.position_at(reads.loader.index(), time);
+        match position_at(earlier_ns)
+            .and_then(|before| Ok(before + 1..=position_at(seen_timestamp_ns)?))
+        {
+            Ok(positions) if !positions.contains(&seen_position) => {
+                return Err(changed_history("position", seen_position.saturating_add(1)));
+            }
+            Err(error) if error.code != ErrorCode::Corruption => return Err(error),
+            // A lost segment must not stop a reader that has passed it.
+            _ => {}
+        }
+    }
+    Ok(CommitReaderRequest { name, owner, place, release })
+}
+
+/// Converts the response to `commit_reader` into that to `commit_checked`.
+pub(crate) async fn as_checked(commit: BoxFuture<'static, OperationResult>) -> OperationResult {
+    let mut response = commit.await?;
+    if let Response::CommitReader(done) = &response.body {
+        response.body = Response::CommitChecked(CommitCheckedResponse { position: done.position });
+    }
+    Ok(response)
+}
+
+fn changed_history(unit: &str, value: u64) -> Error {
     let detail = format!(
         "the history before {unit} {value} is not the one that this subscription has seen, so the \
          database was restored from an older backup or copy; subscribe again from an earlier {unit}"
     );
-    Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(value))
+    Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(value)
 }
 
 /// The place after the stream's events, or else the log entries, with exactly this commit time.

@@ -130,3 +130,32 @@ fn a_saved_place_must_match_the_log() {
     site.compact();
     check_all();
 }
+
+/// A commit that is resent to a regrown copy changes nothing, although the copy knows its owner.
+#[test]
+fn a_commit_from_another_history_is_rejected() {
+    let original = Site::new(1);
+    let s = original.stream("s");
+    let claim = |site: &Site| {
+        let request = ClaimReaderRequest { name: "r".into(), owner: 7, ..Default::default() };
+        match site.call(Request::ClaimReader(request)).unwrap().body {
+            Response::ClaimReader(claimed) => claimed.place,
+            other => panic!("{other:?}"),
+        }
+    };
+    claim(&original);
+    let copy = Site::open(original.disk.duplicate(), START_NS + 1_000_000_000, None);
+    let [seen, _] = [&original, &copy].map(|site| site.append(s, &[b"x"]).unwrap());
+    let place = Place { position: seen.position, stream_id: s, offset: 1 };
+    let commit = Request::CommitChecked(CommitCheckedRequest {
+        name: "r".into(),
+        owner: 7,
+        place,
+        release: false,
+        seen_position: seen.position,
+        seen_timestamp_ns: seen.timestamp_ns,
+    });
+    assert_eq!(code(copy.call(commit.clone()).map(drop)), ErrorCode::OffsetOutOfRange);
+    assert!(matches!(original.call(commit).unwrap().body, Response::CommitChecked(_)));
+    assert_eq!([claim(&original), claim(&copy)], [place, Place::default()]);
+}

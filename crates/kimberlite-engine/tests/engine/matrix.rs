@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 38] = [
+const OPERATIONS: [(Operation, Role); 39] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -52,6 +52,7 @@ const OPERATIONS: [(Operation, Role); 38] = [
     (Operation::Follow, Role::Reader),
     (Operation::ClaimReader, Role::Reader),
     (Operation::CommitReader, Role::Reader),
+    (Operation::CommitChecked, Role::Reader),
     (Operation::ListReaders, Role::Reader),
     (Operation::DeleteReader, Role::Reader),
     (Operation::SetPolicy, Role::Admin),
@@ -231,6 +232,9 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::ClaimReader => {
             Request::ClaimReader(ClaimReaderRequest { name, owner: 1, ..Default::default() })
         }
+        Operation::CommitChecked => {
+            Request::CommitChecked(CommitCheckedRequest { name, owner: 1, ..Default::default() })
+        }
         Operation::CommitReader => {
             Request::CommitReader(CommitReaderRequest { name, owner: 1, ..Default::default() })
         }
@@ -307,7 +311,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Prove | ReadLedger if target == Target::Audit => PermissionDenied,
         Prove | CheckHistory | ReadStored if target != Target::Own => StreamNotFound,
         // Nobody has claimed it.
-        CommitReader => ReaderTaken,
+        CommitReader | CommitChecked => ReaderTaken,
         Query if target == Target::Others => QuerySyntax,
         Query if target == Target::Audit && role < Role::Admin => PermissionDenied,
         _ => Ok,

@@ -105,7 +105,8 @@ pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
     ("append", "idempotent", "append_if"),
     ("read", "backwards", "read_backwards"),
     ("reader", "prefix", "check_reader"),
-    ("reader", "prefix", "check_history"),
+    ("commit", "event", "commit_checked"),
+    ("subscribe", "last_timestamp_ns", "check_history"),
     ("follow", "skip_expired", "follow_retained"),
 ];
 

@@ -137,6 +137,8 @@ fn messages(table: &mut Table) {
         SetPolicyResponse: [1; 7], "streams";
         ReadStoredRequest: [1; 7], "stream_id";
         ReadStoredResponse: [1; 7], "next_offset";
+        CommitCheckedRequest: [1; 7], "name";
+        CommitCheckedResponse: [1; 7], "position";
         CheckHistoryRequest: [1; 7], "place";
         CheckHistoryResponse: [1; 7], "timestamp_ns";
         CheckReaderRequest: [1; 7], "name";
