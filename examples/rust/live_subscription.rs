@@ -5,10 +5,16 @@
 use std::thread;
 
 use kimberlite::blocking::Client;
-use kimberlite::{Config, DataClass, Error, StreamId};
+use kimberlite::{Config, DataClass, Error, StreamId, SubscribeOptions};
 
 const WRITERS: u64 = 3;
 const READINGS: u64 = 100;
+
+/// Where to continue. The commit time reveals a database that was restored from an older copy.
+struct Progress {
+    next_offset: u64,
+    last_timestamp_ns: u64,
+}
 
 /// Returns how many events were followed.
 pub fn run(config: Config) -> Result<u64, Error> {
@@ -20,16 +26,17 @@ pub fn run(config: Config) -> Result<u64, Error> {
         let writers: Vec<_> =
             (0..WRITERS).map(|bed| scope.spawn(move || write(client, monitor, bed))).collect();
 
-        // Keep the next offset to stop and continue later, without skipping or repeating an event.
-        let stopped = follow(client, monitor, start, start + WRITERS * READINGS / 2)?;
-        println!("stopped at offset {stopped}");
-        let end = follow(client, monitor, stopped, start + WRITERS * READINGS)?;
-        println!("followed up to offset {end}");
+        // Keep the progress to stop and continue later, without skipping or repeating an event.
+        let mut progress = Progress { next_offset: start, last_timestamp_ns: 0 };
+        follow(client, monitor, &mut progress, start + WRITERS * READINGS / 2)?;
+        println!("stopped at offset {}", progress.next_offset);
+        follow(client, monitor, &mut progress, start + WRITERS * READINGS)?;
+        println!("followed up to offset {}", progress.next_offset);
 
         for writer in writers {
             writer.join().expect("a writer does not panic")?;
         }
-        Ok(end - start)
+        Ok(progress.next_offset - start)
     })
 }
 
@@ -40,19 +47,19 @@ fn write(client: &Client, monitor: StreamId, bed: u64) -> Result<(), Error> {
     Ok(())
 }
 
-/// Handles the events from one offset up to another, and returns where to continue.
-fn follow(client: &Client, monitor: StreamId, from: u64, enough: u64) -> Result<u64, Error> {
-    let subscription = client.subscribe(monitor, from.into())?;
-    let mut next = from;
-    while next < enough {
+/// Handles the events up to an offset.
+fn follow(client: &Client, monitor: StreamId, at: &mut Progress, enough: u64) -> Result<(), Error> {
+    let options = SubscribeOptions::stream(monitor, at.next_offset);
+    let subscription = client.subscribe_with(options.last_timestamp_ns(at.last_timestamp_ns))?;
+    while at.next_offset < enough {
         // Without a timeout, this waits until there are events.
         let Some(page) = subscription.next(None)? else { continue };
         for event in page.events() {
-            assert_eq!(event.offset, next, "an event was skipped or repeated");
-            next += 1;
+            assert_eq!(event.offset, at.next_offset, "an event was skipped or repeated");
+            *at = Progress { next_offset: event.offset + 1, last_timestamp_ns: event.timestamp_ns };
         }
     }
-    Ok(next)
+    Ok(())
 }
 
 #[allow(dead_code)] // The tests call `run` instead.

@@ -12,6 +12,7 @@ use crate::output::cloud_events::default_source;
 use crate::output::events::{EventFormat, EventWriter};
 use crate::output::{self, Output};
 use crate::signals::Signals;
+use crate::time;
 
 /// Shows the events of all streams in a single order, and waits for more
 ///
@@ -29,6 +30,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "POSITION", default_value = "0", allow_negative_numbers = true,
           value_parser = parse_from)]
     from: u64,
+
+    /// The exact timestamp of the last event that was processed. Fails if the database has lost
+    /// that event, or if --from would skip a later one
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    last_timestamp: Option<u64>,
 
     /// Resumes this named reader, creating it if necessary. Waits up to --timeout-ms if another
     /// client has it open
@@ -95,6 +101,7 @@ async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Su
         Some(name) => SubscribeOptions::reader(name, args.from),
         None => SubscribeOptions::all_streams(args.from),
     };
+    let options = options.last_timestamp_ns(args.last_timestamp.unwrap_or(0));
     Ok(client.subscribe_with(options.filter(filter).skip_expired(args.skip_expired)).await?)
 }
 

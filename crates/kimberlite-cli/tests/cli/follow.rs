@@ -44,6 +44,13 @@ fn order_and_filters() {
         let all: Value = serde_json::from_str(&home.ok(&["follow", "-l", "5", "-f", "json"]))
             .expect("a complete array");
         assert_eq!(data(&home, &format!("-l 2 --from {}", all[3]["position"])), "de");
+        let from = all[4]["position"].to_string();
+        let time = |at: usize| all[at]["timestamp"].as_str().expect("a time");
+        assert_eq!(data(&home, &format!("-l 1 --from {from} --last-timestamp {}", time(3))), "e");
+        for wrong in [time(2), "2001-01-01"] {
+            let args = ["follow", "-l", "1", "--from", &from, "--last-timestamp", wrong];
+            failed(&home.run(&args), 3, &["restored"]);
+        }
         failed(&home.run(&["follow", "--from", "999999"]), 3, &["999999", "is at position"]);
     }
 }
