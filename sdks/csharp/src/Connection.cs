@@ -76,8 +76,10 @@ namespace Kimberlite.Client
             {
                 if (handle.Release())
                 {
+                    // Callers share this task, so it must not be a lone call, whose continuations
+                    // could block each other. With this owner, it never is one.
                     closing = Call<bool>.Copying(
-                        this,
+                        handle,
                         (queue, tag, operation, detail) => Native.kmb_submit_close(
                             handle.Value, queue, timeoutMs, tag, operation, detail),
                         completion => true,
