@@ -15,15 +15,17 @@ namespace Kimberlite.Client
         };
 
         /// <summary>The array must not change meanwhile.</summary>
-        internal static Packed Pack(NewEvent[] events)
+        internal static Packed Pack(NewEvent[] events, SendBuffer? buffer = null)
         {
-            byte[] packed = Room(events, out uint set);
+            (long bytes, long chars, uint set) = Measure(events);
+            var (packed, rented) = Packed.Room(bytes, chars, buffer);
+            Span<byte> room = packed.Span;
             uint[] lengths = ArrayPool<uint>.Shared.Rent(events.Length * Members.Length);
             int size = 0, values = 0;
             foreach (NewEvent one in events)
             {
                 ReadOnlySpan<byte> data = one.Data.Span;
-                data.CopyTo(packed.AsSpan(size));
+                data.CopyTo(room.Slice(size));
                 lengths[values++] = (uint)data.Length;
                 size += data.Length;
             }
@@ -33,21 +35,20 @@ namespace Kimberlite.Client
                 {
                     Span<uint> column = lengths.AsSpan(values, events.Length);
                     size += attribute == Abi.AttributeTime
-                        ? WriteTimes(events, packed.AsSpan(size), column)
-                        : WriteTexts(events, attribute, packed.AsSpan(size), column);
+                        ? WriteTimes(events, room.Slice(size), column)
+                        : WriteTexts(events, attribute, room.Slice(size), column);
                     values += events.Length;
                 }
             }
-            return new Packed(
-                packed.AsMemory(0, size), packed, lengths, events.Length, set, values);
+            return new Packed(packed.Slice(0, size), rented, lengths, events.Length, set, values);
         }
 
-        /// <summary>Returns a large enough array, and the attributes that occur. Estimating the
+        /// <summary>Returns the events' size, and the attributes that occur. Estimating the
         /// size of text avoids a second pass over it.</summary>
-        private static byte[] Room(NewEvent[] events, out uint set)
+        private static (long Bytes, long Chars, uint Set) Measure(NewEvent[] events)
         {
             long bytes = 0, chars = 0;
-            set = 0;
+            uint set = 0;
             for (int i = 0; i < events.Length; i++)
             {
                 NewEvent one =
@@ -61,7 +62,7 @@ namespace Kimberlite.Client
                     | Bit(Abi.AttributeTime, one.TimeNs != null)
                     | Bit(Abi.AttributeMetadata, one.Metadata != null);
             }
-            return Packed.Room(bytes, chars);
+            return (bytes, chars, set);
         }
 
         private static uint Bit(uint attribute, bool present) => present ? 1u << (int)attribute : 0;

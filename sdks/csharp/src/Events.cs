@@ -88,8 +88,9 @@ namespace Kimberlite.Client
         public static Events Of(IEnumerable<ReadOnlyMemory<byte>> datas) =>
             new Events(datas?.ToArray());
 
-        /// <summary>Concatenates the events for the library.</summary>
-        internal Packed Pack()
+        /// <summary>Concatenates the events for the library; a large batch goes into the
+        /// buffer.</summary>
+        internal Packed Pack(SendBuffer? buffer = null)
         {
             if (source == One)
             {
@@ -102,17 +103,17 @@ namespace Kimberlite.Client
                 case string text:
                     return Packed.One(Text.Utf8(text, "events"));
                 case byte[][] datas:
-                    return Packed.Of(datas);
+                    return Packed.Of(datas, buffer);
                 case List<byte[]> datas:
-                    return Packed.Of(datas.ToArray());
+                    return Packed.Of(datas.ToArray(), buffer);
                 case IReadOnlyList<string> texts:
-                    return Packed.Of(texts.ToArray(), "events");
+                    return Packed.Of(texts.ToArray(), "events", buffer);
                 case NewEvent single:
-                    return AttributePacker.Pack(new[] { single });
+                    return AttributePacker.Pack(new[] { single }, buffer);
                 case IReadOnlyList<NewEvent> events:
-                    return AttributePacker.Pack(events.ToArray());
+                    return AttributePacker.Pack(events.ToArray(), buffer);
                 default:
-                    return Packed.Of((ReadOnlyMemory<byte>[])source);
+                    return Packed.Of((ReadOnlyMemory<byte>[])source, buffer);
             }
         }
 
@@ -139,8 +140,8 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>The concatenated data and attributes of events, and the length of each, in arrays
-    /// that are reused.</summary>
+    /// <summary>The concatenated data and attributes of events, and the length of each, in memory
+    /// that is reused.</summary>
     internal readonly struct Packed : IDisposable
     {
         private readonly byte[]? rented;
@@ -187,7 +188,7 @@ namespace Kimberlite.Client
             return new Packed(data, null, lengths, 1);
         }
 
-        internal static Packed Of(byte[][] events)
+        internal static Packed Of(byte[][] events, SendBuffer? buffer)
         {
             uint[] lengths = ArrayPool<uint>.Shared.Rent(events.Length);
             for (int i = 0; i < events.Length; i++)
@@ -198,35 +199,36 @@ namespace Kimberlite.Client
                 }
                 lengths[i] = (uint)events[i].Length;
             }
-            byte[] packed = Room(lengths.AsSpan(0, events.Length));
-            Span<byte> room = packed;
+            var (packed, rented) = Room(lengths.AsSpan(0, events.Length), buffer);
+            Span<byte> room = packed.Span;
             foreach (byte[] one in events)
             {
                 one.AsSpan().CopyTo(room);
                 room = room.Slice(one.Length);
             }
             int size = packed.Length - room.Length;
-            return new Packed(packed.AsMemory(0, size), packed, lengths, events.Length);
+            return new Packed(packed.Slice(0, size), rented, lengths, events.Length);
         }
 
-        internal static Packed Of(ReadOnlyMemory<byte>[] events)
+        internal static Packed Of(ReadOnlyMemory<byte>[] events, SendBuffer? buffer)
         {
             uint[] lengths = ArrayPool<uint>.Shared.Rent(events.Length);
             for (int i = 0; i < events.Length; i++)
             {
                 lengths[i] = (uint)events[i].Length;
             }
-            byte[] packed = Room(lengths.AsSpan(0, events.Length));
+            var (packed, rented) = Room(lengths.AsSpan(0, events.Length), buffer);
+            Span<byte> room = packed.Span;
             int offset = 0;
             foreach (ReadOnlyMemory<byte> one in events)
             {
-                one.CopyTo(packed.AsMemory(offset));
+                one.Span.CopyTo(room.Slice(offset));
                 offset += one.Length;
             }
-            return new Packed(packed.AsMemory(0, offset), packed, lengths, events.Length);
+            return new Packed(packed.Slice(0, offset), rented, lengths, events.Length);
         }
 
-        internal static Packed Of(string[] texts, string name)
+        internal static Packed Of(string[] texts, string name, SendBuffer? buffer = null)
         {
             long chars = 0;
             for (int i = 0; i < texts.Length; i++)
@@ -234,30 +236,32 @@ namespace Kimberlite.Client
                 chars += texts[i]?.Length
                     ?? throw new InvalidArgumentException($"{name}[{i}] is null");
             }
-            byte[] packed = Room(0, chars);
+            var (packed, rented) = Room(0, chars, buffer);
+            Span<byte> room = packed.Span;
             uint[] lengths = ArrayPool<uint>.Shared.Rent(texts.Length);
             int size = 0;
             for (int i = 0; i < texts.Length; i++)
             {
-                lengths[i] = (uint)Text.Write(texts[i], packed.AsSpan(size), name, i, "");
+                lengths[i] = (uint)Text.Write(texts[i], room.Slice(size), name, i, "");
                 size += (int)lengths[i];
             }
-            return new Packed(packed.AsMemory(0, size), packed, lengths, texts.Length);
+            return new Packed(packed.Slice(0, size), rented, lengths, texts.Length);
         }
 
-        /// <summary>Returns an array for events of these lengths.</summary>
-        private static byte[] Room(ReadOnlySpan<uint> lengths)
+        /// <summary>Returns memory for events of these lengths.</summary>
+        private static (Memory<byte>, byte[]?) Room(ReadOnlySpan<uint> lengths, SendBuffer? buffer)
         {
             long size = 0;
             foreach (uint length in lengths)
             {
                 size += length;
             }
-            return Room(size, 0);
+            return Room(size, 0, buffer);
         }
 
-        /// <summary>Returns an array for bytes and for text that is not yet encoded.</summary>
-        internal static byte[] Room(long bytes, long chars)
+        /// <summary>Returns memory for bytes and for text that is not yet encoded.</summary>
+        internal static (Memory<byte> Memory, byte[]? Rented) Room(
+            long bytes, long chars, SendBuffer? buffer)
         {
             long size = bytes + (chars * Text.MaxBytesPerChar);
             // An array cannot hold this much, so this refuses it before the library would.
@@ -266,7 +270,12 @@ namespace Kimberlite.Client
                 throw new LimitExceededException(
                     $"events has at least {bytes + chars} bytes; the limit is {Limits.BatchBytes}");
             }
-            return ArrayPool<byte>.Shared.Rent((int)size);
+            if (buffer != null && buffer.TryReserve((int)size))
+            {
+                return (buffer.Memory, null);
+            }
+            byte[] rented = ArrayPool<byte>.Shared.Rent((int)size);
+            return (rented, rented);
         }
 
         public void Dispose()

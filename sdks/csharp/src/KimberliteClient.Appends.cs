@@ -42,10 +42,13 @@ namespace Kimberlite.Client
                 span,
                 (client, queue, call, tag, operation, detail) =>
                 {
-                    using Packed packed = span.Sending(events.Pack(), options);
+                    // Tracing may replace the packed events.
+                    using SendBuffer? buffer = span == null ? new SendBuffer() : null;
+                    using Packed packed = span.Sending(events.Pack(buffer), options);
                     appended = packed.Count;
                     return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
                     {
+                        lent->Flags |= buffer?.AppendFlag ?? 0;
                         fixed (byte* data = packed.Data.Span)
                         fixed (uint* lengths = packed.Lengths)
                         {

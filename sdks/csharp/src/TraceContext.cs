@@ -93,7 +93,7 @@ namespace Kimberlite.Client
             {
                 return events;
             }
-            byte[] data = Packed.Room(size, 0);
+            byte[] data = ArrayPool<byte>.Shared.Rent(size);
             events.Data.Span[..start].CopyTo(data);
             Encoding.Latin1.GetBytes(column, data.AsSpan(start));
             uint[] lengths = ArrayPool<uint>.Shared.Rent(first + sizes.Length);

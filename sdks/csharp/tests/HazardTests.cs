@@ -199,6 +199,68 @@ namespace Kimberlite.Client.Tests
             Check.True(own == 1 || own == 2, $"{own} continuations ran on the package's threads");
         }
 
+        /// <summary>A continuation on the package's thread can wait for a timeout, a page loop and
+        /// either way of closing the client, which also ends a pending call.</summary>
+        [Test]
+        public async Task AContinuationCanWaitForTimeoutsAndDisposal()
+        {
+            foreach (bool disposes in new[] { true, false })
+            {
+                await using var client = await KimberliteClient.ConnectAsync("memory:");
+                StreamId stream = await client.CreateStreamAsync("events", DataClass.NonPhi);
+                await client.AppendAsync(stream, new[] { "a", "b" });
+                KimberliteClient early = client.WithMinPosition(1_000_000);
+                bool Block(Task cancelled)
+                {
+                    if (Thread.CurrentThread.Name != LoneCalls.ThreadName)
+                    {
+                        return false;
+                    }
+                    Task late = client.WithTimeout(TimeSpan.FromMilliseconds(20))
+                        .QueryAsync(Endless);
+                    Check.Throws<TimedOutException>(late.GetAwaiter().GetResult);
+                    client.ForEachPageAsync(stream, _ => client.ListStreamsAsync().Wait()).Wait();
+                    Task pending = early.ReadAsync(stream);
+                    (disposes ? client.Dispose : (Action)(() => client.CloseAsync().Wait()))();
+                    Check.Throws<ClosedException>(pending.GetAwaiter().GetResult);
+                    return true;
+                }
+                await Check.EventuallyAsync("a call continues on the package's thread", () =>
+                {
+                    using var cancel = new CancellationTokenSource();
+                    Task<bool> blocked = early.ReadAsync(stream, cancellationToken: cancel.Token)
+                        .ContinueWith(Block, TaskContinuationOptions.ExecuteSynchronously);
+                    cancel.Cancel();
+                    return blocked;
+                });
+            }
+        }
+
+        /// <summary>Large batches of every kind keep their contents while later ones are packed
+        /// into the library's buffers.</summary>
+        [Test]
+        public async Task PendingBatchesKeepTheirBuffers()
+        {
+            using var folder = new Folder();
+            await using var client = await KimberliteClient.ConnectAsync(folder.Address);
+            StreamId stream = await client.CreateStreamAsync("events", DataClass.NonPhi);
+            string[] texts = Enumerable.Range(0, 400).Select(i => $"é{i,500}").ToArray();
+            byte[][] bytes = Array.ConvertAll(texts, text => Text.Utf8(text, "text"));
+            await Check.ThrowsAsync<InvalidUtf8Exception>(
+                () => client.AppendAsync(stream, Events.Of(texts.Append("\ud800"))));
+            Events[] batches =
+            {
+                texts[..100],
+                bytes[100..200],
+                Array.ConvertAll(bytes[200..300], data => new ReadOnlyMemory<byte>(data)),
+                Array.ConvertAll(bytes[300..], data => new NewEvent(data, "type", "subject")),
+            };
+            await Task.WhenAll(batches.Select(batch => client.AppendAsync(stream, batch)));
+            Page page = await client.ReadAsync(stream);
+            Check.Same(texts, page.Select(one => Text.Strict.GetString(one.Data.ToArray())));
+            Check.Equal("subject", page[399].Subject);
+        }
+
         private sealed class Waiting
         {
             public static KimberliteClient? Client { get; set; }
