@@ -71,6 +71,9 @@ impl Artifact {
             _ => self.crates(),
         };
         arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
+        if self != Artifact::Programs {
+            arguments.extend(["--config", "packaging/library-profile.toml"]);
+        }
         arguments
     }
 }
