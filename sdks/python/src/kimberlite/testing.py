@@ -10,6 +10,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Generator
 
+from kimberlite._attributes import NewEvent, values_of
+from kimberlite._events import Offset, SourcedEvent, attribute_dict
 from kimberlite.client import Client
 
 
@@ -20,4 +22,23 @@ def database(tenant_id: int = 1) -> Generator[Client]:
         yield client
 
 
-__all__ = ["database"]
+def recorded_event(
+    event: NewEvent,
+    offset: int = 0,
+    timestamp_ns: int = 0,
+    *,
+    stream: str = "test",
+    stream_id: int = 1,
+    position: int = 1,
+    written_by: str | None = None,
+    acting_for: str | None = None,
+    purpose: str | None = None,
+) -> SourcedEvent:
+    """Returns an event as a follower would, to test a handler or a codec without a database."""
+    recorded = SourcedEvent(Offset(offset), event.data, timestamp_ns)
+    origin = stream_id, stream, written_by, acting_for, purpose
+    vars(recorded).update(attribute_dict(values_of(event)), _origin=origin, _position=position)
+    return recorded
+
+
+__all__ = ["database", "recorded_event"]

@@ -1,0 +1,155 @@
+"""Converts between events and the instances of dataclasses or Pydantic models."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from typing import Any, Callable, Final, Generic, Literal, NoReturn, TypeVar
+
+from kimberlite._attributes import NewEvent
+from kimberlite._events import Event
+from kimberlite._generated import InvalidArgumentError, SystemEventType
+from kimberlite._json_values import Converter, Converters, FieldError, to_json
+
+E = TypeVar("E")
+
+ERASED_TYPES: Final = frozenset({SystemEventType.ERASED, SystemEventType.PLACEHOLDER})
+
+
+def _reject(_constant: str) -> NoReturn:
+    raise ValueError
+
+
+_parse: Final = json.JSONDecoder(parse_constant=_reject).raw_decode
+_dump: Final = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=to_json
+).encode
+
+
+class EventDecodeError(InvalidArgumentError):
+    """An event that cannot be decoded. It has no cause, because that could contain event data."""
+
+    reason: Literal["unknown_type", "invalid_data"] = "invalid_data"
+    """Why decoding failed."""
+    stream: int | str | None = None
+    """The id or name of the event's stream, if it is known."""
+    offset: int = 0
+    """The event's offset."""
+    event_type: str | None = None
+    """The event's stored type."""
+
+
+class EventCodec(Generic[E]):
+    """Maps event types to dataclasses or Pydantic 2 models, which are stored as JSON objects.
+
+    ``upcasters`` maps an old type to a newer type and a function that converts the parsed JSON.
+    The types in ``ignore``, and with ``ignore_unknown`` all unregistered ones, decode to None.
+
+    A dataclass's fields are validated against their annotations: ``bool``, ``int``, ``float``,
+    ``str``, ``bytes`` (Base64), ``datetime`` (with a time zone), ``date``, ``Decimal``, ``UUID``,
+    enums, ``Literal``, ``Any``, dataclasses, models, lists, tuples, sets, dicts with string keys,
+    and unions of which exactly one member matches. A model follows its own configuration.
+    """
+
+    def __init__(
+        self,
+        types: Mapping[str, type[E]],
+        *,
+        upcasters: Mapping[str, tuple[str, Callable[[Any], Any]]] | None = None,
+        ignore: Iterable[str] = (),
+        ignore_unknown: bool = False,
+    ) -> None:
+        pending = dict(upcasters or {})
+        self._ignored = ERASED_TYPES.union([ignore] if isinstance(ignore, str) else ignore)
+        self._ignore_unknown = ignore_unknown
+        names = [*types, *pending, *self._ignored]
+        for name in names:
+            if not name or names.count(name) > 1:
+                raise InvalidArgumentError(f"the type {name!r} is empty or registered twice")
+        self._names = {cls: name for name, cls in types.items()}
+        if len(self._names) < len(types):
+            raise InvalidArgumentError("a class has two types; give the old one an upcaster")
+        self._decoders: dict[str | None, Callable[[bytes], E]] = {
+            name: _decoder_of(cls) for name, cls in types.items()
+        }
+        while ready := [old for old, (new, _) in pending.items() if new in self._decoders]:
+            for old in ready:
+                new, upcast = pending.pop(old)
+                self._decoders[old] = _upcasting(upcast, self._decoders[new])
+        if pending:
+            raise InvalidArgumentError(f"the upcasters of {list(pending)} reach no registered type")
+
+    def encode(self, value: E, **attributes: Any) -> NewEvent:
+        """Returns the event to append, with further arguments of ``NewEvent`` such as ``subject``.
+
+        Raises InvalidArgumentError if the class is not registered or the value would not decode.
+        """
+        name, data, _ = self._round_trip(value)
+        return NewEvent(data, type=name, **attributes)
+
+    def _round_trip(self, value: E) -> tuple[str, bytes, E]:
+        """Returns the type, the data, and the value that readers will get."""
+        if (name := self._names.get(type(value))) is None:
+            raise InvalidArgumentError(f"the class {type(value).__name__} is not registered")
+        try:
+            data = _dump(value).encode()
+            return name, data, self._decoders[name](data)
+        except Exception as error:
+            problem = _problem(error)
+        raise InvalidArgumentError(f"cannot encode an event of type {name!r}: {problem}")
+
+    def decode(self, event: Event, stream: int | str | None = None) -> E | None:
+        """Returns an event's value, or None if it is erased or ignored.
+
+        Raises EventDecodeError, which names ``stream`` or else the event's own stream.
+        """
+        decoder = self._decoders.get(event.type)
+        if decoder is not None:
+            try:
+                return decoder(event.data)
+            except Exception as cause:
+                # Raising here would keep the cause as __context__.
+                problem = _problem(cause)
+        elif self._ignore_unknown or event.type in self._ignored:
+            return None
+        else:
+            problem = "the type is unknown. Register or ignore it."
+        stream = event.stream if stream is None else stream
+        where = f"offset {event.offset}" + ("" if stream is None else f" of stream {stream!r}")
+        error = EventDecodeError(
+            f"cannot decode the event of type {event.type!r} at {where}: {problem}"
+        )
+        error.reason = "unknown_type" if decoder is None else "invalid_data"
+        error.stream, error.offset, error.event_type = stream, event.offset, event.type
+        raise error
+
+
+def _problem(error: Exception) -> str:
+    if isinstance(error, FieldError):
+        return f"the field {error} is missing or does not match its annotation."
+    return f"its data does not match the type ({type(error).__name__})."
+
+
+def _decoder_of(cls: Any) -> Converter:
+    if hasattr(cls, "model_validate_json"):
+        validate: Converter = cls.model_validate_json
+        return validate
+    if not hasattr(cls, "__dataclass_fields__"):
+        raise TypeError(f"{cls!r} is neither a dataclass nor a Pydantic 2 model")
+    return _parsing(Converters().of(cls))
+
+
+def _upcasting(upcast: Converter, decode: Converter) -> Converter:
+    return _parsing(lambda old: decode(_dump(upcast(old)).encode()))
+
+
+def _parsing(convert: Converter) -> Converter:
+    def decode(data: bytes) -> Any:
+        # This avoids the encoding detection and regular expressions of json.loads.
+        text = data.strip().decode()
+        parsed, end = _parse(text)
+        if end != len(text) or type(parsed) is not dict:
+            raise ValueError
+        return convert(parsed)
+
+    return decode

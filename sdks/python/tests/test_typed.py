@@ -1,0 +1,332 @@
+"""Typed events and aggregates."""
+
+import asyncio
+import json
+import pickle
+import shutil
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, make_dataclass, replace
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+from enum import Enum
+from pathlib import Path
+from typing import Any, Literal, Optional, Union
+from unittest.mock import Mock
+from uuid import UUID
+
+import pytest
+from pydantic import BaseModel, Field
+
+from kimberlite import (
+    AsyncClient,
+    Client,
+    DataClass,
+    InvalidArgumentError,
+    NewEvent,
+    OffsetMismatchError,
+    RemovedError,
+    StreamId,
+    TimedOutError,
+)
+from kimberlite.testing import recorded_event
+from kimberlite.typed import Aggregate, EventCodec, EventDecodeError, Snapshot
+
+FIXTURE = Path(__file__).parents[3] / "test-fixtures/typed-events.json"
+
+
+class Tier(Enum):
+    BASIC = "basic"
+    GOLD = "gold"
+
+
+@dataclass
+class Owner:
+    name: str
+    tags: list[str]
+
+
+@dataclass
+class Opened:
+    id: UUID
+    at: datetime
+    limit: Decimal
+    tier: Tier
+    owner: Owner
+    active: bool
+
+
+@dataclass(frozen=True)
+class Deposited:
+    amount: int
+    note: Optional[str] = None
+
+
+@dataclass
+class Closed:
+    pass
+
+
+@dataclass
+class Tree:
+    child: Optional["Tree"]
+    label: str = field(default_factory=str)
+
+
+class Model(BaseModel):
+    due_on: date = Field(alias="dueOn")
+
+
+def evolve(state: list[int], event: Deposited) -> list[int]:
+    state.append(event.amount)
+    return state
+
+
+CODEC: EventCodec[Any] = EventCodec(
+    {"opened": Opened, "deposited": Deposited, "closed": Closed, "model": Model},
+    upcasters={
+        "deposited.v1": ("deposited.v2", lambda old: {"cents": 100 * old["euros"]}),
+        "deposited.v2": ("deposited", lambda old: {"amount": old["cents"]}),
+    },
+    ignore=["viewed"],
+)
+AMOUNTS: Aggregate[list[int], Any] = Aggregate(CODEC, list[int], evolve)
+LENIENT = replace(AMOUNTS, skip_removed=True)
+both_scopes = pytest.mark.parametrize("subject", [None, "account/7"])
+
+
+@pytest.fixture
+def client() -> Iterator[Client]:
+    with Client.connect(["memory:?allow_removal"], 1) as connected:
+        connected.create_stream("events", DataClass.NON_PHI)
+        yield connected
+
+
+def deposit(client: Client, subject: Optional[str], amounts: Iterable[int]) -> Snapshot[list[int]]:
+    return AMOUNTS.execute(client, "Events", lambda _: map(Deposited, amounts), subject=subject)
+
+
+def count(state: list[int]) -> list[Deposited]:
+    return [Deposited(len(state))]
+
+
+def normalized(data: dict[str, Any]) -> dict[str, Any]:
+    if "at" in data:
+        data = {**data, "at": datetime.fromisoformat(data["at"].replace("Z", "+00:00"))}
+    return {name: value for name, value in data.items() if value is not None}
+
+
+@pytest.mark.parametrize("case", json.loads(FIXTURE.read_bytes())["cases"])
+def test_shared_case(case: dict[str, Any]) -> None:
+    event = recorded_event(NewEvent(case["data"].encode(), type=case["type"]), 3, stream="s")
+    if "error" in case:
+        with pytest.raises(EventDecodeError) as raised:
+            CODEC.decode(event)
+        assert raised.value.__context__ is None
+        error = pickle.loads(pickle.dumps(raised.value))
+        assert (error.reason, error.event_type) == (case["error"], case["type"])
+        assert (error.stream, error.offset) == ("s", 3)
+        assert "SECRET" not in f"{error} {error!r}"
+    elif case["decoded"] is None:
+        assert CODEC.decode(event) is None
+    else:
+        encoded = CODEC.encode(CODEC.decode(event))
+        assert encoded.type == case["decoded"]["type"]
+        assert normalized(json.loads(encoded.data)) == normalized(case["decoded"]["data"])
+
+
+@pytest.mark.parametrize(
+    ("hint", "valid", "invalid"),
+    [
+        (float, 1.5, float("nan")),
+        (bytes, b"\xff", "?"),
+        (date, date(2026, 3, 1), datetime(2026, 3, 1)),
+        (Decimal, Decimal("0.10"), 0.1),
+        (StreamId, 7, "7"),
+        (Literal[1], 1, True),
+        (tuple[int, str], (1, "a"), (1, "a", 2)),
+        (tuple[str, ...], ("a",), "a"),
+        (frozenset[Tier], frozenset([Tier.GOLD]), {"tin"}),
+        (dict[str, Decimal], {"a": Decimal(1)}, {"a": Decimal("NaN")}),
+        (Union[int, float], 1, None),
+        (Union[str, UUID], "a", UUID(int=1)),
+        (Union[Owner, Deposited], Deposited(1), Closed()),
+        (Tree, Tree(Tree(None)), {"child": {"label": None}}),
+        (Model, Model(dueOn=date(2026, 3, 1)), Closed()),
+    ],
+)
+def test_only_values_that_decode_are_encoded(hint: Any, valid: Any, invalid: Any) -> None:
+    cls: Any = make_dataclass("Holder", [("value", hint)])
+    codec: EventCodec[Any] = EventCodec({"held": cls})
+    assert repr(codec.decode(recorded_event(codec.encode(cls(valid))))) == repr(cls(valid))
+    with pytest.raises(InvalidArgumentError, match="held"):
+        codec.encode(cls(invalid))
+
+
+def test_pydantic_models_use_aliases_and_errors_omit_data() -> None:
+    assert CODEC.encode(Model(dueOn=date(2026, 3, 1))).data == b'{"dueOn":"2026-03-01"}'
+    with pytest.raises(EventDecodeError, match=r"type \(ValidationError\)\.$"):
+        CODEC.decode(recorded_event(NewEvent(b'{"dueOn": "SECRET"}', type="model")))
+
+
+def test_invalid_arguments_are_rejected(client: Client) -> None:
+    saved = deposit(client, "a", [1])
+    calls: dict[str, Any] = {
+        "twice": lambda: EventCodec({"a": Closed}, ignore=["a"]),
+        "two types": lambda: EventCodec({"a": Closed, "b": Closed}),
+        "reach no": lambda: EventCodec({"a": Closed}, upcasters={"b": ("b", str)}),
+        "neither": lambda: EventCodec({"a": int}),
+        "complex": lambda: EventCodec[Any]({"a": make_dataclass("A", [("a", complex)])}),
+        "not registered": lambda: CODEC.encode(1),
+        "max_attempts": lambda: replace(AMOUNTS, max_attempts=0),
+        "non-empty": lambda: deposit(client, "", [1]),
+        "another": lambda: AMOUNTS.load(client, "Events", subject="b", snapshot=saved),
+    }
+    for words, call in calls.items():
+        with pytest.raises((InvalidArgumentError, TypeError), match=words):
+            call()
+
+
+def test_an_unknown_event_stops_the_command(client: Client) -> None:
+    client.append("events", [b"untyped"])
+    with pytest.raises(EventDecodeError, match="offset 0 of stream 'Events'"):
+        deposit(client, None, [1])
+    tolerant = replace(AMOUNTS, codec=EventCodec({"deposited": Deposited}, ignore_unknown=True))
+    assert tolerant.execute(client, "events", count).state == [0]
+
+
+@both_scopes
+def test_concurrent_commands_see_all_pages(client: Client, subject: Optional[str]) -> None:
+    deposit(client, subject, range(1001))
+    with ThreadPoolExecutor(10) as pool:
+        for _ in range(10):
+            pool.submit(AMOUNTS.execute, client, "events", count, subject=subject)
+    assert AMOUNTS.load(client, "events", subject=subject).state == list(range(1011))
+
+
+@both_scopes
+def test_concurrent_tasks_share_a_snapshot(subject: Optional[str]) -> None:
+    async def decide(state: list[int]) -> list[Deposited]:
+        await asyncio.sleep(0)
+        return count(state)
+
+    async def run() -> None:
+        async with await AsyncClient.connect(["memory:"], 1) as client:
+            stream = await client.create_stream("events", DataClass.NON_PHI)
+            saved = await AMOUNTS.execute_async(client, stream, count, subject=subject)
+            await asyncio.gather(
+                *(
+                    AMOUNTS.execute_async(client, stream, decide, subject=subject, snapshot=saved)
+                    for _ in range(10)
+                )
+            )
+            loaded = await AMOUNTS.load_async(client, stream, subject=subject)
+            assert (saved.state, loaded.state) == ([0], list(range(11)))
+
+    asyncio.run(run())
+
+
+@both_scopes
+def test_conflicts_read_only_new_events_up_to_the_limit(
+    client: Client, subject: Optional[str]
+) -> None:
+    spy = Mock(wraps=client)
+    with pytest.raises(OffsetMismatchError):
+        AMOUNTS.execute(
+            spy, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
+        )
+    assert [call.args[1] for call in spy.read.call_args_list] == [0, *range(9)]
+
+
+def test_a_command_is_one_read_and_one_append_despite_other_subjects(client: Client) -> None:
+    spy = Mock(wraps=client.acting_for("dr-lee", purpose="treatment"))
+    result = AMOUNTS.execute(
+        spy,
+        "events",
+        lambda _: count(deposit(client, "b", [1]).state),
+        subject="a",
+        timeout_ms=99_000,
+    )
+    AMOUNTS.execute(spy, "events", lambda _: [], subject="a", snapshot=result, timeout_ms=99_000)
+    assert [call[0] for call in spy.method_calls] == [
+        "read",
+        "append_result",
+        "query",
+        "read",
+        "read",
+    ]
+    assert {call.kwargs["timeout_ms"] for call in spy.method_calls} == {99_000}
+    assert spy.read.call_args.args[1] == 2
+    (event,) = client.read("events", subjects="a")
+    assert (event.acting_for, event.metadata) == ("dr-lee", {"subjectsequence": 0})
+
+
+def test_an_unknown_outcome_is_not_retried(client: Client) -> None:
+    spy = Mock(wraps=client)
+    spy.append_result.side_effect = TimedOutError()
+    with pytest.raises(TimedOutError):
+        deposit(spy, None, [1])
+    assert spy.append_result.call_count == 1
+
+
+@both_scopes
+def test_a_partial_erasure_invalidates_snapshots_and_fails_loads(
+    client: Client, stream: StreamId, subject: Optional[str]
+) -> None:
+    snapshots = [deposit(client, subject, [1, 2]), AMOUNTS.load(client, stream, subject=subject)]
+    client.erase("request", stream=stream, offsets=[0])
+    for saved in snapshots:
+        with pytest.raises(RemovedError, match="skip_removed"):
+            AMOUNTS.load(client, saved.stream, subject=subject, snapshot=saved)
+        assert LENIENT.load(client, saved.stream, subject=subject, snapshot=saved).state == [2]
+
+
+def test_a_subject_that_is_erased_during_a_command_does_not_survive(client: Client) -> None:
+    def decide(_: list[int]) -> list[Deposited]:
+        client.erase("request", subject="a")
+        return []
+
+    deposit(client, "a", [1])
+    deposit(client, "b", [2])
+    saved = AMOUNTS.execute(client, "events", decide, subject="a")
+    assert AMOUNTS.load(client, "events", subject="a", snapshot=saved).state == []
+    assert deposit(client, "b", [3]).state == [2, 3]
+
+
+@both_scopes
+def test_expiry_invalidates_snapshots_and_fails_loads(
+    client: Client, stream: StreamId, subject: Optional[str]
+) -> None:
+    saved = deposit(client, subject, [1])
+    client.set_policy(stream=stream, expire_after=timedelta(milliseconds=1))
+    while LENIENT.load(client, stream, subject=subject).state:
+        client.expire()
+    with pytest.raises(RemovedError):
+        AMOUNTS.load(client, "Events", subject=subject, snapshot=saved)
+    assert LENIENT.load(client, "Events", subject=subject, snapshot=saved).state == []
+
+
+@both_scopes
+def test_snapshots_do_not_hide_a_rollback(tmp_path: Path, subject: Optional[str]) -> None:
+    def connect(name: str) -> Client:
+        return Client.connect([f"embedded:{tmp_path / name}?allow_removal"], 1)
+
+    with connect("original") as client:
+        stream = client.create_stream("events", DataClass.NON_PHI)
+        deposit(client, subject, [1, 2])
+    shutil.copytree(tmp_path / "original", tmp_path / "copy")
+    with connect("original") as client:
+        for _ in range(20):
+            deposit(client, "other", [9])
+        snapshots = [deposit(client, subject, []), deposit(client, subject, [9])]
+    with connect("copy") as client:
+
+        def check(expected: list[int]) -> None:
+            for saved in snapshots:
+                loaded = LENIENT.load(client, "Events", subject=subject, snapshot=saved)
+                assert loaded.state == expected
+
+        check([1, 2])
+        check(deposit(client, subject, range(30)).state)
+        client.erase("request", stream=stream, offsets=[0])
+        check([2, *range(30)])
