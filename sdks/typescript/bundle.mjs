@@ -17,11 +17,11 @@ const index = { ...options, entryPoints: ['src/index.ts'], bundle: true, package
 // esbuild renames a class that refers to itself. `keepNames` would slow down every closure.
 const footer = { js: "Object.defineProperty(Client, 'name', { value: 'Client' });" };
 buildSync({ ...index, footer });
-buildSync({ ...index, entryPoints: ['src/opentelemetry.ts'], external: ['./index.js'] });
-buildSync({ ...options, entryPoints: ['src/testing.ts'] });
+const others = ['src/opentelemetry', 'src/testing', 'src/typed'];
+buildSync({ ...index, entryPoints: others.map((name) => `${name}.ts`), external: ['./index.js'] });
 buildSync({
   ...options,
-  entryPoints: ['src/opentelemetry.mts', 'src/testing.mts'],
+  entryPoints: others.map((name) => `${name}.mts`),
   format: 'esm',
   outExtension: { '.js': '.mjs' },
 });

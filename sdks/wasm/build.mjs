@@ -23,6 +23,10 @@ for (const name of ['testing.ts', 'testing.mts', 'index.mts', 'addons.ts', 'bund
 for (const name of ['opentelemetry.ts', 'opentelemetry.mts', 'trace-context.ts']) {
   rmSync(`build/src/${name}`);
 }
+// So are typed events.
+for (const name of ['typed.ts', 'typed.mts', 'aggregate.ts', 'event-codec.ts']) {
+  rmSync(`build/src/${name}`);
+}
 
 const module =
   process.env.KIMBERLITE_WASM_MODULE ||

@@ -1,0 +1,2 @@
+/** Typed events and aggregates, for `import`. */
+export * from './typed.js';

@@ -1,0 +1,15 @@
+/**
+ * Events as a discriminated union, and commands that load a state, decide and append.
+ *
+ * @module
+ */
+
+export { Aggregate, type AggregateOptions, type LoadOptions, type Snapshot } from './aggregate.js';
+export {
+  EventCodec,
+  type EventCodecOptions,
+  EventDecodeError,
+  type TypedEvent,
+  type Upcaster,
+  type Validators,
+} from './event-codec.js';
