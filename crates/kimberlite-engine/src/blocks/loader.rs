@@ -24,6 +24,8 @@ use crate::state::{AppliedState, BlockCache, CachedPage, Stream};
 const MAX_GAP_BYTES: u32 = 4 << 10;
 /// The total size of the large blocks that stay in memory while they are sent.
 const HELD_BYTES: usize = 16 << 20;
+/// Enough for a typical aggregate, whose list then never grows.
+const RESERVED_LOCATIONS: u64 = 64;
 
 /// Determines whether a log's files can be ahead of the applied state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,8 +225,9 @@ impl BlockLoader {
         offsets: Range<u64>,
         max_bytes: usize,
     ) -> Result<Vec<BlockLocation>, Error> {
-        let mut found = FoundBlocks { blocks: Vec::new(), bytes: 0, max_bytes };
         let Range { start, end } = offsets;
+        let blocks = Vec::with_capacity(end.saturating_sub(start).min(RESERVED_LOCATIONS) as usize);
+        let mut found = FoundBlocks { blocks, bytes: 0, max_bytes };
         match stream.walk(self.index(), cached_page, start, end, |block| found.add(block)) {
             // The blocks before a lost segment come first; the next call begins there and fails.
             Err(error) if error.code != ErrorCode::Corruption || found.blocks.is_empty() => {

@@ -104,6 +104,7 @@ struct Selector<'a> {
 }
 
 impl Selector<'_> {
+    #[inline]
     fn slot_of(&self, stream_id: u64) -> Option<usize> {
         let ids = self.stream_ids;
         (stream_id <= *ids.last()?).then_some(())?;
@@ -117,6 +118,7 @@ impl Selector<'_> {
 }
 
 impl ScanVisitor for Selector<'_> {
+    #[inline]
     fn visit(&mut self, header: &BlockHeader, location: BlockLocation, at: usize) {
         if let Some(slot) = self.slot_of(header.stream_id) {
             self.blocks.push(ScannedBlock { slot, location, header: *header, at });

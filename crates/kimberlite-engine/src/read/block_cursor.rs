@@ -17,7 +17,7 @@ use crate::state::{CachedPage, Stream};
 pub(super) struct BlockCursor {
     stream: Arc<Stream>,
     loader: BlockLoader,
-    cached_page: CachedPage,
+    pub(super) cached_page: CachedPage,
     /// An offset in the next block to load.
     next: u64,
     /// Whether the receiver can read blocks with attributes.

@@ -18,10 +18,10 @@ use crate::blocks::{BlockLoader, page_end};
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult, PayloadStream};
-use crate::state::{AppliedState, Stream};
+use crate::state::{AppliedState, CachedPage, Stream};
 
 /// The offsets that one read returns.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct ReadRange {
     /// The stream's next offset.
     pub(crate) next_offset: u64,
@@ -32,6 +32,8 @@ pub(crate) struct ReadRange {
     pub(crate) end_offset: u64,
     /// The size of the blocks' data and attributes.
     block_bytes: u64,
+    /// The last page of the index that was needed, which is the only one of a short stream.
+    page: CachedPage,
 }
 
 pub(crate) fn read_events(
@@ -95,7 +97,9 @@ async fn read(
     // Older clients verify chains with `read`.
     let may_cache = operation == Operation::Read && caller.speaks_version_4();
     let loader = if may_cache { &reads.cached_loader } else { &reads.loader };
-    let cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
+    let mut cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
+    cursor.cached_page =
+        range.page.filter(|page| page.holds(request.stream_id, request.from_offset));
     let (end, applied) = (range.end_offset, reads.applied.clone());
     let payload = ReadPayload { cursor, end, applied, has_sent: false };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
@@ -189,8 +193,8 @@ pub(crate) fn read_range(
     let from_offset = request.from_offset;
     let last_offset = from_offset.saturating_add(request.max_events);
     let (mut first_offset, mut end_offset, mut bytes) = (from_offset, from_offset, 0u64);
-    let mut block_bytes = 0;
-    let walked = stream.walk(loader.index(), &mut None, from_offset, next_offset, |block| {
+    let (mut block_bytes, mut page) = (0, None);
+    let walked = stream.walk(loader.index(), &mut page, from_offset, next_offset, |block| {
         // Events before the first requested one do not count; they are taken to be of average size.
         let requested = block.end_offset() - block.first_offset.max(from_offset);
         bytes += block.data_bytes() * requested / u64::from(block.count);
@@ -204,7 +208,7 @@ pub(crate) fn read_range(
         Err(error) if error.code != ErrorCode::Corruption || end_offset == from_offset => {
             Err(error)
         }
-        _ => Ok(ReadRange { next_offset, first_offset, end_offset, block_bytes }),
+        _ => Ok(ReadRange { next_offset, first_offset, end_offset, block_bytes, page }),
     }
 }
 

@@ -36,6 +36,7 @@ struct SegmentPages {
 
 impl CachedPages {
     /// The bytes at a block's position, which are zero if it was left out.
+    #[inline]
     fn bytes_at(&self, block: &BlockLocation) -> Option<&[u8]> {
         let segment = self.segments.binary_search_by_key(&u64::from(block.segment), |s| s.segment);
         let pages = &self.segments[segment.ok()?].pages;

@@ -15,6 +15,7 @@ impl<T: Copy> ChunkedList<T> {
         ChunkedList { chunks: Vec::new(), len: 0 }
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, element: T) {
         match self.chunks.last_mut() {
             Some(chunk) if chunk.len() < CHUNK_LEN => chunk.push(element),
@@ -23,6 +24,7 @@ impl<T: Copy> ChunkedList<T> {
         self.len += 1;
     }
 
+    #[inline]
     pub(crate) fn get(&self, at: usize) -> Option<T> {
         self.chunks.get(at / CHUNK_LEN)?.get(at % CHUNK_LEN).copied()
     }

@@ -111,11 +111,13 @@ impl Stream {
     }
 
     /// Whether only the engine writes it.
+    #[inline]
     pub(crate) fn is_internal(&self) -> bool {
         self.is_audit() || self.is_ledger()
     }
 
     /// Its end and recent blocks. The committer waits while this is held.
+    #[inline]
     pub(super) fn blocks(&self) -> RwLockReadGuard<'_, StreamBlocks> {
         // A writer that panicked has either added a block or not, so that the list is valid.
         self.blocks.read().unwrap_or_else(PoisonError::into_inner)

@@ -12,7 +12,7 @@ use kimberlite_wire::{Error, FrameKind};
 use tokio::io::AsyncWrite;
 
 /// Smaller payloads are copied behind their frame's head, which costs less than a separate slice.
-const COPY_BELOW_BYTES: usize = 4_096;
+const COPY_BELOW_BYTES: usize = 8_192;
 /// Maximum number of slices per write.
 const MAX_SLICES: usize = 64;
 /// Capacity that the gathering buffer keeps when it runs empty.
@@ -205,7 +205,7 @@ mod tests {
     fn frames_survive_every_split() {
         for width in [1, 7, 33, 5_000, 1 << 20] {
             let mut outbound = OutboundBuffer::default();
-            let payloads = [0, 10, 5_000, 3, 70_000, 4_096, 1];
+            let payloads = [0, 10, 9_000, 3, 70_000, COPY_BELOW_BYTES, 1];
             for (id, len) in payloads.into_iter().enumerate() {
                 let payload = Bytes::from(vec![id as u8; len]);
                 outbound.frame(FrameKind::Response, 0, 4, id as u64, payload, |out| out.push(9));

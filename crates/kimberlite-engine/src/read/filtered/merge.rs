@@ -279,6 +279,9 @@ impl Round {
                 let cursor = &mut self.cursors[at];
                 cursor.last_search = (cursor.blocks.len(), self.returned);
                 self.found += cursor.blocks.len();
+                if !may_scan {
+                    found.reserve(cursor.blocks.len());
+                }
                 at
             } else if let Some(Reverse((.., at))) = self.order.pop() {
                 let cursor = &mut self.cursors[at];

@@ -49,6 +49,7 @@ pub(super) struct WrittenRuns {
 
 impl WrittenRuns {
     /// See [`RunBatchWriter::push`].
+    #[inline]
     fn push(
         &mut self,
         (position, stream): (u64, &str),
@@ -80,6 +81,7 @@ impl WantedValues {
         }
     }
 
+    #[inline]
     fn contains(&self, value: &[u8]) -> bool {
         match self {
             WantedValues::One(only) => **only == *value,
@@ -214,6 +216,7 @@ impl RunWriter {
 
     /// Writes the run of a validated block from an offset on, and returns the offset up to which it
     /// has looked.
+    #[inline]
     pub(super) fn write_view(
         &mut self,
         reads: &ReadPath,
@@ -261,6 +264,7 @@ impl RunWriter {
     }
 
     /// Whether all events evidently pass: there is no filter, or the only event matches.
+    #[inline]
     fn wants_whole(&self, view: &BlockView<'_>) -> bool {
         self.wanted.iter().all(|(attribute, wanted)| {
             view.header.count == 1
@@ -309,6 +313,7 @@ impl RunWriter {
         Some((indexes, looked))
     }
 
+    #[inline]
     fn principal(&mut self, reads: &ReadPath, number: u32) -> &str {
         if number != self.principal.0 {
             let name = reads.applied.catalogue().principals.name(number).cloned();

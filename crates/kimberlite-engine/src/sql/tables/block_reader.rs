@@ -160,12 +160,14 @@ impl BlockReader {
     }
 
     /// The timestamp of the event.
+    #[inline]
     pub(crate) fn timestamp_ns(&mut self, id: u64) -> Result<u64, Error> {
         self.seek(id)?;
         Ok(self.current.timestamp_ns)
     }
 
     /// The event's bytes.
+    #[inline]
     pub(crate) fn data(&mut self, id: u64) -> Result<&[u8], Error> {
         let range = self.load_data(id)?;
         Ok(&self.buffer[range])
@@ -330,6 +332,7 @@ impl BlockReader {
 
     /// Notes that an event is strict JSON. Once all events of the block are known to be, the block
     /// is remembered.
+    #[inline]
     fn note_strict(&mut self, id: u64) {
         match id {
             _ if id == self.strict.end => self.strict.end += 1,

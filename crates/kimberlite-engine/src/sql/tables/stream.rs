@@ -143,6 +143,7 @@ impl TableCursor for StreamCursor {
         Ok(())
     }
 
+    #[inline]
     fn advance(&mut self) {
         self.rows.advance();
         if let Some(groups) = &mut self.groups {
@@ -150,6 +151,7 @@ impl TableCursor for StreamCursor {
         }
     }
 
+    #[inline]
     fn is_at_end(&self) -> bool {
         self.rows.is_at_end()
     }
@@ -158,10 +160,12 @@ impl TableCursor for StreamCursor {
         self.rows.find_more(may_continue)
     }
 
+    #[inline]
     fn id(&self) -> i64 {
         self.rows.id()
     }
 
+    #[inline]
     fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
         let Some(groups) = &self.groups else { return self.rows.column(column, output) };
         let path = self.state().paths().first().filter(|_| column == COLUMN_PATH);
