@@ -19,18 +19,19 @@ void write(kimberlite::Client &client, kimberlite::StreamId monitor, int bed) {
   }
 }
 
-/// Handles the events from one offset up to another, and returns where to continue.
-kimberlite::Offset follow(kimberlite::Client &client, kimberlite::StreamId monitor,
-                          kimberlite::Offset from, kimberlite::Offset end) {
-  for (const auto event : client.subscribe(monitor, kimberlite::SubscribeOptions{from})) {
-    if (event.offset != from) {
+/// Handles the events up to an offset, and updates where to continue.
+void follow(kimberlite::Client &client, kimberlite::StreamId monitor,
+            kimberlite::SubscribeOptions &next, kimberlite::Offset end) {
+  for (const auto event : client.subscribe(monitor, next)) {
+    if (event.offset != next.from_offset) {
       throw std::logic_error("an event was skipped or repeated");
     }
-    if (++from == end) {
+    // The commit time reveals a restore from an older copy.
+    next.last_timestamp = event.timestamp;
+    if (++next.from_offset == end) {
       break;
     }
   }
-  return from;
 }
 
 void watch(const kimberlite::Options &options) {
@@ -42,10 +43,10 @@ void watch(const kimberlite::Options &options) {
     written.push_back(std::async(std::launch::async, [&, bed] { write(client, monitor, bed); }));
   }
   // Keep the next offset to stop and continue later, without skipping or repeating an event.
-  auto next = start;
+  kimberlite::SubscribeOptions next{start};
   for (const auto end : {start + writers * readings / 2, start + writers * readings}) {
-    next = follow(client, monitor, next, end);
-    std::cout << "followed up to offset " << next << "\n";
+    follow(client, monitor, next, end);
+    std::cout << "followed up to offset " << next.from_offset << "\n";
   }
   for (std::future<void> &writer : written) {
     writer.get();

@@ -9,17 +9,18 @@ internal static class LiveSubscription
 {
     private const int Readings = 10;
 
-    /// <summary>Shows a number of events from an offset on; returns where to continue.</summary>
-    private static async Task<long> WatchAsync(
-        KimberliteClient client, StreamId pulse, long from, int enough)
+    /// <summary>Shows the events before an offset; returns where to continue.</summary>
+    private static async Task<SubscribeOptions> WatchAsync(
+        KimberliteClient client, StreamId pulse, SubscribeOptions from, long end)
     {
-        await using Subscription subscription = await client.SubscribeAsync(pulse, from);
+        await using Subscription subscription = await client.SubscribeWithAsync(pulse, from);
         await foreach (Event one in subscription)
         {
             Console.WriteLine($"pulse {one.Text} (offset {one.Offset})");
-            if (one.Offset + 1 == from + enough)
+            if (one.Offset + 1 == end)
             {
-                return one.Offset + 1;
+                // The commit time reveals a restore from an older copy.
+                return new SubscribeOptions { FromOffset = end, LastTimestampNs = one.TimestampNs };
             }
         }
         throw new InvalidOperationException("the subscription was closed");
@@ -44,10 +45,11 @@ internal static class LiveSubscription
         StreamId pulse = await client.CreateStreamAsync("pulse", DataClass.Phi);
         long start = (await client.GetStreamAsync(pulse)).NextOffset;
         Task sensor = Task.Run(() => MeasureAsync(client, pulse));
-        long next = await WatchAsync(client, pulse, start, Readings / 2);
-        Console.WriteLine("the monitor restarts; it only needs to keep its next offset");
-        next = await WatchAsync(client, pulse, next, Readings - (Readings / 2));
+        var next = new SubscribeOptions { FromOffset = start };
+        next = await WatchAsync(client, pulse, next, start + (Readings / 2));
+        Console.WriteLine("the monitor restarts; it keeps the last offset and commit time");
+        next = await WatchAsync(client, pulse, next, start + Readings);
         await sensor;
-        Console.WriteLine($"{next - start} readings, none missed or repeated");
+        Console.WriteLine($"{next.FromOffset - start} readings, none missed or repeated");
     }
 }

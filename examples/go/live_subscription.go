@@ -36,13 +36,14 @@ func run(ctx context.Context, config kimberlite.Config) error {
 	for writer := range writers {
 		go func() { written <- write(ctx, client, monitor, writer) }()
 	}
-	// Keep the next offset to stop and continue later, without skipping or repeating an event.
-	next := start.NextOffset
-	for _, end := range []kimberlite.Offset{next + writers*readings/2, next + writers*readings} {
-		if next, err = follow(ctx, client, monitor, next, end); err != nil {
+	// Keep the next offset to stop and continue later, without skipping or repeating an event. The
+	// last commit time reveals a restore from an older copy.
+	next := kimberlite.SubscribeParams{FromOffset: start.NextOffset}
+	for _, count := range []kimberlite.Offset{writers * readings / 2, writers * readings} {
+		if next, err = follow(ctx, client, monitor, next, start.NextOffset+count); err != nil {
 			return err
 		}
-		fmt.Printf("followed up to offset %d\n", next)
+		fmt.Printf("followed up to offset %d\n", next.FromOffset)
 	}
 	var failures []error
 	for range writers {
@@ -66,9 +67,9 @@ func write(
 // follow handles the events from one offset up to another, and returns where to continue.
 func follow(
 	ctx context.Context, client *kimberlite.Client,
-	monitor kimberlite.StreamID, from, end kimberlite.Offset,
-) (kimberlite.Offset, error) {
-	subscription, err := client.Subscribe(ctx, monitor, from)
+	monitor kimberlite.StreamID, from kimberlite.SubscribeParams, end kimberlite.Offset,
+) (kimberlite.SubscribeParams, error) {
+	subscription, err := client.SubscribeWith(ctx, monitor, from)
 	if err != nil {
 		return from, err
 	}
@@ -77,11 +78,11 @@ func follow(
 		if err != nil {
 			return from, err
 		}
-		if event.Offset != from {
-			return from, fmt.Errorf("got offset %d instead of %d", event.Offset, from)
+		if event.Offset != from.FromOffset {
+			return from, fmt.Errorf("got offset %d instead of %d", event.Offset, from.FromOffset)
 		}
-		from++
-		if from == end {
+		from.FromOffset, from.LastTimestamp = event.Offset+1, event.Timestamp
+		if from.FromOffset == end {
 			break
 		}
 	}

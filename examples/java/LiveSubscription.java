@@ -20,14 +20,14 @@ final class LiveSubscription {
 
     private LiveSubscription() {}
 
-    /** Shows a number of events from an offset on; returns where to continue. */
-    private static long watch(KimberliteClient client, StreamId pulse, long from, int enough) {
-        SubscribeOptions options = SubscribeOptions.DEFAULT.withFromOffset(from);
+    /** Shows the events before an offset; returns the last one. */
+    private static Event watch(
+            KimberliteClient client, StreamId pulse, SubscribeOptions options, long end) {
         try (Subscription subscription = client.subscribe(pulse, options)) {
             for (Event event : subscription) {
                 System.out.printf("pulse %s (offset %d)%n", event.text(), event.offset());
-                if (event.offset() + 1 == from + enough) {
-                    return event.offset() + 1;
+                if (event.offset() + 1 == end) {
+                    return event;
                 }
             }
         }
@@ -52,9 +52,12 @@ final class LiveSubscription {
                                 }
                             });
             sensor.start();
-            long next = watch(client, pulse, start, READINGS / 2);
-            System.out.println("the monitor restarts; it only needs to keep its next offset");
-            next = watch(client, pulse, next, READINGS - READINGS / 2);
+            SubscribeOptions from = SubscribeOptions.DEFAULT.withFromOffset(start);
+            Event last = watch(client, pulse, from, start + READINGS / 2);
+            System.out.println("the monitor restarts; it keeps the last offset and commit time");
+            // The commit time reveals a restore from an older copy.
+            from = from.withFromOffset(last.offset() + 1).withLastTimestampNs(last.timestampNs());
+            long next = watch(client, pulse, from, start + READINGS).offset() + 1;
             sensor.join();
             System.out.printf("%d readings, none missed or repeated%n", next - start);
         }

@@ -8,10 +8,19 @@ from __future__ import annotations
 import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 
 from kimberlite import Client, DataClass, StreamId
 
 WRITERS, READINGS = 3, 100
+
+
+@dataclass
+class Progress:
+    """Where to continue. The commit time reveals a restore from an older copy."""
+
+    next_offset: int
+    last_timestamp_ns: int = 0
 
 
 def write(client: Client, monitor: StreamId, bed: int) -> None:
@@ -19,16 +28,16 @@ def write(client: Client, monitor: StreamId, bed: int) -> None:
         client.append(monitor, [json.dumps({"bed": bed, "reading": reading}).encode()])
 
 
-def follow(client: Client, monitor: StreamId, start: int, end: int) -> int:
-    """Handles the events from one offset up to another, and returns where to continue."""
-    following = start
-    with client.subscribe(monitor, from_offset=start) as subscription:
+def follow(client: Client, monitor: StreamId, at: Progress, end: int) -> None:
+    """Handles the events up to an offset."""
+    with client.subscribe(
+        monitor, from_offset=at.next_offset, last_timestamp_ns=at.last_timestamp_ns
+    ) as subscription:
         for event in subscription:
-            assert event.offset == following, "an event was skipped or repeated"
-            following += 1
-            if following == end:
+            assert event.offset == at.next_offset, "an event was skipped or repeated"
+            at.next_offset, at.last_timestamp_ns = event.offset + 1, event.timestamp_ns
+            if at.next_offset == end:
                 break
-    return following
 
 
 def main(address: str, token: str | None, ca_file: str) -> None:
@@ -38,12 +47,12 @@ def main(address: str, token: str | None, ca_file: str) -> None:
         with ThreadPoolExecutor(WRITERS) as threads:
             writers = [threads.submit(write, client, monitor, bed) for bed in range(WRITERS)]
 
-            # Keep the next offset to stop and continue later, without skipping or repeating an
-            # event.
-            stopped = follow(client, monitor, start, start + WRITERS * READINGS // 2)
-            print(f"stopped at offset {stopped}")
-            end = follow(client, monitor, stopped, start + WRITERS * READINGS)
-            print(f"followed up to offset {end}")
+            # Keep the progress to stop and continue later, without skipping or repeating an event.
+            progress = Progress(start)
+            follow(client, monitor, progress, start + WRITERS * READINGS // 2)
+            print(f"stopped at offset {progress.next_offset}")
+            follow(client, monitor, progress, start + WRITERS * READINGS)
+            print(f"followed up to offset {progress.next_offset}")
         for writer in writers:
             writer.result()
 

@@ -13,6 +13,12 @@ interface Order {
   lastOfDay?: boolean;
 }
 
+/** Where to continue. The commit time reveals a restore from an older copy. */
+interface Progress {
+  fromOffset: number;
+  lastTimestampNs: bigint;
+}
+
 await using client = await Client.connect(fromArguments());
 const orders = await client.createStream('orders', DataClass.NonPHI);
 
@@ -23,14 +29,14 @@ async function order(...items: Order[]): Promise<number> {
   );
 }
 
-/** Handles a day's orders as they arrive; returns the offset at which the next day begins. */
-async function followDay(fromOffset: number): Promise<number> {
-  let next = fromOffset;
-  await using subscription = await client.subscribe(orders, { fromOffset });
+/** Handles a day's orders as they arrive; returns where the next day begins. */
+async function followDay(from: Progress): Promise<Progress> {
+  let next = from;
+  await using subscription = await client.subscribe(orders, from);
   for await (const event of subscription) {
     const { item, lastOfDay } = JSON.parse(event.data.toString()) as Order;
     console.log(`order ${event.offset}: ${item}`);
-    next = event.offset + 1;
+    next = { fromOffset: event.offset + 1, lastTimestampNs: event.timestampNs };
     if (lastOfDay === true) {
       break;
     }
@@ -40,13 +46,13 @@ async function followDay(fromOffset: number): Promise<number> {
 
 // Some orders exist already, others arrive while they are handled.
 const begin = await order({ item: 'bandages' }, { item: 'gloves' });
-const monday = followDay(begin);
+const monday = followDay({ fromOffset: begin, lastTimestampNs: 0n });
 await order({ item: 'masks' });
 await order({ item: 'syringes', lastOfDay: true });
 const nextDay = await monday;
 
-// Store this offset, in a file or in another stream, to continue at any time.
-console.log(`closed; the next day begins at ${nextDay}`);
+// Store both numbers, in a file or in another stream, to continue at any time.
+console.log(`closed; the next day begins at ${nextDay.fromOffset}`);
 await order({ item: 'thermometers', lastOfDay: true });
 const end = await followDay(nextDay);
-console.log(`${end - begin} orders, none left out and none twice`);
+console.log(`${end.fromOffset - begin} orders, none left out and none twice`);
