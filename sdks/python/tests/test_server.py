@@ -13,6 +13,7 @@ import subprocess
 import sys
 from collections.abc import Awaitable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,7 @@ from kimberlite import (
     TimedOutError,
     append_key_of,
 )
+from kimberlite.typed import Aggregate, EventCodec
 
 pytestmark = pytest.mark.skipif(
     not SERVER.exists(),
@@ -48,12 +50,12 @@ class Server:
         self.listen = f"127.0.0.1:{port}"
         self.start()
 
-    def start(self) -> None:
+    def start(self, *options: str) -> None:
         port_file = self.folder / "port"
         port_file.unlink(missing_ok=True)
         arguments = ["--listen", self.listen, "--dev-token", TOKEN, "--port-file", str(port_file)]
         self.process = subprocess.Popen(
-            [str(SERVER), *arguments, "--data-dir", str(self.folder / "data")],
+            [str(SERVER), *arguments, *options, "--data-dir", str(self.folder / "data")],
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
         )
@@ -265,3 +267,30 @@ def test_a_wrapped_write_is_never_reported_as_unsent(server: Server, wrapper: st
                 assert append_key_of(caught.value) is not None
 
     asyncio.run(main())
+
+
+def test_a_token_with_grants_notices_erasures_after_a_snapshot(server: Server) -> None:
+    @dataclass
+    class Visited:
+        pass
+
+    config = server.folder / "kimberlite.toml"
+    config.write_text("[removal]\nenabled = true\n")
+
+    def token(role: str, option: str) -> str:
+        names = [f"--name={role}", f"--role={role}", "--tenants=1", f"--config={config}"]
+        output = subprocess.check_output([SERVER, "token", *names, "--add", option], text=True)
+        return next(word for word in output.split() if word.startswith("kmb"))
+
+    tokens = token("admin", "--allow-removal"), token("writer", "--grant=read,append:visits")
+    server.kill()
+    server.start(f"--config={config}")
+    admin, writer = (Client.connect([server.listen], 1, each) for each in tokens)
+    visits = Aggregate[int, Visited](
+        EventCodec({"visited": Visited}), int, lambda count, _: count + 1, skip_removed=True
+    )
+    with admin, writer:
+        stream = admin.create_stream("visits", DataClass.PHI)
+        saved = visits.execute(writer, "visits", lambda _: [Visited(), Visited()])
+        admin.erase("request", stream=stream, offsets=[0])
+        assert (saved.state, visits.load(writer, "visits", snapshot=saved).state) == (2, 1)
