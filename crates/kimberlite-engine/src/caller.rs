@@ -144,7 +144,8 @@ impl Caller {
         self.knows_attributes
     }
 
-    pub(crate) fn speaks_version_4(&self) -> bool {
+    /// Whether it has stated protocol version 4 or later.
+    pub fn speaks_version_4(&self) -> bool {
         self.speaks_version_4
     }
 

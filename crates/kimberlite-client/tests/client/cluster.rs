@@ -165,6 +165,10 @@ fn a_follower_behind_a_balancer_serves_everything() {
     assert_eq!(count("SELECT count(*) FROM visits", At::TimestampNs(now)), 20);
     cluster.servers[leader] = None;
     append(&client, id, 20..40);
+    let from = kimberlite_client::constant::FROM_NOW;
+    let reader = client.reader("r", from, Default::default(), &NONE).unwrap();
+    reader.commit(reader.place()).unwrap();
+    assert_eq!(client.list_readers(&NONE).unwrap()[0].place, reader.place());
     balancer.refuse(true);
     balancer.cut();
     let soon = CallOptions { timeout_ms: Some(1_000), ..NONE };

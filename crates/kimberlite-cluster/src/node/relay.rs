@@ -10,8 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants};
-use kimberlite_wire::{Error, ErrorCode, Operation, Request as ClientRequest, Response, SentTwice};
+use kimberlite_wire::{
+    Error, ErrorCode, Operation, PROTOCOL_VERSION, Request as ClientRequest, Response, SentTwice,
+};
 
+use super::reads::catch_up;
 use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
@@ -77,6 +80,7 @@ impl WriteRelay {
             is_admin_of_all: caller.is_admin_of_all(),
             requires_actor: caller.requires_actor(),
             allows_removal: caller.allows_removal(),
+            wants_check_values: operation == Operation::ListReaders && caller.speaks_version_4(),
             grants: caller.grants().map(Grants::to_strings),
             actor: caller.actor().cloned(),
             timeout,
@@ -126,7 +130,7 @@ impl RelayedCallers {
     /// Queues a write before it returns, so that writes keep their order.
     pub(super) fn handle(
         &mut self,
-        node: &Node,
+        node: &Arc<Node>,
         write: RelayedWrite,
     ) -> BoxFuture<'static, RelayReply> {
         let RelayedWrite { principal, tenant_id, role, is_admin_of_all, requires_actor, .. } =
@@ -146,7 +150,22 @@ impl RelayedCallers {
             let caller = caller.restricted_to(key.4.clone());
             Arc::new(caller.requiring_actor(requires_actor).allowing_removal(allows_removal))
         });
-        let response = match actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor)) {
+        let caller = match write.wants_check_values {
+            true => Arc::new(caller.speaking(PROTOCOL_VERSION)),
+            false => Arc::clone(caller),
+        };
+        // An entry that this member has yet to apply must not look like a rollback.
+        let is_behind = matches!(&request, ClientRequest::CommitChecked(commit)
+            if commit.seen_position > node.engine.position());
+        let caller = actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor));
+        let response: BoxFuture<'static, Result<EngineResponse, Error>> = match caller {
+            Ok(caller) if is_behind => {
+                let node = Arc::clone(node);
+                Box::pin(async move {
+                    catch_up(&node, timeout.min(node.options.patience())).await?;
+                    node.engine.handle(&caller, request, payload, Some(timeout)).await
+                })
+            }
             Ok(caller) => node.engine.handle(&caller, request, payload, Some(timeout)),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         };
