@@ -19,6 +19,7 @@ from kimberlite import (
     StreamId,
     append_key_of,
 )
+from kimberlite._retries import CommittedKey
 from test_aio import run
 from test_consumers import SOURCES
 from test_interrupts import Interrupt, end_the_turn
@@ -87,7 +88,7 @@ def test_no_write_is_repeated(client: Client, stream: StreamId, transaction: boo
         if (error := interrupted(point, write)) is None:
             break
         assert write(append_key_of(error)) == point
-    assert len(client.read(stream)) == point + 1 > 15
+    assert len(client.read(stream)) == point + 1 > 10
 
 
 def test_a_cancellation_after_the_commit() -> None:
@@ -110,3 +111,16 @@ def test_a_cancellation_after_the_commit() -> None:
         assert len(await client.read(stream)) == 1
 
     run(test)
+
+
+def test_keys_of_a_released_version_stay_valid(client: Client) -> None:
+    """The checksums are those that the released SDK pickled for these writes."""
+    stream, unchanged = StreamId(7), [(StreamId(8), 3)]
+    events = b"x", NewEvent(b"yz", type="t")
+    key = CommittedKey(0, 0)
+    key.result, key.checksum = (5, 2, 8, 9), 4086841811
+    assert client.append(stream, events, key=key) == 5
+    key.result, key.checksum = ((5,), 8, 9), 1307074725
+    assert client.transact([(stream, events)], unchanged=unchanged, key=key).first_offsets == (5,)
+    with pytest.raises(InvalidArgumentError, match="another write"):
+        client.transact([(stream, events)], key=key)

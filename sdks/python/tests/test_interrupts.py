@@ -230,7 +230,7 @@ def test_a_collected_slot_frees_its_completion(client: Client, stream: StreamId)
     """A slot that is collected with a completion in it frees that too."""
     client.append(stream, [b"x"])
     slot = _queues._Slot()
-    slot.submit(_reads.read(client._handle, stream, 0, 10, None))
+    slot.submit(_reads.Read(client._handle, stream, 0, 10, None))
     while not slot.wait():
         pass
     assert slot.completion.result

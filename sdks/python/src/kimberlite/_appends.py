@@ -3,7 +3,7 @@
 # Annotations are not postponed here, because typing would compile them and slow down the import.
 from collections.abc import Iterable
 from itertools import chain
-from typing import Any, Final, NamedTuple, Optional, Union
+from typing import Any, Callable, Final, NamedTuple, Optional, TypeVar, Union
 
 from kimberlite._abi import (
     ANY_OFFSET,
@@ -24,7 +24,9 @@ from kimberlite._events import StreamId
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._native import quick, string_at, u64, utf8, waiting
 from kimberlite._operations import address_of, call_options, flag, stream_fields
-from kimberlite._retries import CommittedKey, Fields, Write
+from kimberlite._retries import Fields, Write
+
+T = TypeVar("T")
 
 # Above this size, other threads may run while the library copies or hashes a batch.
 _LARGE_BYTES: Final = 65536
@@ -65,22 +67,6 @@ Appends = Iterable[
 
 Unchanged = Iterable[tuple[StreamId, int]]
 """Streams, each with the next offset that it must have."""
-
-
-def checked_key(key: AppendKey) -> AppendKey:
-    """Validates a key, because an invalid one must never lead to a second append."""
-    if not isinstance(key, AppendKey):
-        raise TypeError(
-            "key must be an AppendKey, such as the append_key of an error,"
-            f" not {type(key).__name__}"
-        )
-    numbers = u64(key.producer_id, "key.producer_id"), u64(key.sequence, "key.sequence")
-    if numbers == (0, 0) and not isinstance(key, CommittedKey):
-        raise InvalidArgumentError(
-            "key.producer_id and key.sequence are 0. If append_key_of returned this key, the write"
-            " has committed and needs no retry"
-        )
-    return key
 
 
 def _expected(offset: Optional[int], name: str) -> int:
@@ -151,38 +137,71 @@ def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
     )  # fmt: skip
 
 
-def append(
-    client: int,
-    stream_id: Union[int, str],
-    events: Iterable[Appendable],
-    expected_offset: Optional[int],
-    timeout_ms: Optional[int],
-    key: Optional[AppendKey] = None,
-    idempotent: bool = False,
-    conditions: Iterable[SubjectCondition] = (),
-) -> Write:
-    batch, count = batch_of(events)
-    options = expected_offset, key, idempotent, conditions
-    write = Write(
-        stream_append,
-        client,
-        (stream_id, batch, options, call_options(timeout_ms)),
-        lambda done: (done.value0, count, done.value2, done.value1),
-    )
-    if key is not None:
-        write.key = checked_key(key)
-    return write
+class StreamAppend(Write[T]):
+    """An append to one stream."""
+
+    __slots__ = ("_count",)
+
+    def __init__(
+        self,
+        client: int,
+        stream: Union[int, str],
+        events: Iterable[Appendable],
+        options: _Options,
+        timeout_ms: Optional[int],
+        convert: Callable[[Fields], T],
+    ) -> None:
+        batch, self._count = batch_of(events)
+        self.function, self.target, self._convert = stream_append, client, convert
+        self.arguments = stream, batch, options, call_options(timeout_ms)
+        self.known = self.key = self._result = None
+        if (key := options[1]) is not None:
+            self._use_key(key)
+
+    def _fields(self, completion: Completion) -> Fields:
+        return completion.value0, self._count, completion.value2, completion.value1
+
+    def _content(self) -> tuple[object, ...]:
+        stream, batch, _, _ = self.arguments
+        data, lens, count, _ = to_packed(batch)
+        return stream, data, len(data), lens, count
 
 
-def transact(
-    client: int,
-    appends: Appends,
-    unchanged: Unchanged,
-    timeout_ms: Optional[int],
-    key: Optional[AppendKey],
-    idempotent: bool,
-    conditions: Iterable[SubjectCondition],
-) -> Write:
+class Transaction(Write[T]):
+    """Appends to several streams."""
+
+    __slots__ = ()
+
+    def __init__(
+        self,
+        client: int,
+        appends: Appends,
+        unchanged: Unchanged,
+        options: _Options,
+        timeout_ms: Optional[int],
+        convert: Callable[[Fields], T],
+    ) -> None:
+        self.function, self.target, self._convert = transact_with, client, convert
+        self.arguments = *_packed_parts(appends, unchanged), options, call_options(timeout_ms)
+        self.known = self.key = self._result = None
+        if (key := options[1]) is not None:
+            self._use_key(key)
+
+    def _fields(self, completion: Completion) -> Fields:
+        address, count, position, timestamp_ns = TRANSACTED.unpack(
+            string_at(completion.result, TRANSACTED.size)
+        )
+        offsets: Any = memoryview(string_at(address, count * 8)).cast("Q")
+        return tuple(offsets), timestamp_ns, position
+
+    def _content(self) -> tuple[object, ...]:
+        *streams, batch, _, _ = self.arguments
+        data, lens, _, _ = to_packed(batch)
+        return *streams, data, len(data), lens
+
+
+def _packed_parts(appends: Appends, unchanged: Unchanged) -> tuple[bytes, int, int, Packed]:
+    """Returns the KmbStreamPart array, the number of parts of each kind, and all events."""
     parts: list[bytes] = []
     batches: list[tuple[Appendable, ...]] = []
     for name, fields in _tuples(appends, "appends", (2, 3), "Append(stream_id, events)"):
@@ -194,15 +213,7 @@ def transact(
         )
     for name, (stream_id, offset) in _tuples(unchanged, "unchanged", (2,), "(stream_id, offset)"):
         parts.append(STREAM_PART.pack(u64(stream_id, f"{name}[0]"), u64(offset, f"{name}[1]"), 0))
-    options = None, key, idempotent, conditions
-    arguments = (
-        b"".join(parts), len(batches), len(parts) - len(batches),
-        _packed(batches), options, call_options(timeout_ms),
-    )  # fmt: skip
-    write = Write(transact_with, client, arguments, _decode)
-    if key is not None:
-        write.key = checked_key(key)
-    return write
+    return b"".join(parts), len(batches), len(parts) - len(batches), _packed(batches)
 
 
 def _tuples(
@@ -229,11 +240,3 @@ def _packed(batches: list[tuple[Appendable, ...]]) -> Packed:
             except TypeError as error:
                 raise TypeError(f"appends[{index}].{error}") from None
         raise
-
-
-def _decode(completion: Completion) -> Fields:
-    address, count, position, timestamp_ns = TRANSACTED.unpack(
-        string_at(completion.result, TRANSACTED.size)
-    )
-    offsets: Any = memoryview(string_at(address, count * 8)).cast("Q")
-    return tuple(offsets), timestamp_ns, position

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from kimberlite._appends import Appends, Unchanged, checked_key
+from kimberlite._appends import Appends, Unchanged
 from kimberlite._attributes import Appendable
 from kimberlite._error_base import AppendKey
 from kimberlite._events import StreamId
+from kimberlite._retries import checked_key
 
 if TYPE_CHECKING:
     from kimberlite._results import AppendResult, TransactResult

@@ -57,7 +57,11 @@ class Completion(ctypes.Structure):
 
 
 class Operation(Generic[T]):
-    """A submit function of the library, its arguments, and how to decode its completion."""
+    """A submit function of the library, its arguments, and how to decode its completion.
+
+    Reads and writes set their own fields and override ``finish``. That saves calls, and Python
+    optimizes attribute access only in code that sees a single class.
+    """
 
     __slots__ = ("arguments", "decode", "function", "keep", "known", "target")
 

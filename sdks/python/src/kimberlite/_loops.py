@@ -83,6 +83,8 @@ class LoopQueue:
         self._pending: dict[int, _Call] = {}
         self._closing = False
         self._buffer = (Completion * _BATCH)()
+        # Indexing the array would create an object each time.
+        self._entries = list(self._buffer)
         self._count = ctypes.c_size_t()
         self._operation = ctypes.c_uint64()
         self._detail = ctypes.c_void_p()
@@ -228,8 +230,8 @@ class LoopQueue:
             if code:
                 self._check(code)
             count = self._count.value
-            for i in range(count):
-                self._take(Completion.from_buffer_copy(self._buffer[i]))
+            for entry in self._entries[:count]:
+                self._take(Completion.from_buffer_copy(entry))
             if count < _BATCH:
                 break
         if self._closing:

@@ -49,9 +49,10 @@ class _Slot:
         "_fd",
         "_handle",
         "_operation",
-        "_outputs",
         "_poll",
+        "_queue",
         "_select",
+        "_tag_and_outputs",
         "completion",
     )
 
@@ -69,18 +70,16 @@ class _Slot:
         if watched:
             check(quick.kmb_queue_fd(self._handle, ctypes.byref(self._fd), detail), self._detail)
         at = ctypes.addressof
-        self._outputs = at(self._operation), at(self._detail)
+        self._queue = self._handle.value or 0
+        self._tag_and_outputs = 0, at(self._operation), at(self._detail)
         self._poll = (
-            self._handle.value or 0, at(self.completion), 1, 0 if watched else _SLICE_MS,
+            self._queue, at(self.completion), 1, 0 if watched else _SLICE_MS,
             at(self._count), at(self._detail),
         )  # fmt: skip
 
     def reset(self) -> None:
         """Forgets the last operation."""
         self._operation.value = self._count.value = 0
-        # An interrupt may have left something in the last completion.
-        if self.completion.result or self.completion.detail:
-            self.completion.free()
 
     def resume(self, request: Callable[[], Operation[Any]]) -> None:
         """Waits for the completion, and first submits the request if that has not happened."""
@@ -92,7 +91,7 @@ class _Slot:
     def submit(self, operation: Operation[Any]) -> None:
         """Starts an operation."""
         code = operation.function(
-            operation.target, self._handle.value, *operation.arguments, 0, *self._outputs
+            operation.target, self._queue, *operation.arguments, *self._tag_and_outputs
         )
         if code:
             check(code, self._detail)
@@ -135,6 +134,7 @@ class _Slot:
             _close(self._handle, None)
 
 
+# A slot returns here only after its completion is freed.
 _idle: list[_Slot] = []
 
 
@@ -184,6 +184,8 @@ class Fetcher:
                 if not buffer.is_empty:
                     return
                 slot.reset()
+                # An error or an interrupt may have left something in the last completion.
+                slot.completion.free()
                 buffer.requested = True
             slot.resume(buffer.request)
             buffer.receive(slot.completion)

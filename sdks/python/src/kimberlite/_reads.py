@@ -68,29 +68,35 @@ def stream_read(
     return quick.kmb_submit_stream_read(client, queue, *arguments, *rest)
 
 
-def _plain_page(completion: Completion) -> Page:
-    return decode_page(completion.result, False, completion.retain_page)
+class Read(Operation[Page]):
+    """A read of one page."""
 
+    __slots__ = ("_sourced",)
 
-def _sourced_page(completion: Completion) -> Page:
-    return decode_page(completion.result, True, completion.retain_page)
+    def __init__(
+        self,
+        client: int,
+        stream: int | str,
+        from_offset: int,
+        max_events: int,
+        call: bytes | None,
+        types: Texts = None,
+        subjects: Texts = None,
+        options: Options = READ_DEFAULTS,
+        max_bytes: int = 0,
+    ) -> None:
+        selection = from_offset, types, subjects, options
+        self.function, self.target, self.known = stream_read, client, None
+        self.arguments = stream, selection, max_events, max_bytes, call
+        is_plain = types is None and subjects is None and options[BACKWARDS_INDEX] is False
+        self._sourced = not is_plain
 
-
-def read(
-    client: int,
-    stream: int | str,
-    from_offset: int,
-    max_events: int,
-    call: bytes | None,
-    types: Texts = None,
-    subjects: Texts = None,
-    options: Options = READ_DEFAULTS,
-    max_bytes: int = 0,
-) -> Operation[Page]:
-    selection = from_offset, types, subjects, options
-    is_plain = types is None and subjects is None and options[BACKWARDS_INDEX] is False
-    decode = _plain_page if is_plain else _sourced_page
-    return Operation(stream_read, client, (stream, selection, max_events, max_bytes, call), decode)
+    def finish(self, completion: Completion) -> Page:
+        if completion.error:
+            return super().finish(completion)
+        page = decode_page(completion.result, self._sourced, completion.retain_page)
+        completion.free()
+        return page
 
 
 class Reader:
@@ -118,8 +124,9 @@ class Reader:
         return Operation(quick.kmb_submit_reader_next, self._handle, (), self._decode)
 
     def _decode(self, completion: Completion) -> Page | None:
-        decode = _sourced_page if self._selection.sourced else _plain_page
-        return decode(completion) if completion.result else None
+        if not completion.result:
+            return None
+        return decode_page(completion.result, self._selection.sourced, completion.retain_page)
 
     @property
     def handle(self) -> int | None:

@@ -5,11 +5,10 @@ from __future__ import annotations
 import sys
 from typing import Any, Callable, TypeVar
 
-from kimberlite._batches import to_packed
 from kimberlite._completions import Completion, Operation
 from kimberlite._error_base import AppendKey, KimberliteError
 from kimberlite._generated import InvalidArgumentError
-from kimberlite._native import error_from_detail
+from kimberlite._native import error_from_detail, u64
 
 T = TypeVar("T")
 
@@ -27,30 +26,55 @@ class CommittedKey(AppendKey):
     checksum: int
 
 
-class Write(Operation[Any]):
+def checked_key(key: AppendKey) -> AppendKey:
+    """Validates a key, because an invalid one must never lead to a second append."""
+    if not isinstance(key, AppendKey):
+        raise TypeError(
+            "key must be an AppendKey, such as the append_key of an error,"
+            f" not {type(key).__name__}"
+        )
+    numbers = u64(key.producer_id, "key.producer_id"), u64(key.sequence, "key.sequence")
+    if numbers == (0, 0) and not isinstance(key, CommittedKey):
+        raise InvalidArgumentError(
+            "key.producer_id and key.sequence are 0. If append_key_of returned this key, the write"
+            " has committed and needs no retry"
+        )
+    return key
+
+
+class Write(Operation[T]):
     """An append or a transaction, which remembers its outcome for an interrupted caller.
 
     Its arguments end with a batch, the write's options and the call's options.
     """
 
+    __slots__ = ("_convert", "_result", "key")
+
     is_write = True
-    key: AppendKey | None = None
-    _result: Fields | None = None
-    _convert: Callable[[Fields], Any] = tuple
+    key: AppendKey | None
+    _result: Fields | None
+    _convert: Callable[[Fields], T]
+    """Runs within the call, so that an interrupt during the conversion still gets the key."""
 
-    def returning(self, convert: Callable[[Fields], T]) -> Operation[T]:
-        """Converts the result within the call, so that an interrupt there still gets the key."""
-        self._convert = convert
-        if isinstance(self.key, CommittedKey):
-            if self.key.checksum != self._checksum():
+    def _fields(self, completion: Completion) -> Fields:
+        """Decodes a successful completion."""
+        raise NotImplementedError
+
+    def _content(self) -> tuple[object, ...]:
+        """Returns what a retry must repeat. Pickled keys have its checksum, so it cannot change."""
+        raise NotImplementedError
+
+    def _use_key(self, key: AppendKey) -> None:
+        self.key = checked_key(key)
+        if isinstance(key, CommittedKey):
+            if key.checksum != self._checksum():
                 raise InvalidArgumentError("key belongs to another write; pass the same events")
-            self.known = convert(self.key.result)
-        return self
+            self.known = self._convert(key.result)
 
-    def finish(self, completion: Completion) -> Any:
+    def finish(self, completion: Completion) -> T:
         if completion.error:
             return super().finish(completion)
-        result = self._result = self.decode(completion)
+        result = self._result = self._fields(completion)
         if completion.result:
             completion.free()
         return self._convert(result)
@@ -60,7 +84,7 @@ class Write(Operation[Any]):
             error = error_from_detail(completion.error, completion.detail, free=False)
             self.key = error.append_key or self.key
         elif self._result is None:
-            self._result = self.decode(completion)
+            self._result = self._fields(completion)
         completion.free()
 
     def annotate(self, error: BaseException) -> None:
@@ -76,10 +100,7 @@ class Write(Operation[Any]):
         import zlib
 
         checksum = 0
-        # The options differ in a retry.
-        *streams, batch, _, _ = self.arguments
-        data, lens, count, _ = to_packed(batch)
-        for part in (*streams, data, len(data), lens, count):
+        for part in self._content():
             checksum = zlib.crc32(part if isinstance(part, bytes) else b"%a," % (part,), checksum)
         return checksum
 

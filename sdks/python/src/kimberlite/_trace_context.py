@@ -6,7 +6,7 @@ import re
 from array import array
 from collections import OrderedDict
 from io import BytesIO
-from typing import Final
+from typing import Any, Final
 
 from kimberlite._batches import to_packed
 from kimberlite._generated import Attribute, Limit
@@ -34,7 +34,7 @@ def _extended(metadata: bytes, member: bytes) -> bytes:
 class TracedWrite:
     """The packed events of an append or a transaction."""
 
-    def __init__(self, write: Write) -> None:
+    def __init__(self, write: Write[Any]) -> None:
         self._write = write
         self._data, lens, self.count, self._attributes = to_packed(write.arguments[-3])
         self._lens = array("I", lens)

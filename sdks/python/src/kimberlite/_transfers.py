@@ -87,12 +87,15 @@ class TransferStream:
     async def read(self, offset: int, count: int) -> Page:
         """Reads at most this many events."""
         call = operations.call_options(self.timeout_ms)
-        return await self.step(reads.read(self.client, self.stream_id, offset, count, call))
+        return await self.step(reads.Read(self.client, self.stream_id, offset, count, call))
 
     async def append(self, events: list[_SourceEvent], offset: int) -> None:
         """Appends events at the stream's end, which must be this offset."""
+        options = offset, None, False, ()
         await self.step(
-            appending.append(self.client, self.stream_id, events, offset, self.timeout_ms)
+            appending.StreamAppend(
+                self.client, self.stream_id, events, options, self.timeout_ms, tuple
+            )
         )
 
 

@@ -7,13 +7,12 @@ from functools import partial
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from kimberlite import _appends as appending
 from kimberlite import _following as following
 from kimberlite import _operations as operations
 from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
-from kimberlite._appends import Appends, SubjectCondition, Unchanged
+from kimberlite._appends import Appends, StreamAppend, SubjectCondition, Transaction, Unchanged
 from kimberlite._arrow import AsyncEventTable
 from kimberlite._async_admin_methods import AsyncAdminMethods
 from kimberlite._async_compatibility import AsyncDeprecatedMethods
@@ -176,9 +175,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         After a timeout, a cancellation or a close, the append may have committed. An idempotent
         append can be repeated as it is; retry any other with ``key=append_key_of(error)``.
         """
-        options = expected_offset, timeout_ms, key, idempotent, conditions
-        write = appending.append(self._handle, stream_id, events, *options)
-        return await self._queue.run(write.returning(_first_offset))
+        options = expected_offset, key, idempotent, conditions
+        write = StreamAppend(self._handle, stream_id, events, options, timeout_ms, _first_offset)
+        return await self._queue.run(write)
 
     async def append_result(
         self,
@@ -194,9 +193,11 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         """Appends like ``append``, and also returns the commit time and the position."""
         from kimberlite._results import AppendResult
 
-        options = expected_offset, timeout_ms, key, idempotent, conditions
-        write = appending.append(self._handle, stream_id, events, *options)
-        return await self._queue.run(write.returning(lambda fields: AppendResult(*fields)))
+        options = expected_offset, key, idempotent, conditions
+        write = StreamAppend(
+            self._handle, stream_id, events, options, timeout_ms, lambda got: AppendResult(*got)
+        )
+        return await self._queue.run(write)
 
     async def transact(
         self,
@@ -224,9 +225,11 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         """
         from kimberlite._results import TransactResult
 
-        options = timeout_ms, key, idempotent, conditions
-        write = appending.transact(self._handle, appends, unchanged, *options)
-        return await self._queue.run(write.returning(lambda fields: TransactResult(*fields)))
+        options = None, key, idempotent, conditions
+        write = Transaction(
+            self._handle, appends, unchanged, options, timeout_ms, lambda got: TransactResult(*got)
+        )
+        return await self._queue.run(write)
 
     async def open_producer(self, *, timeout_ms: int | None = None) -> int:
         """Opens a producer for creating your own ``AppendKey`` values.
@@ -320,7 +323,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         # generated: python_tuple(read_options)
         options = backwards, before_offset, skip_expired
         # /generated
-        read = reads.read(
+        read = reads.Read(
             self._handle, stream_id, from_offset, max_events, call,
             types, subjects, options, max_bytes,
         )  # fmt: skip
