@@ -159,7 +159,12 @@ export function list<T, U>(
   if (!Array.isArray(unchecked)) {
     throw wrongType(name, 'an array', unchecked);
   }
-  return Array.from(values, (value, index) => convert(value, `${name}[${index}]`));
+  // Array.from is several times slower, and map skips holes.
+  const converted: U[] = [];
+  for (const value of values) {
+    converted.push(convert(value, `${name}[${converted.length}]`));
+  }
+  return converted;
 }
 
 /** Converts the parameters of a statement to types that the library supports. @internal */

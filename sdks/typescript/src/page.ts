@@ -114,21 +114,29 @@ export type PageMemory = PackedPage['bytes'];
 /** Creates views of consecutive parts, none of which spans two buffers. */
 class PartReader {
   #index = 0;
-  #used = 0;
   #memory!: ArrayBuffer;
+  #start = 0;
+  #end = 0;
 
-  constructor(private readonly buffers: readonly Uint8Array[]) {}
+  constructor(private readonly buffers: readonly Uint8Array[]) {
+    this.#nextBuffer();
+  }
+
+  /** Reads `buffer` only once, because its getter is a call into the engine. */
+  #nextBuffer(): void {
+    const { buffer, byteOffset, length } = this.buffers[this.#index++] as Uint8Array<ArrayBuffer>;
+    this.#memory = buffer;
+    this.#start = byteOffset;
+    this.#end = byteOffset + length;
+  }
 
   /** Selects the memory of the next part, and returns the part's offset in it. */
   #advance(bytes: number): number {
-    if (bytes > 0 && this.#used === this.buffers[this.#index]?.length) {
-      this.#index += 1;
-      this.#used = 0;
+    if (bytes > 0 && this.#start === this.#end) {
+      this.#nextBuffer();
     }
-    const { buffer, byteOffset } = this.buffers[this.#index] as Uint8Array<ArrayBuffer>;
-    const start = byteOffset + this.#used;
-    this.#memory = buffer;
-    this.#used += bytes;
+    const start = this.#start;
+    this.#start += bytes;
     return start;
   }
 
