@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kimberlite::{CallOptions, Client};
 use kimberlite_wire::{BackupGeneration, BackupState, Error, ErrorCode};
 
+use crate::copier::check_history;
 use crate::erasures::ErasureObjects;
 use crate::identity::{assign_name, full_location};
 use crate::inventory::{GenerationState, Inventory, list_generations, require_log_id};
@@ -26,8 +27,9 @@ pub async fn forget(client: &Client, location: &str) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// Tells a database about a backup whose runs could not, without updating it. This needs none of
-/// the backup's keys. OFFSET_MISMATCH if it is the backup of another database.
+/// Tells a database about a backup whose runs could not, without updating it.
+///
+/// OFFSET_MISMATCH if it is the backup of another database; KEY_UNAVAILABLE without its key.
 pub async fn register(database: &mut Source, store: &Store) -> Result<(), Error> {
     let log_id = require_log_id(store).await?;
     if log_id != database.log_id() {
@@ -35,9 +37,20 @@ pub async fn register(database: &mut Source, store: &Store) -> Result<(), Error>
         let detail = format!("{location} is a backup of the database {found}, not of {own}");
         return Err(Error::new(ErrorCode::OffsetMismatch, detail));
     }
-    let newest = Inventory::list(store, log_id).await?.newest.generation;
+    let inventory = Inventory::list(store, log_id).await?;
+    // A snapshot may have been written to. The positions of its removals then prove nothing here.
+    let shared = match check_history(database, inventory.longest()).await {
+        Ok(_) => inventory.longest().end(),
+        Err(error) if matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Corruption) => 0,
+        Err(error) => return Err(error),
+    };
+    let newest = inventory.newest.generation;
     let last_removal = ErasureObjects::list(store, newest).await?.end();
-    database.report(describe(store, newest, last_removal)).await
+    let mut report = describe(store, newest, last_removal.min(shared)).await?;
+    for generation in &mut report.generations {
+        generation.clean_through = generation.clean_through.min(shared);
+    }
+    database.report(std::future::ready(Ok(report))).await
 }
 
 /// Records that an empty generation will contain nothing that was removed up to a position.

@@ -9,6 +9,7 @@ use kimberlite_backup::{Source, register};
 
 use super::clock::print_warnings;
 use super::holds::ListArgs;
+use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
@@ -74,7 +75,7 @@ enum Action {
     /// Makes requests wait for a backup that could not report itself
     ///
     /// Use it for a backup of a read-only source or a snapshot, and for a copy of a backup. Repeat
-    /// it after deleting generations. Needs the admin role on all tenants, but no backup keys.
+    /// it after deleting generations. Needs the admin role on all tenants, and the backup's keys.
     AddBackup(AddBackupArgs),
     /// Stops listing the generations of a backup that you have deleted
     ///
@@ -109,6 +110,9 @@ struct AddBackupArgs {
 
     #[command(flatten)]
     bucket: BucketOptions,
+
+    #[command(flatten)]
+    keys: BackupKeyOptions,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -188,13 +192,14 @@ async fn settle(client: &Client, args: &SettleArgs) -> CliResult<()> {
 }
 
 async fn add_backup(args: &AddBackupArgs, signals: &Signals) -> CliResult<()> {
-    let store = args.bucket.open(&args.location)?;
+    let (keys, data_keys) = (args.keys.backup_keys(None)?, args.keys.data_keys()?);
+    let store = args.bucket.open(&args.location)?.with_encryption(encryption(keys, false));
     let is_read_only = args.connection.config()?.is_read_only();
     let work = async |database: Source| {
         let mut database = database.read_only(is_read_only).on_unreported(|_| {});
         register(&mut database, &store).await.map_err(failure)
     };
-    with_source(&args.connection, None, signals, work).await
+    with_source(&args.connection, data_keys.as_ref(), signals, work).await
 }
 
 async fn forget(client: &Client, location: &str) -> CliResult<()> {

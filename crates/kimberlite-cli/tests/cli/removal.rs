@@ -135,13 +135,14 @@ fn a_cloned_backup_does_not_report_for_its_original() {
     }
 }
 
-/// A backup of a read-only source can be added without its keys, and blocks until it is renewed.
+/// A backup of a read-only source can be added, and blocks until it is renewed.
 #[test]
 fn an_unreported_backup_can_be_added() {
     let home = embedded();
-    let (backup, add) = ("backup bk --read-only --key-file keys", "removals add-backup bk");
-    failed(&home.run(&words(add)), 3, &["no backup"]);
+    let (backup, add) =
+        ("backup bk --read-only --key-file keys", "removals add-backup bk --key-file keys");
     succeeds(&home, "key new keys");
+    failed(&home.run(&words(add)), 3, &["no backup"]);
     assert!(home.run(&words(backup)).err.contains("removals add-backup"));
     succeeds(&home, "append visits x --create phi --address embedded:other");
     failed(&home.run(&words(&format!("{add} --address embedded:other"))), 6, &["not of"]);
@@ -153,6 +154,23 @@ fn an_unreported_backup_can_be_added() {
     assert_eq!(blocking_backups(&home), 1);
     succeeds(&home, add);
     assert_eq!(blocking_backups(&home), 0);
+}
+
+/// The removals of a diverged snapshot do not count for the live database's requests.
+#[test]
+fn a_backup_of_another_history_blocks_requests() {
+    let home = embedded();
+    let paths = [home.path("db"), home.path("snapshot")];
+    assert!(std::process::Command::new("cp").arg("-a").args(paths).status().unwrap().success());
+    succeeds(&home, &format!("{ERASE} --yes"));
+    for line in ["append visits x", "erase --subject p9 --reference r2 --yes", "backup fork"] {
+        succeeds(&home, &format!("{line} --address embedded:snapshot?allow_removal=true"));
+    }
+    for _ in 0..5 {
+        succeeds(&home, "append visits y");
+    }
+    succeeds(&home, "removals add-backup fork");
+    assert_eq!(blocking_backups(&home), 1);
 }
 
 /// A backup needs neither the lock nor `allow_removal` to report, and warns if it must not write.

@@ -44,7 +44,14 @@ pub(super) fn known_backups(
     // Reports move from files to the log, so the files are read first.
     files.append(&mut own_report_files(path, &[])?);
     let mut known = path.reads.applied.catalogue().removals.backups.clone();
-    files.iter().for_each(|file| known.add_unordered(file.report.clone()));
+    // The files of different members have no order, but a renewal shows which report is newer.
+    let newest = |file: &ReportFile| file.report.generations.iter().map(|g| g.number).max();
+    let mut ordered = Vec::<&ReportFile>::new();
+    for file in &files {
+        let at = ordered.partition_point(|other| newest(other) <= newest(file));
+        ordered.insert(at, file);
+    }
+    ordered.iter().for_each(|file| known.add_unordered(file.report.clone()));
     Ok((known, files))
 }
 

@@ -202,7 +202,8 @@ impl Situation<'_> {
                     let name = format!("generation {} of {location}", generation.number);
                     let detail = format!(
                         "backup {name} may contain removed events; renew the backup, delete this \
-                         generation, and back up again, or delete and forget the whole backup"
+                         generation, and run or add the backup again. If it cannot be renewed, as \
+                         after a restore, delete and forget the whole backup"
                     );
                     all.push(Blocker { name, ..Blocker::new("backup", detail) });
                 }

@@ -100,3 +100,14 @@ fn doubtful_files_keep_requests_open() {
     assert_eq!(blockers(&site), "complete");
     assert_eq!(site.count("SELECT count(*) FROM _audit WHERE event = 'backup_reported'"), 1);
 }
+
+/// A file from before a renewal does not revive a deleted generation, even if it is read last.
+#[test]
+fn a_renewal_orders_files() {
+    let (site, last) = erased();
+    leave(&site, &[(1, 0)]);
+    let outdated = site.disk.content(&names(&site.disk, ".backup-")[0]).unwrap();
+    leave(&site, &[(2, last)]);
+    site.disk.set_content(".backup-9", &outdated);
+    assert_eq!(blockers(&site), "complete");
+}
