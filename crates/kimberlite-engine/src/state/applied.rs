@@ -22,7 +22,10 @@ pub(crate) fn check_position(what: &str, position: u64, newest: u64) -> Result<(
     if position <= newest + 1 {
         return Ok(());
     }
-    let detail = format!("{what} is {position}, but the database is at position {newest}");
+    let detail = format!(
+        "{what} is {position}, but the database is at position {newest}, so the position is wrong \
+         or the database was restored from an older backup or copy"
+    );
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(newest + 1))
 }
 
