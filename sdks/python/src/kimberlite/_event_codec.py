@@ -9,7 +9,7 @@ from typing import Any, Callable, Final, Generic, Literal, NoReturn, TypeVar
 from kimberlite._attributes import NewEvent
 from kimberlite._events import Event
 from kimberlite._generated import InvalidArgumentError, SystemEventType
-from kimberlite._json_values import Converter, Converters, FieldError, to_json
+from kimberlite._json_values import Converter, Converters, MismatchError, to_json
 
 E = TypeVar("E")
 
@@ -21,9 +21,12 @@ def _reject(_constant: str) -> NoReturn:
 
 
 _parse: Final = json.JSONDecoder(parse_constant=_reject).raw_decode
-_dump: Final = json.JSONEncoder(
-    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=to_json
-).encode
+
+
+def _dumper(default: Converter) -> Callable[[Any], str]:
+    return json.JSONEncoder(
+        ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=default
+    ).encode
 
 
 class EventDecodeError(InvalidArgumentError):
@@ -47,8 +50,9 @@ class EventCodec(Generic[E]):
 
     A dataclass's fields are validated against their annotations: ``bool``, ``int``, ``float``,
     ``str``, ``bytes`` (Base64), ``datetime`` (with a time zone), ``date``, ``Decimal``, ``UUID``,
-    enums, ``Literal``, ``Any``, dataclasses, models, lists, tuples, sets, dicts with string keys,
-    and unions of which exactly one member matches. A model follows its own configuration.
+    enums, ``Literal``, ``Any``, dataclasses, models, lists, tuples, sets, dicts with str or int
+    keys, and unions of which exactly one member matches; a ``Literal`` field can tell similar
+    classes apart. A model follows its own configuration.
     """
 
     def __init__(
@@ -69,9 +73,12 @@ class EventCodec(Generic[E]):
         self._names = {cls: name for name, cls in types.items()}
         if len(self._names) < len(types):
             raise InvalidArgumentError("a class has two types; give the old one an upcaster")
-        self._decoders: dict[str | None, Callable[[bytes], E]] = {
-            name: _decoder_of(cls) for name, cls in types.items()
-        }
+        self._decoders: dict[str | None, Callable[[bytes], E]] = {}
+        self._dumpers: dict[str, Callable[[Any], str]] = {}
+        for name, cls in types.items():
+            converters = Converters()
+            self._decoders[name] = _decoder_of(cls, converters)
+            self._dumpers[name] = _dumper(converters.to_json)
         while ready := [old for old, (new, _) in pending.items() if new in self._decoders]:
             for old in ready:
                 new, upcast = pending.pop(old)
@@ -92,7 +99,7 @@ class EventCodec(Generic[E]):
         if (name := self._names.get(type(value))) is None:
             raise InvalidArgumentError(f"the class {type(value).__name__} is not registered")
         try:
-            data = _dump(value).encode()
+            data = self._dumpers[name](value).encode()
             return name, data, self._decoders[name](data)
         except Exception as error:
             problem = _problem(error)
@@ -125,22 +132,23 @@ class EventCodec(Generic[E]):
 
 
 def _problem(error: Exception) -> str:
-    if isinstance(error, FieldError):
-        return f"the field {error} is missing or does not match its annotation."
+    if isinstance(error, MismatchError):
+        return f"{error}."
     return f"its data does not match the type ({type(error).__name__})."
 
 
-def _decoder_of(cls: Any) -> Converter:
+def _decoder_of(cls: Any, converters: Converters) -> Converter:
     if hasattr(cls, "model_validate_json"):
         validate: Converter = cls.model_validate_json
         return validate
     if not hasattr(cls, "__dataclass_fields__"):
         raise TypeError(f"{cls!r} is neither a dataclass nor a Pydantic 2 model")
-    return _parsing(Converters().of(cls))
+    return _parsing(converters.of(cls))
 
 
 def _upcasting(upcast: Converter, decode: Converter) -> Converter:
-    return _parsing(lambda old: decode(_dump(upcast(old)).encode()))
+    dump = _dumper(to_json)
+    return _parsing(lambda old: decode(dump(upcast(old)).encode()))
 
 
 def _parsing(convert: Converter) -> Converter:

@@ -21,8 +21,12 @@ _TIME: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+
 _MISSING: Final = dataclasses.MISSING
 
 
-class FieldError(Exception):
-    """A missing or invalid field. The message is its path, and never contains data."""
+class MismatchError(Exception):
+    """A problem whose description contains no data."""
+
+    def __init__(self, problem: str, *path: str) -> None:
+        super().__init__(f"the field {'.'.join(path)} {problem}" if path else problem)
+        self.problem, self.path = problem, path
 
 
 def to_json(value: Any) -> Any:
@@ -45,7 +49,7 @@ def _exactly(kind: type[Any], value: Any) -> Any:
 
 def _datetime(text: str) -> datetime:
     if not (found := _TIME.fullmatch(text)):
-        raise ValueError
+        raise MismatchError("is not an RFC 3339 time with a time zone")
     # Before Python 3.11, fromisoformat accepts neither Z nor other numbers of digits.
     seconds, fraction, offset = found.groups("")
     return datetime.fromisoformat(f"{seconds}.{fraction:0<6.6}{offset or '+00:00'}")
@@ -106,6 +110,12 @@ class Converters:
             return _one_of(get_args(hint) or list(hint))
         return self._collection(get_origin(hint) or hint, get_args(hint))
 
+    def to_json(self, value: Any) -> Any:
+        """Like ``to_json``, but rejects a dataclass that would decode as its base or as a dict."""
+        if value.__class__ not in self._known and hasattr(value, "__dataclass_fields__"):
+            raise MismatchError(f"no annotation names the class {value.__class__.__name__}")
+        return to_json(value)
+
     def _collection(self, kind: Any, args: tuple[Any, ...]) -> Converter:
         if kind is tuple and args and args[-1] is not ...:
             return _fixed_tuple([self.of(arg) for arg in args])
@@ -115,6 +125,8 @@ class Converters:
             return lambda value: build(map(item, _exactly(list, value)))
         if kind in (dict, Mapping):
             key, item = map(self.of, args or (str, Any))
+            if key is _FROM_JSON[int]:
+                key = int
             return lambda value: {key(name): item(entry) for name, entry in value.items()}
         raise TypeError(f"{kind!r} is not supported in an event; use a dataclass or Pydantic")
 
@@ -132,8 +144,9 @@ class Converters:
                     if len(converters) == 1:
                         raise
             # Taking the first of several matches could change the value's class.
-            (only,) = matches
-            return only
+            if len(matches) != 1:
+                raise MismatchError(f"matches {len(matches)} members of its union, not exactly one")
+            return matches[0]
 
         return convert
 
@@ -152,10 +165,11 @@ class Converters:
                 elif name in data or name not in optional:
                     try:
                         values[name] = converters[name](value)
-                    except FieldError as error:
-                        raise FieldError(f"{name}.{error}") from None
+                    except MismatchError as error:
+                        raise MismatchError(error.problem, name, *error.path) from None
                     except Exception:
-                        raise FieldError(name) from None
+                        problem = "does not match its annotation" if name in data else "is missing"
+                        raise MismatchError(problem, name) from None
             return cls(**values)
 
         self._known[cls] = convert
