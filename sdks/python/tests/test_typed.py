@@ -151,6 +151,8 @@ def test_shared_case(case: dict[str, Any]) -> None:
         (Union[int, float], 1, None),
         (Union[str, UUID], "a", UUID(int=1)),
         (Union[Owner, Deposited], Deposited(1), Closed()),
+        (dict[int, str], {1: "a"}, {"a": "a"}),
+        (Closed, Closed(), make_dataclass("Subclass", ["extra"], bases=(Closed,))(1)),
         (Tree, Tree(Tree(None)), {"child": {"label": None}}),
         (Model, Model(dueOn=date(2026, 3, 1)), Closed()),
     ],
@@ -177,6 +179,9 @@ def test_invalid_arguments_are_rejected(client: Client) -> None:
         "reach no": lambda: EventCodec({"a": Closed}, upcasters={"b": ("b", str)}),
         "neither": lambda: EventCodec({"a": int}),
         "complex": lambda: EventCodec[Any]({"a": make_dataclass("A", [("a", complex)])}),
+        "field at .* time zone": lambda: CODEC.encode(
+            Opened(UUID(int=1), datetime.min, Decimal(1), Tier.GOLD, Owner("", []), True)
+        ),
         "not registered": lambda: CODEC.encode(1),
         "max_attempts": lambda: replace(AMOUNTS, max_attempts=0),
         "non-empty": lambda: deposit(client, "", [1]),
@@ -235,7 +240,7 @@ def test_conflicts_read_only_new_events_up_to_the_limit(
         AMOUNTS.execute(
             spy, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
         )
-    assert [call.args[1] for call in spy.read.call_args_list] == [0, *range(9)]
+    assert [call.args[1] for call in spy.read.call_args_list] == [0, *range(99)]
 
 
 def test_a_command_is_one_read_and_one_append_despite_other_subjects(client: Client) -> None:

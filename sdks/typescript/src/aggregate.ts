@@ -46,7 +46,7 @@ export interface AggregateOptions<S, E extends TypedEvent> {
   evolve: (state: S, event: E) => S;
   /** Copies a state, like `structuredClone`. It is required to start from a snapshot. */
   copy?: ((state: S) => S) | undefined;
-  /** How often a command may decide before it fails with `OFFSET_MISMATCH`; 10 by default. */
+  /** How often a command may decide before it fails with `OFFSET_MISMATCH`; 100 by default. */
   maxAttempts?: number | undefined;
   /** Whether to skip erased and expired events instead of failing with `REMOVED`. */
   skipRemoved?: boolean | undefined;
@@ -93,7 +93,7 @@ export class Aggregate<S, E extends TypedEvent> {
 
   /** Validates the definition. */
   constructor(options: AggregateOptions<S, E>) {
-    const { codec, initial, evolve, copy, maxAttempts = 10, skipRemoved, ...rest } = options;
+    const { codec, initial, evolve, copy, maxAttempts = 100, skipRemoved, ...rest } = options;
     rejectOptions(rest);
     if (typeof initial !== 'function' || typeof evolve !== 'function') {
       throw new TypeError('initial and evolve must be functions');

@@ -157,7 +157,7 @@ inBothScopes('conflicts read only new events, up to the limit', async (client, i
   };
   const decide = async () => count((await amounts.execute(client, id, count, { subject })).state);
   await assert.rejects(amounts.execute(spy, id, decide, { subject }), OffsetMismatchError);
-  assert.deepEqual(starts, [0, ...range(9)]);
+  assert.deepEqual(starts, [0, ...range(99)]);
 });
 
 inBothScopes('cancellations and unknown outcomes end a command', async (client, id, subject) => {

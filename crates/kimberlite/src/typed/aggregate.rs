@@ -14,7 +14,7 @@ use crate::client::Client;
 
 /// The metadata field with the number of a subject's earlier events.
 const SEQUENCE: &str = "subjectsequence";
-const MAX_ATTEMPTS: u32 = 10;
+const MAX_ATTEMPTS: u32 = 100;
 
 /// Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
 /// aggregate serves all streams and threads. Each call uses the client's options and actor.
@@ -33,7 +33,7 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         Aggregate { codec, initial, evolve, max_attempts: MAX_ATTEMPTS, skip_removed: false }
     }
 
-    /// Sets how often a command may decide before it fails with OFFSET_MISMATCH; 10 by default.
+    /// Sets how often a command may decide before it fails with OFFSET_MISMATCH; 100 by default.
     pub fn max_attempts(self, max_attempts: u32) -> Result<Self, Error> {
         if max_attempts == 0 {
             return Err(Error::invalid("max_attempts is 0, but must be at least 1"));

@@ -76,7 +76,7 @@ class Aggregate(Generic[S, E]):
     """Returns the state after an event. It may modify its argument, and should not raise."""
     copy: Callable[[S], S] = deepcopy
     """Copies the state of a snapshot, so that a call never modifies it."""
-    max_attempts: int = 10
+    max_attempts: int = 100
     """How often a command may decide before it raises OffsetMismatchError."""
     skip_removed: bool = False
     """Whether to skip erased and expired events instead of raising RemovedError."""
