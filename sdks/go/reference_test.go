@@ -62,7 +62,7 @@ func reference(t *testing.T, folder string) map[string]string {
 		for _, method := range kind.Methods {
 			texts[kind.Name+"."+method.Name] = method.Doc
 		}
-		ast.Inspect(kind.Decl, func(node ast.Node) bool {
+		ast.Inspect(kind.Decl.Specs[0].(*ast.TypeSpec).Type, func(node ast.Node) bool {
 			if field, ok := node.(*ast.Field); ok {
 				for _, name := range field.Names {
 					if name.IsExported() {

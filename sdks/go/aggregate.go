@@ -1,0 +1,273 @@
+package kimberlite
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+const (
+	defaultMaxAttempts = 100
+	// sequenceField is the metadata field with the number of a subject's earlier events.
+	sequenceField = "subjectsequence"
+	// Positions repeat after a restore, so this also compares the time.
+	removedSince = "SELECT 1 FROM _removals WHERE stream_id = ? AND first_offset < ?" +
+		" AND (position > ? OR timestamp_ns >= ?) LIMIT 1"
+)
+
+// AggregateID selects the events of an aggregate: see [OfStream] and [OfSubject].
+type AggregateID struct {
+	stream     StreamID
+	subject    string
+	hasSubject bool
+}
+
+// OfStream selects all events of a stream.
+func OfStream(stream StreamID) AggregateID { return AggregateID{stream: stream} }
+
+// OfSubject selects the events of one subject, which must not be empty. Commands for different
+// subjects do not conflict.
+func OfSubject(stream StreamID, subject string) AggregateID {
+	return AggregateID{stream, subject, true}
+}
+
+// Snapshot is a state, and the part of the history that it reflects. It can be saved as JSON.
+type Snapshot[S any] struct {
+	_ keyed
+	// State is the result of applying the events.
+	State S
+	// Stream is the aggregate's stream.
+	Stream StreamID
+	// Subject is the aggregate's subject; empty for a whole stream.
+	Subject string
+	// ResumeOffset is where the next read continues.
+	ResumeOffset Offset
+	// Position is the position up to which the state reflects removals.
+	Position Position
+	// EventCount is the number of events so far, including ignored ones.
+	EventCount uint64
+	// LastOffset is the offset of the last event; 0 if there is none.
+	LastOffset Offset
+	// LastTimestampNS is the commit time of the last event; 0 if there is none.
+	LastTimestampNS int64
+}
+
+// Aggregate builds a state S from events E, and runs commands against it. It is safe for concurrent
+// use.
+type Aggregate[S, E any] struct {
+	_ keyed
+	// Codec converts the events.
+	Codec *EventCodec[E]
+	// Initial creates the state before the first event; nil means the zero value.
+	Initial func() S
+	// Evolve applies an event. It may modify the state that it receives.
+	Evolve func(S, E) S
+	// Copy returns a state that Evolve can modify without affecting the original. It is required
+	// to start from a snapshot.
+	Copy func(S) S
+	// MaxAttempts limits how often [Aggregate.Execute] decides; 0 means 100.
+	MaxAttempts int
+	// SkipRemoved skips erased and expired events instead of returning [ErrRemoved].
+	SkipRemoved bool
+}
+
+// Load returns the current state. Unless saved is nil, it reads only the events after that
+// snapshot. The snapshot is discarded if a removal or a restore may have affected it.
+func (a Aggregate[S, E]) Load(
+	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
+) (Snapshot[S], error) {
+	snapshot, err := a.start(ctx, client, id, saved)
+	if err != nil {
+		return Snapshot[S]{}, err
+	}
+	return a.catchUp(ctx, client, snapshot)
+}
+
+// Execute loads the state, appends the events that decide returns, and returns a snapshot that
+// includes them. After a conflict, it reads the new events and calls decide again, so decide must
+// not modify the state or have side effects. The last attempt returns [ErrOffsetMismatch].
+//
+// No other error is retried. If the error has an [Error.AppendKey], the events may have committed.
+func (a Aggregate[S, E]) Execute(
+	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
+	decide func(S) ([]E, error),
+) (Snapshot[S], error) {
+	if decide == nil {
+		return Snapshot[S]{}, failed(ErrInvalidArgument, "decide is nil")
+	}
+	snapshot, err := a.Load(ctx, client, id, saved)
+	for attempt := 1; err == nil; attempt++ {
+		var values []E
+		if values, err = decide(snapshot.State); err != nil {
+			break
+		}
+		if err = a.commit(ctx, client, &snapshot, values); err == nil {
+			return snapshot, nil
+		}
+		if errors.Is(err, ErrOffsetMismatch) && attempt < cmp.Or(a.MaxAttempts, defaultMaxAttempts) {
+			snapshot, err = a.catchUp(ctx, client, snapshot)
+		}
+	}
+	return Snapshot[S]{}, err
+}
+
+func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
+	switch {
+	case a.Codec == nil || a.Evolve == nil:
+		return failed(ErrInvalidArgument, "an aggregate needs Codec and Evolve")
+	case a.MaxAttempts < 0:
+		return failed(ErrInvalidArgument, "MaxAttempts is %d; it must be 0 or more", a.MaxAttempts)
+	case id.hasSubject && id.subject == "":
+		return failed(ErrInvalidArgument, "the subject is empty; use OfStream for a whole stream")
+	case saved != nil && a.Copy == nil:
+		return failed(ErrInvalidArgument, "an aggregate needs Copy to start from a snapshot")
+	case saved != nil && (saved.Stream != id.stream || saved.Subject != id.subject):
+		return failed(ErrInvalidArgument, "the snapshot belongs to another stream or subject")
+	}
+	return nil
+}
+
+func (a Aggregate[S, E]) start(
+	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
+) (s Snapshot[S], err error) {
+	if err := a.validate(id, saved); err != nil {
+		return s, err
+	}
+	if saved != nil {
+		if s, ok, err := a.resume(ctx, client, *saved); ok || err != nil {
+			return s, err
+		}
+	}
+	s.Stream, s.Subject = id.stream, id.subject
+	if a.Initial != nil {
+		s.State = a.Initial()
+	}
+	return s, nil
+}
+
+// resume returns a copy of a snapshot, and whether that still matches the history.
+func (a Aggregate[S, E]) resume(
+	ctx context.Context, client *Client, s Snapshot[S],
+) (Snapshot[S], bool, error) {
+	removals, err := client.Query(ctx, removedSince,
+		s.Stream, s.ResumeOffset, s.Position, s.LastTimestampNS)
+	if err != nil {
+		return s, false, err
+	}
+	defer removals.Close()
+	if removals.Next() {
+		return s, false, nil
+	}
+	// A restore may have replaced the last event, or the offsets after it.
+	params := a.readParams(s.Subject)
+	params.FromOffset, params.MaxEvents = s.LastOffset, 1
+	page, err := client.ReadWith(ctx, s.Stream, params)
+	if err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
+		return s, false, err
+	}
+	if page.Len() == 0 || page.Event(0).Offset != s.LastOffset ||
+		page.Event(0).Timestamp.UnixNano() != s.LastTimestampNS {
+		return s, false, nil
+	}
+	s.State, s.Position, s.ResumeOffset = a.Copy(s.State), removals.Position(), s.LastOffset+1
+	return s, true, removals.Err()
+}
+
+func (a Aggregate[S, E]) readParams(subject string) ReadParams {
+	params := ReadParams{SkipExpired: a.SkipRemoved}
+	if subject != "" {
+		params.Filter = &Filter{Subjects: []string{subject}}
+	}
+	return params
+}
+
+func (a Aggregate[S, E]) catchUp(
+	ctx context.Context, client *Client, s Snapshot[S],
+) (Snapshot[S], error) {
+	params := a.readParams(s.Subject)
+	for {
+		params.FromOffset = s.ResumeOffset
+		page, err := client.ReadWith(ctx, s.Stream, params)
+		if err == nil {
+			err = a.apply(&s, page.Events())
+		}
+		if err != nil {
+			return Snapshot[S]{}, err
+		}
+		// A later position would hide an erasure of events that are already applied.
+		s.ResumeOffset, s.Position = page.ResumeOffset, cmp.Or(s.Position, page.Position)
+		if page.ResumeOffset >= page.StreamEndOffset {
+			return s, nil
+		}
+	}
+}
+
+func (a Aggregate[S, E]) apply(s *Snapshot[S], events []Event) error {
+	erased := slices.ContainsFunc(events, func(event Event) bool { return isTombstone(event.Type()) })
+	if !a.SkipRemoved && (erased || s.Subject != "" && hasSequenceGap(events, s.EventCount)) {
+		return failed(ErrRemoved, "events of this aggregate in stream %d were erased; "+
+			"set SkipRemoved to load the remaining events", s.Stream)
+	}
+	for _, event := range events {
+		value, ok, err := a.Codec.decode(event, s.Stream)
+		if err != nil {
+			return err
+		}
+		s.LastOffset, s.LastTimestampNS = event.Offset, event.Timestamp.UnixNano()
+		if ok {
+			s.State = a.Evolve(s.State, value)
+		}
+	}
+	s.EventCount += uint64(len(events))
+	return nil
+}
+
+// hasSequenceGap detects a subject's erased events, which a subject filter does not return.
+func hasSequenceGap(events []Event, earlier uint64) bool {
+	for i, event := range slices.Backward(events) {
+		metadata, _ := event.MetadataMap()
+		number, _ := metadata[sequenceField].(json.Number)
+		if sequence, err := strconv.ParseUint(string(number), 10, 64); err == nil {
+			return sequence > earlier+uint64(i)
+		}
+	}
+	return false
+}
+
+// commit changes the snapshot only if the append succeeds.
+func (a Aggregate[S, E]) commit(
+	ctx context.Context, client *Client, s *Snapshot[S], values []E,
+) (err error) {
+	if len(values) == 0 {
+		return nil
+	}
+	events, decoded := make([]NewEvent, len(values)), make([]E, len(values))
+	for i, value := range values {
+		if events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
+			return err
+		}
+	}
+	unchanged := ExpectedOffset(s.ResumeOffset)
+	if s.Subject != "" {
+		unchanged = Conditions(SubjectCondition{Subject: s.Subject, SinceOffset: s.ResumeOffset})
+		for i := range events {
+			events[i].Subject = s.Subject
+			events[i].Metadata = fmt.Sprintf("{%q:%d}", sequenceField, s.EventCount+uint64(i))
+		}
+	}
+	result, err := client.AppendEvents(ctx, s.Stream, events, unchanged)
+	if err != nil {
+		return err
+	}
+	for _, value := range decoded {
+		s.State = a.Evolve(s.State, value)
+	}
+	s.ResumeOffset = result.FirstOffset + Offset(len(events))
+	s.LastOffset, s.LastTimestampNS = s.ResumeOffset-1, result.Timestamp.UnixNano()
+	s.EventCount += uint64(len(events))
+	return nil
+}

@@ -1,0 +1,204 @@
+package kimberlite_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/kimberlitedb/kimberlite-go"
+	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
+)
+
+// totals is a mutable state, so that a missing copy shows.
+type totals = map[string]int64
+
+type account struct {
+	kimberlite.Aggregate[totals, any]
+	*testing.T
+	client  *kimberlite.Client
+	stream  kimberlite.StreamID
+	id      kimberlite.AggregateID
+	evolved atomic.Int64
+}
+
+// forAccounts runs a test for a whole stream, and for one subject.
+func forAccounts(t *testing.T, test func(*account)) {
+	for _, scope := range []string{"stream", "subject"} {
+		t.Run(scope, func(t *testing.T) {
+			config := kimberlite.Config{Addresses: []string{"memory:?allow_removal=true"}}
+			a := &account{T: t, client: kimberlitetest.Connect(t, config)}
+			a.stream = stream(t, a.client)
+			if a.id = kimberlite.OfStream(a.stream); scope == "subject" {
+				a.id = kimberlite.OfSubject(a.stream, "account/7")
+			}
+			a.Codec, a.Copy, a.Initial = accountCodec, maps.Clone, func() totals { return totals{} }
+			a.Evolve = func(state totals, event any) totals {
+				a.evolved.Add(1)
+				state["balance"] += event.(deposited).Amount
+				return state
+			}
+			test(a)
+		})
+	}
+}
+
+func deposits(count int) func(totals) ([]any, error) {
+	events := slices.Repeat([]any{deposited{Amount: 1}}, count)
+	return func(totals) ([]any, error) { return events, nil }
+}
+
+func (a *account) execute(decide func(totals) ([]any, error)) (kimberlite.Snapshot[totals], error) {
+	return a.Execute(background, a.client, a.id, nil, decide)
+}
+
+func (a *account) expectBalance(saved *kimberlite.Snapshot[totals], balance, evolved int64) {
+	a.Helper()
+	a.evolved.Store(0)
+	loaded := must(a.Load(background, a.client, a.id, saved))
+	if loaded.State["balance"] != balance || a.evolved.Load() != evolved {
+		a.Errorf("got %+v after %d events", loaded, a.evolved.Load())
+	}
+}
+
+func (a *account) expectError(want error) func(kimberlite.Snapshot[totals], error) {
+	return func(_ kimberlite.Snapshot[totals], err error) {
+		a.Helper()
+		if !errors.Is(err, want) {
+			a.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+// A load reads every page. From a saved snapshot, it applies only the new events, to a copy.
+func TestAggregatesPageAndResume(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		must(a.execute(deposits(0)))
+		var saved kimberlite.Snapshot[totals]
+		must(0, json.Unmarshal(must(json.Marshal(must(a.execute(deposits(2100))))), &saved))
+		must(a.Execute(background, a.client, a.id, &saved, deposits(2)))
+		a.expectBalance(&saved, 2102, 2)
+		a.expectBalance(nil, 2102, 2102)
+	})
+}
+
+// Concurrent withdrawals never overdraw the account.
+func TestAggregatesSerializeCommands(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		must(a.execute(deposits(5)))
+		var done, loaded sync.WaitGroup
+		done.Add(8)
+		loaded.Add(8)
+		for range 8 {
+			go func() {
+				defer done.Done()
+				arrive := sync.OnceFunc(loaded.Done)
+				a.expectError(nil)(a.execute(func(state totals) ([]any, error) {
+					arrive()
+					if loaded.Wait(); state["balance"] == 0 {
+						return nil, nil
+					}
+					return []any{deposited{Amount: -1}}, nil
+				}))
+			}()
+		}
+		done.Wait()
+		a.expectBalance(nil, 0, 10)
+	})
+}
+
+// Only the append's conflicts are retried, and other subjects cause none.
+func TestAggregatesBoundTheirRetries(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		ctx, cancel := context.WithCancel(background)
+		defer cancel()
+		expect := func(id kimberlite.AggregateID, want error, attempts int, during func() error) {
+			a.expectError(want)(a.Execute(ctx, a.client, id, nil, func(totals) ([]any, error) {
+				attempts--
+				return []any{deposited{Amount: 1}}, during()
+			}))
+			if attempts != 0 {
+				a.Errorf("%v: %d attempts too few", want, attempts)
+			}
+		}
+		compete := func() error { must(a.execute(deposits(1))); return nil }
+		expect(a.id, kimberlite.ErrOffsetMismatch, 100, compete)
+		expect(kimberlite.OfSubject(a.stream, "account/8"), nil, 1, compete)
+		reject := func() error { return kimberlite.ErrOffsetMismatch }
+		expect(a.id, kimberlite.ErrOffsetMismatch, 1, reject)
+		expect(a.id, kimberlite.ErrCancelled, 1, func() error { cancel(); return nil })
+	})
+}
+
+// An erasure fails a load unless it is skipped, and a snapshot does not preserve erased events.
+func TestAggregatesNoticeErasures(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		saved := must(a.execute(deposits(3)))
+		must(a.client.EraseOffsets(background, "request", a.stream, []kimberlite.Offset{1},
+			kimberlite.EraseOffsetsOptions{}))
+		a.expectError(kimberlite.ErrRemoved)(a.execute(deposits(1)))
+		a.expectError(kimberlite.ErrRemoved)(a.Load(background, a.client, a.id, &saved))
+		a.SkipRemoved = true
+		a.expectBalance(&saved, 2, 2)
+		saved = must(a.execute(deposits(1)))
+		a.expectBalance(&saved, 3, 0)
+	})
+}
+
+// Expired events fail a load unless they are skipped, even if a snapshot covers them.
+func TestAggregatesNoticeExpiry(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		saved := must(a.execute(deposits(3)))
+		policy := kimberlite.SetPolicyOptions{ExpireAfter: time.Millisecond}
+		must(a.client.SetStreamPolicy(background, a.stream, policy))
+		waitUntil(a.T, "the events expire", func() bool {
+			must(a.client.Expire(background, kimberlite.ExpireOptions{}))
+			_, err := a.execute(deposits(0))
+			return errors.Is(err, kimberlite.ErrRemoved)
+		})
+		a.expectError(kimberlite.ErrRemoved)(a.Load(background, a.client, a.id, &saved))
+		a.SkipRemoved = true
+		if after := must(a.execute(deposits(1))); after.State["balance"] != 1 {
+			a.Errorf("got %+v", after)
+		}
+	})
+}
+
+// A snapshot of another history, as after a restore, is discarded.
+func TestAggregatesNoticeAnotherHistory(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		saved := must(a.execute(deposits(3)))
+		a.client = kimberlitetest.Open(a.T)
+		stream(a.T, a.client)
+		a.expectBalance(&saved, 0, 0)
+		must(a.execute(deposits(4)))
+		a.expectBalance(&saved, 4, 4)
+		saved = must(a.Load(background, a.client, a.id, nil))
+		a.expectBalance(&saved, 4, 0)
+	})
+}
+
+// Invalid arguments append nothing, and an undecodable event is reported with its stream.
+func TestAggregatesRejectMistakes(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		saved, invalid := must(a.execute(deposits(1))), a.expectError(kimberlite.ErrInvalidArgument)
+		invalid(a.execute(nil))
+		invalid(a.execute(func(totals) ([]any, error) { return []any{deposited{}, 1}, nil }))
+		invalid(a.Load(background, a.client, kimberlite.OfSubject(a.stream, ""), nil))
+		invalid(a.Load(background, a.client, kimberlite.OfSubject(a.stream, "other"), &saved))
+		invalid(kimberlite.Aggregate[totals, any]{}.Load(background, a.client, a.id, nil))
+		a.Copy = nil
+		invalid(a.Load(background, a.client, a.id, &saved))
+		must(a.client.AppendEvents(background, a.stream, []kimberlite.NewEvent{{Subject: "account/7"}}))
+		var failure *kimberlite.EventDecodeError
+		_, err := a.execute(deposits(1))
+		if !errors.As(err, &failure) || failure.Stream != a.stream || failure.Offset != 1 {
+			a.Error(err)
+		}
+	})
+}
