@@ -4,7 +4,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.annotation.JsonValue;
 
+import java.io.ByteArrayOutputStream;
 import java.nio.ByteBuffer;
+import java.nio.IntBuffer;
 import java.nio.LongBuffer;
 import java.nio.charset.CharacterCodingException;
 import java.time.Instant;
@@ -34,6 +36,27 @@ public final class Event {
         this.end = end;
         this.index = index;
         this.timestampNs = timestampNs;
+    }
+
+    /**
+     * Creates an event as a read would return it, to test a handler without a database.
+     *
+     * @param event its data and attributes
+     * @param offset its offset
+     * @param timestampNs its commit time, in nanoseconds since the Unix epoch
+     * @return an event without an {@linkplain #hasOrigin origin}
+     */
+    public static Event recorded(NewEvent event, long offset, long timestampNs) {
+        ByteArrayOutputStream values = new ByteArrayOutputStream();
+        IntBuffer ends = IntBuffer.allocate(Integer.bitCount(event.attributes()));
+        for (int rest = event.attributes(); rest != 0; rest &= rest - 1) {
+            values.writeBytes(event.value(Integer.numberOfTrailingZeros(rest)));
+            ends.put(values.size());
+        }
+        ByteBuffer data = ByteBuffer.wrap(event.sharedData());
+        ByteBuffer columns = ByteBuffer.wrap(values.toByteArray());
+        PageValues page = new PageValues(data, offset, null, event.attributes(), columns, ends);
+        return new Event(page, 0, data.limit(), 0, timestampNs);
     }
 
     /**

@@ -94,10 +94,10 @@ public abstract class KimberliteException extends RuntimeException {
     }
 
     /**
-     * The stream on which a write conflicted.
+     * The stream on which a write conflicted, or whose event cannot be decoded.
      *
-     * @return the stream of an {@link OffsetMismatchException} or {@link EventIdConflictException};
-     *     empty for every other error
+     * @return the stream of an {@link OffsetMismatchException} or {@link EventIdConflictException},
+     *     and of an {@link EventDecodeException} if it is known; empty for every other error
      */
     public Optional<StreamId> streamId() {
         return failure.streamId() == 0

@@ -154,7 +154,7 @@ interface RowMaker<T> {
                 cells.isNull(row, column) ? null : getter.get(cells, row, column);
     }
 
-    private static <R> Constructor<R> constructor(Class<R> type, RecordComponent[] components) {
+    static <R> Constructor<R> constructor(Class<R> type, RecordComponent[] components) {
         try {
             Class<?>[] types =
                     Arrays.stream(components)

@@ -5,7 +5,6 @@ import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** Adds a {@code traceparent} to the events of a write, and the same one to those of its retry. */
@@ -98,21 +97,6 @@ final class TraceContext {
 
     /** Returns the top-level {@code traceparent} of a valid JSON object, or an empty string. */
     static String find(String metadata) {
-        Matcher member = MEMBER.matcher(metadata);
-        boolean inString = false;
-        for (int i = 0, depth = 0; i < metadata.length(); i++) {
-            char c = metadata.charAt(i);
-            if (c == '\\') {
-                i++;
-            } else if (c == '"') {
-                inString = !inString;
-                if (inString && depth == 1 && member.region(i, metadata.length()).lookingAt()) {
-                    return member.group(1);
-                }
-            } else if (!inString && (c == '{' || c == '}')) {
-                depth += c == '{' ? 1 : -1;
-            }
-        }
-        return "";
+        return Metadata.find(metadata, MEMBER);
     }
 }

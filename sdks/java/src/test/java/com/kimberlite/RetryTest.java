@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -19,6 +20,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
 
 /** Tests that a write which Java times out or cancels can be retried exactly once. */
 class RetryTest {
@@ -41,16 +43,7 @@ class RetryTest {
             StreamAppend part = StreamAppend.of(id, event);
             remote.append(id, event);
 
-            server.signal("STOP");
-            // The signal takes effect asynchronously.
-            KimberliteClient hurried = remote.withTimeout(Duration.ofMillis(100));
-            assertThrows(
-                    TimedOutException.class,
-                    () -> {
-                        while (true) {
-                            hurried.streams();
-                        }
-                    });
+            suspend(server, remote);
             AppendOptions append = afterTimeout(remote.async().append(id, event));
             AppendOptions transaction = afterTimeout(remote.async().transact(part));
             Thread.currentThread().interrupt();
@@ -67,6 +60,44 @@ class RetryTest {
                     AppendOptions.DEFAULT.withKey(interrupted.appendKey().orElseThrow()));
             assertEquals(4, remote.stream(id).nextOffset());
         }
+    }
+
+    /** A command whose outcome is unknown fails with the append's key instead of running again. */
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void anInterruptedCommandIsNotRetried(@TempDir Path directory) throws Exception {
+        try (TestServer server = new TestServer(directory);
+                KimberliteClient remote = server.connect()) {
+            AggregateId id = AggregateId.ofStream(remote.createStream("s", DataClass.NON_PHI));
+            var counter = new Aggregate<>(EventCodecTest.JACKSON, () -> 0, (n, event) -> n + 1);
+            List<Record> events = List.of(new EventCodecTest.Closed());
+            counter.execute(remote, id, count -> events);
+            Function<Integer, List<? extends Record>> decide =
+                    count -> {
+                        assertDoesNotThrow(() -> suspend(server, remote));
+                        Thread.currentThread().interrupt();
+                        return events;
+                    };
+            KimberliteException failure =
+                    assertThrows(
+                            CallCancelledException.class,
+                            () -> counter.execute(remote, id, decide));
+            assertTrue(Thread.interrupted());
+            assertTrue(failure.appendKey().isPresent());
+        }
+    }
+
+    private static void suspend(TestServer server, KimberliteClient remote) throws Exception {
+        server.signal("STOP");
+        // The signal takes effect asynchronously.
+        KimberliteClient hurried = remote.withTimeout(Duration.ofMillis(100));
+        assertThrows(
+                TimedOutException.class,
+                () -> {
+                    while (true) {
+                        hurried.streams();
+                    }
+                });
     }
 
     private static AppendOptions afterTimeout(CompletableFuture<?> write) {

@@ -1,0 +1,167 @@
+package com.kimberlite;
+
+import com.kimberlite.EventDecodeException.Reason;
+import com.kimberlite.RecordFormat.Mismatch;
+
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.function.Function;
+
+/**
+ * Converts between a program's records and events. It is immutable.
+ *
+ * @param <E> the common type of the records, such as a sealed interface
+ */
+public final class EventCodec<E> {
+    private interface Decoder<E> {
+        Optional<E> decode(byte[] data) throws Exception;
+    }
+
+    /** An event, and the value that its readers will get. */
+    record Encoded<E>(NewEvent event, E decoded) {}
+
+    private final EventFormat format;
+    private final Map<Class<?>, String> names = new HashMap<>();
+    private final Map<String, Decoder<E>> decoders = new HashMap<>();
+    private final boolean ignoreUnknown;
+
+    /**
+     * Creates a codec without event types.
+     *
+     * @param format the format of the events' data
+     */
+    public EventCodec(EventFormat format) {
+        this.format = Objects.requireNonNull(format, "format");
+        ignoreUnknown = false;
+    }
+
+    private EventCodec(EventCodec<E> original, boolean ignoreUnknown) {
+        format = original.format;
+        names.putAll(original.names);
+        decoders.putAll(original.decoders);
+        this.ignoreUnknown = ignoreUnknown;
+    }
+
+    /**
+     * Registers an event type.
+     *
+     * @param name the event type
+     * @param type its class
+     * @return a copy with this type
+     */
+    public EventCodec<E> withType(String name, Class<? extends E> type) {
+        EventCodec<E> copy = withUpcaster(name, type, value -> value);
+        if (copy.names.put(type, name) != null) {
+            throw new InvalidArgumentException(type + " has two event types; use an upcaster");
+        }
+        return copy;
+    }
+
+    /**
+     * Registers an event type that is no longer written.
+     *
+     * @param <T> the old class
+     * @param name the old event type
+     * @param type the class as which its events are read
+     * @param upcaster converts them to a current event
+     * @return a copy with this type
+     */
+    public <T> EventCodec<E> withUpcaster(
+            String name, Class<T> type, Function<? super T, ? extends E> upcaster) {
+        Objects.requireNonNull(type, "type");
+        Objects.requireNonNull(upcaster, "upcaster");
+        return with(name, data -> Optional.of(upcaster.apply(type.cast(format.read(data, type)))));
+    }
+
+    /**
+     * Registers an event type that decodes to no value.
+     *
+     * @param name the event type
+     * @return a copy with this type
+     */
+    public EventCodec<E> withIgnored(String name) {
+        return with(name, data -> Optional.empty());
+    }
+
+    /**
+     * Makes all unregistered types decode to no value, instead of failing.
+     *
+     * @param ignoreUnknown whether to ignore them
+     * @return a copy with this option
+     */
+    public EventCodec<E> withIgnoreUnknown(boolean ignoreUnknown) {
+        return new EventCodec<>(this, ignoreUnknown);
+    }
+
+    private EventCodec<E> with(String name, Decoder<E> decoder) {
+        EventCodec<E> copy = new EventCodec<>(this, ignoreUnknown);
+        if (name.isEmpty() || isTombstone(name) || copy.decoders.put(name, decoder) != null) {
+            throw new InvalidArgumentException(
+                    "the event type \"" + name + "\" is empty, reserved or repeated");
+        }
+        return copy;
+    }
+
+    static boolean isTombstone(String type) {
+        return type.equals(SystemEventType.ERASED) || type.equals(SystemEventType.PLACEHOLDER);
+    }
+
+    /**
+     * Encodes a value.
+     *
+     * @param value the value
+     * @return an event with its type and data
+     * @throws InvalidArgumentException if its class is not registered, or it would not decode
+     */
+    public NewEvent encode(E value) {
+        return roundTrip(value).event();
+    }
+
+    Encoded<E> roundTrip(E value) {
+        Class<?> type = Objects.requireNonNull(value, "event").getClass();
+        String name = names.get(type);
+        if (name == null) {
+            throw new InvalidArgumentException(type + " is not registered; add it with withType");
+        }
+        try {
+            byte[] data = format.write(value);
+            NewEvent event = NewEvent.of(data).withType(name);
+            return new Encoded<>(event, decoders.get(name).decode(data).orElseThrow());
+        } catch (Exception e) {
+            throw new InvalidArgumentException(
+                    type + " cannot be encoded: " + Mismatch.describe(e));
+        }
+    }
+
+    /**
+     * Decodes an event.
+     *
+     * @param event the event
+     * @return its value; empty for an ignored or erased event
+     * @throws EventDecodeException if its type is unknown or its data is invalid
+     */
+    public Optional<E> decode(Event event) {
+        return decode(event, event.hasOrigin() ? event.streamId().value() : 0);
+    }
+
+    Optional<E> decode(Event event, long stream) {
+        String name = event.type().orElse("");
+        Decoder<E> decoder = decoders.get(name);
+        if (decoder == null) {
+            if (ignoreUnknown || isTombstone(name)) {
+                return Optional.empty();
+            }
+            String problem = "the type is unknown; register it with the codec, or ignore it";
+            throw new EventDecodeException(Reason.UNKNOWN_TYPE, event, stream, problem);
+        }
+        byte[] data = event.data();
+        try {
+            return decoder.decode(data);
+        } catch (Exception e) {
+            throw new EventDecodeException(
+                    Reason.INVALID_DATA, event, stream, Mismatch.describe(e));
+        }
+    }
+}

@@ -1,0 +1,159 @@
+package com.kimberlite;
+
+import static com.kimberlite.EventCodecTest.JSON;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import com.kimberlite.EventCodecTest.Deposited;
+
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
+
+import java.util.Collections;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Phaser;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Stream;
+
+/** Commands on a whole stream and on a subject. The state is mutable, so a missing copy shows. */
+@ParameterizedClass
+@ValueSource(booleans = {false, true})
+class AggregateTest {
+    private final KimberliteClient client = KimberliteClient.connect("memory:?allow_removal=true");
+    private final StreamId stream = client.createStream("accounts", DataClass.NON_PHI);
+    private final AtomicInteger evolved = new AtomicInteger();
+    private final AtomicInteger attempts = new AtomicInteger();
+    private final AggregateId other = AggregateId.ofSubject(stream, "account/8");
+    private final AggregateId id;
+    private Aggregate<long[], Record> account =
+            new Aggregate<>(EventCodecTest.JACKSON, () -> new long[1], this::evolve)
+                    .withCopy(long[]::clone);
+
+    AggregateTest(boolean bySubject) {
+        id = bySubject ? AggregateId.ofSubject(stream, "account/7") : AggregateId.ofStream(stream);
+    }
+
+    @AfterEach
+    void close() {
+        client.close();
+    }
+
+    private long[] evolve(long[] balance, Record event) {
+        evolved.incrementAndGet();
+        balance[0] += ((Deposited) event).amount();
+        return balance;
+    }
+
+    private Snapshot<long[]> deposit(int count) {
+        return account.execute(client, id, state -> Collections.nCopies(count, new Deposited(1)));
+    }
+
+    private void expectBalance(Snapshot<long[]> saved, long balance, int events) {
+        evolved.set(0);
+        assertEquals(balance, account.load(client, id, saved).state()[0]);
+        assertEquals(events, evolved.get());
+    }
+
+    /** A load reads every page. From a saved snapshot, it applies only new events, to a copy. */
+    @Test
+    void pagesAndResumes() throws Exception {
+        deposit(0);
+        String json = JSON.writeValueAsString(deposit(2100));
+        Snapshot<long[]> saved = JSON.readValue(json, new TypeReference<>() {});
+        account.execute(client, id, saved, state -> List.of(new Deposited(2)));
+        expectBalance(saved, 2102, 1);
+        expectBalance(null, 2102, 2101);
+    }
+
+    private static List<Deposited> withdraw(long balance, Phaser loaded) {
+        if (balance == 5) {
+            loaded.arriveAndAwaitAdvance();
+        }
+        return balance == 0 ? List.of() : List.of(new Deposited(-1));
+    }
+
+    /** Concurrent withdrawals never overdraw the account. */
+    @Test
+    void serializesCommands() {
+        deposit(5);
+        Phaser loaded = new Phaser(8);
+        Runnable command = () -> account.execute(client, id, state -> withdraw(state[0], loaded));
+        Stream.generate(() -> CompletableFuture.runAsync(command, task -> new Thread(task).start()))
+                .limit(8)
+                .toList()
+                .forEach(CompletableFuture::join);
+        expectBalance(null, 0, 10);
+    }
+
+    private void interfere(AggregateId target, Runnable during) {
+        attempts.set(0);
+        account.execute(
+                client,
+                target,
+                state -> {
+                    attempts.incrementAndGet();
+                    during.run();
+                    return List.of(new Deposited(1));
+                });
+    }
+
+    /** Only the append's conflicts are retried, and other subjects cause none. */
+    @Test
+    void boundsItsRetries() {
+        assertThrows(OffsetMismatchException.class, () -> interfere(id, () -> deposit(1)));
+        assertEquals(100, attempts.get());
+        interfere(other, () -> deposit(1));
+        assertEquals(1, attempts.get());
+        assertThrows(ClosedException.class, () -> interfere(id, client::close));
+        assertEquals(1, attempts.get());
+    }
+
+    /** An erasure fails a load unless it is skipped, and a snapshot does not hide it. */
+    @Test
+    void noticesErasures() {
+        Snapshot<long[]> saved = deposit(3);
+        client.eraseOffsets("request", stream, List.of(1L));
+        assertThrows(RemovedException.class, () -> deposit(1));
+        assertThrows(RemovedException.class, () -> account.load(client, id, saved));
+        account = account.withSkipRemoved(true);
+        expectBalance(saved, 2, 2);
+        expectBalance(deposit(1), 3, 0);
+    }
+
+    /** A snapshot of another history, as after a restore, is discarded. */
+    @Test
+    void noticesAnotherHistory() {
+        try (KimberliteClient lost = KimberliteClient.connect("memory:")) {
+            lost.createStream("accounts", DataClass.NON_PHI);
+            var saved = account.execute(lost, id, s -> Collections.nCopies(3, new Deposited(9)));
+            expectBalance(saved, 0, 0);
+            deposit(4);
+            expectBalance(saved, 4, 4);
+            expectBalance(account.load(client, id), 4, 0);
+        }
+    }
+
+    /** Invalid arguments append nothing, and an undecodable event is reported with its stream. */
+    @Test
+    void rejectsMistakes() {
+        Snapshot<long[]> saved = deposit(1);
+        List<Executable> mistakes =
+                List.of(
+                        () -> AggregateId.ofSubject(stream, ""),
+                        () -> account.withMaxAttempts(0),
+                        () -> account.load(client, other, saved),
+                        () -> account.withCopy(null).load(client, id, saved),
+                        () -> account.execute(client, id, s -> List.of(new Deposited(1), stream)));
+        mistakes.forEach(mistake -> assertThrows(InvalidArgumentException.class, mistake));
+        client.append(stream, NewEvent.of("").withSubject("account/7"));
+        EventDecodeException failure = assertThrows(EventDecodeException.class, () -> deposit(1));
+        assertEquals(stream, failure.streamId().orElseThrow());
+        assertEquals(1, failure.offset());
+    }
+}
