@@ -20,12 +20,13 @@ namespace Kimberlite.Client
 
         internal string Detail { get; private set; } = "";
 
-        internal static Failure Of(uint code, bool retryable, string detail) =>
+        internal static Failure Of(uint code, bool retryable, string detail, long stream = 0) =>
             new Failure
             {
                 Code = code,
                 Flags = retryable ? Abi.DetailRetryable : 0,
                 Detail = detail,
+                StreamId = (ulong)stream,
             };
 
         /// <summary>Returns the exception for an error detail of the library, and frees the

@@ -42,7 +42,8 @@ namespace Kimberlite.Client
         public long Value => (long)failure.Value;
 
         /// <summary>The stream of an <see cref="OffsetMismatchException"/> or
-        /// <see cref="EventIdConflictException"/>; otherwise null.</summary>
+        /// <see cref="EventIdConflictException"/>, and of an <see cref="EventDecodeException"/> if
+        /// it is known; otherwise null.</summary>
         public StreamId? StreamId =>
             failure.StreamId == 0 ? null : new StreamId((long)failure.StreamId);
 

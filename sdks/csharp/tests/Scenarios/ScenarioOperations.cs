@@ -66,7 +66,7 @@ namespace Kimberlite.Client.Tests.Scenarios
 
         private static T Named<T>(Dictionary<string, T> all, string name, string what)
             where T : notnull =>
-            all.TryGetValue(name, out T one)
+            all.TryGetValue(name, out T? one)
                 ? one
                 : throw new ScenarioException($"there is no {what} {name}");
 

@@ -1,0 +1,154 @@
+using System;
+using System.Linq;
+using System.Text.Json;
+using System.Threading;
+using System.Threading.Tasks;
+using static Kimberlite.Client.Tests.EventCodecTests;
+
+namespace Kimberlite.Client.Tests
+{
+    /// <summary>Commands on a whole stream and on a subject. The state is mutable, so that a
+    /// missing copy shows.</summary>
+    public sealed class AggregateTests
+    {
+        private KimberliteClient client = null!;
+        private AggregateId id;
+        private bool skipRemoved;
+        private int evolved;
+
+        private Aggregate<long[], object> Account =>
+            new(Reflected, () => new long[1], Evolve, s => s.ToArray(), skipRemoved: skipRemoved);
+
+        private AggregateId Other => AggregateId.OfSubject(id.Stream, "account/8");
+
+        private long[] Evolve(long[] balance, object value)
+        {
+            evolved++;
+            balance[0] += ((Deposited)value).Amount;
+            return balance;
+        }
+
+        private async Task ForBothAsync(Func<Task> test)
+        {
+            await using (client = await KimberliteClient.ConnectAsync("memory:?allow_removal=true"))
+            {
+                id = AggregateId.OfStream(await client.CreateStreamAsync("a", DataClass.NonPhi));
+                await test();
+                StreamId shared = await client.CreateStreamAsync("b", DataClass.NonPhi);
+                (id, skipRemoved) = (AggregateId.OfSubject(shared, "account/7"), false);
+                await test();
+            }
+        }
+
+        private Task<Snapshot<long[]>> DepositAsync(int count) =>
+            Account.ExecuteAsync(client, id, _ => Enumerable.Repeat(new Deposited(1), count));
+
+        private async Task ExpectAsync(Snapshot<long[]>? saved, long balance, int events)
+        {
+            evolved = 0;
+            Check.Equal(balance, (await Account.LoadAsync(client, id, saved)).State[0]);
+            Check.Equal(events, evolved);
+        }
+
+        /// <summary>A load reads every page. From a saved snapshot, it applies only the new events,
+        /// to a copy.</summary>
+        [Test]
+        public Task PagesAndResumes() => ForBothAsync(async () =>
+        {
+            string json = JsonSerializer.Serialize(await DepositAsync(2100));
+            var saved = JsonSerializer.Deserialize<Snapshot<long[]>>(json);
+            await Account.ExecuteAsync(client, id, _ => new[] { new Deposited(2) }, saved);
+            await ExpectAsync(saved, 2102, 1);
+            await ExpectAsync(null, 2102, 2101);
+        });
+
+        /// <summary>Concurrent withdrawals never overdraw the account.</summary>
+        [Test]
+        public Task SerializesCommands() => ForBothAsync(async () =>
+        {
+            await DepositAsync(5);
+            await Task.WhenAll(Enumerable.Range(0, 16).Select(_ => Task.Run(() =>
+                Account.ExecuteAsync(
+                    client, id, s => Enumerable.Repeat(new Deposited(-1), s[0] > 0 ? 1 : 0)))));
+            await ExpectAsync(null, 0, 10);
+        });
+
+        /// <summary>Only conflicts are retried, and other subjects cause none.</summary>
+        [Test]
+        public Task BoundsItsRetries() => ForBothAsync(async () =>
+        {
+            using var source = new CancellationTokenSource();
+            int attempts = 0;
+            Task RunAsync(AggregateId target, Action during) => Account.ExecuteAsync(
+                client,
+                target,
+                _ =>
+                {
+                    attempts++;
+                    during();
+                    return new[] { new Deposited(1) };
+                },
+                cancellationToken: source.Token);
+            void Compete() => DepositAsync(1).Wait();
+            await Check.ThrowsAsync<OffsetMismatchException>(() => RunAsync(id, Compete));
+            Check.Equal(100, attempts);
+            await RunAsync(Other, Compete);
+            await Check.ThrowsAsync<OperationCanceledException>(() => RunAsync(id, source.Cancel));
+            Check.Equal(102, attempts);
+        });
+
+        /// <summary>An erasure fails a load unless it is skipped, also from a snapshot.</summary>
+        [Test]
+        public Task NoticesErasures() => ForBothAsync(async () =>
+        {
+            Snapshot<long[]> saved = await DepositAsync(3);
+            string nested = "{\"text\":\"\\\"}\",\"inner\":{\"subjectsequence\":0}}";
+            await client.AppendAsync(
+                id.Stream, new NewEvent("", "viewed", id.Subject).WithMetadata(nested));
+            await client.EraseOffsetsAsync($"request-{id.Stream}", id.Stream, new[] { 1L });
+            await Check.ThrowsAsync<RemovedException>(() => DepositAsync(1));
+            await Check.ThrowsAsync<RemovedException>(() => Account.LoadAsync(client, id, saved));
+            skipRemoved = true;
+            await ExpectAsync(saved, 2, 2);
+            await ExpectAsync(await DepositAsync(1), 3, 0);
+        });
+
+        /// <summary>A snapshot of another history, as after a restore, is discarded.</summary>
+        [Test]
+        public Task NoticesAnotherHistory() => ForBothAsync(async () =>
+        {
+            Snapshot<long[]> saved = await DepositAsync(3);
+            saved.Stream = await client.CreateStreamAsync($"new-{id.Stream}", DataClass.NonPhi);
+            id = id.Subject == null
+                ? AggregateId.OfStream(saved.Stream)
+                : AggregateId.OfSubject(saved.Stream, id.Subject);
+            await ExpectAsync(saved, 0, 0);
+            await DepositAsync(4);
+            await ExpectAsync(saved, 4, 4);
+            await ExpectAsync(await Account.LoadAsync(client, id), 4, 0);
+        });
+
+        /// <summary>Invalid arguments append nothing, and an undecodable event is reported with its
+        /// stream.</summary>
+        [Test]
+        public Task RejectsMistakes() => ForBothAsync(async () =>
+        {
+            Snapshot<long[]> saved = await DepositAsync(1);
+            var withoutCopy = new Aggregate<long[], object>(Reflected, () => new long[1], Evolve);
+            foreach (Func<Task> mistake in new Func<Task>[]
+            {
+                () => Account.LoadAsync(client, AggregateId.OfSubject(id.Stream, "")),
+                () => Account.LoadAsync(client, Other, saved),
+                () => withoutCopy.LoadAsync(client, id, saved),
+                () => Account.ExecuteAsync(client, id, _ => null!),
+                () => Account.ExecuteAsync(client, id, _ => new object[] { new Deposited(1), 1 }),
+            })
+            {
+                await Check.ThrowsAsync<InvalidArgumentException>(mistake);
+            }
+            await client.AppendAsync(id.Stream, new NewEvent("", subject: id.Subject));
+            var error = await Check.ThrowsAsync<EventDecodeException>(() => DepositAsync(1));
+            Check.Equal((id.Stream, 1L), (error.StreamId!.Value, error.Offset));
+        });
+    }
+}
