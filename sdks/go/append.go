@@ -38,7 +38,7 @@ type AppendKey struct {
 func (c *Client) Append(
 	ctx context.Context, stream StreamID, events [][]byte, options ...AppendOption,
 ) (Offset, error) {
-	result, err := c.append(ctx, stream, packData(events), options)
+	result, err := c.append(ctx, byID(stream), packData(events), options)
 	return result.FirstOffset, err
 }
 
@@ -51,7 +51,7 @@ func (c *Client) AppendEvents(
 	if err != nil {
 		return AppendResult{}, err
 	}
-	return c.append(ctx, stream, packed, options)
+	return c.append(ctx, byID(stream), packed, options)
 }
 
 // OpenProducer opens a producer for the option [Key]. The caller numbers the producer's
@@ -69,7 +69,7 @@ func (c *Client) OpenProducer(ctx context.Context) (uint64, error) {
 
 // append appends a batch, which the caller must not use afterwards.
 func (c *Client) append(
-	ctx context.Context, stream StreamID, events *batch, options []AppendOption,
+	ctx context.Context, stream streamArgument, events *batch, options []AppendOption,
 ) (AppendResult, error) {
 	settings, err := combine(options)
 	if err != nil {
@@ -77,7 +77,7 @@ func (c *Client) append(
 		return AppendResult{}, err
 	}
 	call, err := c.beginTraced(ctx,
-		TracedCall{Operation: "append", Stream: stream, Events: events.count})
+		TracedCall{Operation: "append", Stream: stream.id, Events: events.count})
 	if err != nil {
 		events.release()
 		return AppendResult{}, err
@@ -91,10 +91,11 @@ func (c *Client) append(
 	appending.RLock()
 	defer appending.RUnlock()
 	var pinner runtime.Pinner
-	code := native.SubmitStreamAppend(c.handle, call.Queue(), uint64(stream),
+	pinned := settings.pinned(&pinner, events.attributes)
+	pinned.StreamName, pinned.StreamNameLen = stream.pinnedName(&pinner)
+	code := native.SubmitStreamAppend(c.handle, call.Queue(), uint64(stream.id),
 		unsafe.SliceData(events.data), uintptr(len(events.data)), unsafe.SliceData(events.lengths),
-		uintptr(events.count), settings.pinned(&pinner, events.attributes),
-		&call.Options, call.Tag, &call.Operation, &call.Detail)
+		uintptr(events.count), pinned, &call.Options, call.Tag, &call.Operation, &call.Detail)
 	pinner.Unpin()
 	count := events.count
 	// The batch is released before the wait, so that pending appends hold no copy of their events.

@@ -12,14 +12,14 @@ import (
 func (c *Client) AppendResult(
 	ctx context.Context, stream StreamID, events [][]byte, options ...AppendOption,
 ) (AppendResult, error) {
-	return c.append(ctx, stream, packData(events), options)
+	return c.append(ctx, byID(stream), packData(events), options)
 }
 
 // AppendWithKey is superseded by the option [Key].
 func (c *Client) AppendWithKey(
 	ctx context.Context, key AppendKey, stream StreamID, events [][]byte, options ...AppendOption,
 ) (AppendResult, error) {
-	return c.append(ctx, stream, packData(events), append([]AppendOption{Key(key)}, options...))
+	return c.append(ctx, byID(stream), packData(events), append([]AppendOption{Key(key)}, options...))
 }
 
 // AppendEventsWithKey is superseded by the option [Key].

@@ -65,12 +65,14 @@ type ReadParams struct {
 
 // readRequest is a snapshot of [ReadParams], which later changes to their pointers do not affect.
 type readRequest struct {
+	stream     streamArgument
 	options    native.ReadOptions
 	filter     *packedFilter
 	hasOrigins bool
 }
 
-func (p *ReadParams) request(defaultEvents int) (r readRequest, err error) {
+func (p *ReadParams) request(stream streamArgument, defaultEvents int) (r readRequest, err error) {
+	r.stream = stream
 	r.options = native.ReadOptions{
 		Size:       uint32(unsafe.Sizeof(r.options)),
 		FromOffset: uint64(p.FromOffset),
@@ -87,6 +89,7 @@ func (p *ReadParams) request(defaultEvents int) (r readRequest, err error) {
 func (r *readRequest) pinned(pinner *runtime.Pinner) *native.ReadOptions {
 	options := r.options
 	options.Filter = r.filter.pinned(pinner)
+	options.StreamName, options.StreamNameLen = r.stream.pinnedName(pinner)
 	return &options
 }
 
@@ -108,19 +111,23 @@ func (o ReadOptions) params(filter *Filter) ReadParams {
 // ReadWith reads one page, like [Client.Read]. The page is empty only if no matching event remains.
 // Continue at its [Page.ResumeOffset].
 func (c *Client) ReadWith(ctx context.Context, stream StreamID, params ReadParams) (Page, error) {
-	request, err := params.request(native.ReadEvents)
+	return c.read(ctx, byID(stream), params)
+}
+
+func (c *Client) read(ctx context.Context, stream streamArgument, params ReadParams) (Page, error) {
+	request, err := params.request(stream, native.ReadEvents)
 	if err != nil {
 		return Page{}, err
 	}
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "read", Stream: stream})
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "read", Stream: stream.id})
 	if err != nil {
 		return Page{}, err
 	}
 	defer call.Release()
 	reflects(&call.Options, params.MinPosition, params.Stale)
 	var pinner runtime.Pinner
-	code := native.SubmitStreamRead(c.handle, call.Queue(), uint64(stream), request.pinned(&pinner),
-		&call.Options, call.Tag, &call.Operation, &call.Detail)
+	code := native.SubmitStreamRead(c.handle, call.Queue(), uint64(stream.id),
+		request.pinned(&pinner), &call.Options, call.Tag, &call.Operation, &call.Detail)
 	pinner.Unpin()
 	if err := c.finish(ctx, call, code); err != nil {
 		return Page{}, err
@@ -155,7 +162,10 @@ const decodedEvents = 128
 func (c *Client) EventsWith(
 	ctx context.Context, stream StreamID, params ReadParams,
 ) iter.Seq2[Event, error] {
-	pages := c.PagesWith(ctx, stream, params)
+	return eventsOf(ctx, c.PagesWith(ctx, stream, params))
+}
+
+func eventsOf(ctx context.Context, pages iter.Seq2[Page, error]) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for page, err := range pages {
 			if err != nil {
@@ -192,21 +202,27 @@ func yieldEvents(ctx context.Context, page *Page, yield func(Event, error) bool)
 func (c *Client) PagesWith(
 	ctx context.Context, stream StreamID, params ReadParams,
 ) iter.Seq2[Page, error] {
-	request, err := params.request(native.PageEvents)
+	return c.pages(ctx, byID(stream), params)
+}
+
+func (c *Client) pages(
+	ctx context.Context, stream streamArgument, params ReadParams,
+) iter.Seq2[Page, error] {
+	request, err := params.request(stream, native.PageEvents)
 	if err != nil {
 		return func(yield func(Page, error) bool) { yield(Page{}, err) }
 	}
 	var within native.CallOptions
 	reflects(&within, params.MinPosition, params.Stale)
 	return func(yield func(Page, error) bool) {
-		reader, err := c.newReader(ctx, stream, &request, within)
+		reader, err := c.newReader(ctx, stream.id, &request, within)
 		if err != nil {
 			yield(Page{}, err)
 			return
 		}
 		defer native.ReaderClose(reader, nil)
 		for {
-			page, err := c.nextPage(ctx, stream, reader)
+			page, err := c.nextPage(ctx, stream.id, reader)
 			if err != nil {
 				yield(Page{}, err)
 				return

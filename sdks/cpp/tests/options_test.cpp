@@ -37,6 +37,27 @@ TEST_F(OptionsTest, AdministrativeCallsRunOnBothClients) {
   EXPECT_THROW(client.set_policy(policy), kimberlite::InvalidArgumentError);
 }
 
+// Both clients read and append by name, with the same options as by id.
+TEST_F(OptionsTest, NamesSelectStreams) {
+  kimberlite::WriteOptions first;
+  first.expected_offset = 0;
+  client.append_named("S", {"a"}, first);
+  EXPECT_THROW(client.append_named("s", {"a"}, first), kimberlite::OffsetMismatchError);
+  EXPECT_EQ(async.append_named("s", {"b", "c"}).get().first_offset, 1U);
+  EXPECT_EQ(client.read(stream).size(), 3U);
+  kimberlite::PageOptions two;
+  two.max_events = 2;
+  EXPECT_EQ(client.read_named("s", two).size(), 2U);
+  EXPECT_EQ(async.read_named("s").get().size(), 3U);
+  std::string all;
+  for (const auto event : client.events_named(std::string("s"), two)) {
+    all += std::to_string(event.offset);
+  }
+  EXPECT_EQ(all, "012");
+  EXPECT_THROW(client.read_named({}), kimberlite::InvalidArgumentError);
+  EXPECT_THROW(async.append_named("missing", {"a"}).get(), kimberlite::StreamNotFoundError);
+}
+
 // Released initializers are still constant expressions, and braced lists keep their meaning.
 TEST_F(OptionsTest, ReleasedInitializersCompile) {
   constexpr kimberlite::AppendOptions empty{0, 1min};

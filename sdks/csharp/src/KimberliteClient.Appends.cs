@@ -30,14 +30,21 @@ namespace Kimberlite.Client
         /// <param name="options">The options; null for the defaults.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The first event's offset, the position and the time.</returns>
-        public unsafe Task<AppendResult> AppendWithAsync(
+        public Task<AppendResult> AppendWithAsync(
             StreamId stream,
             Events events,
             AppendOptions? options,
-            CancellationToken cancellationToken = default)
+            CancellationToken cancellationToken = default) =>
+            Append(stream, events, options, cancellationToken);
+
+        private unsafe Task<AppendResult> Append(
+            StreamArgument stream,
+            Events events,
+            AppendOptions? options,
+            CancellationToken cancellationToken)
         {
             int appended = 0;
-            ICallSpan? span = connection.Trace("append", stream);
+            ICallSpan? span = connection.Trace("append", stream.Id);
             return Ask(
                 span,
                 (client, queue, call, tag, operation, detail) =>
@@ -49,11 +56,13 @@ namespace Kimberlite.Client
                     return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
                     {
                         lent->Flags |= buffer?.AppendFlag ?? 0;
-                        fixed (byte* data = packed.Data.Span)
+                        fixed (byte* data = packed.Data.Span, name = stream.Name(out var size))
                         fixed (uint* lengths = packed.Lengths)
                         {
+                            lent->StreamName = name;
+                            lent->StreamNameLen = size;
                             return Native.kmb_submit_stream_append(
-                                client, queue, (ulong)stream.Value,
+                                client, queue, stream.Number,
                                 data, (UIntPtr)packed.Data.Length, lengths, (UIntPtr)packed.Count,
                                 lent, call, tag, operation, detail);
                         }

@@ -31,15 +31,20 @@ namespace Kimberlite.Client
         /// <param name="options">The options; null for the defaults.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The events; empty only if no matching event remains.</returns>
-        public unsafe Task<Page> ReadWithAsync(
+        public Task<Page> ReadWithAsync(
             StreamId stream, ReadOptions? options, CancellationToken cancellationToken = default) =>
+            Read(stream, options, cancellationToken);
+
+        private unsafe Task<Page> Read(
+            StreamArgument stream, ReadOptions? options, CancellationToken cancellationToken) =>
             Ask(
-                connection.Trace("read", stream),
+                connection.Trace("read", stream.Id),
                 (client, queue, call, tag, operation, detail) =>
                     (options ?? new ReadOptions()).Lend(
+                        stream,
                         Abi.ReadEvents,
                         lent => Native.kmb_submit_stream_read(
-                            client, queue, (ulong)stream.Value, lent,
+                            client, queue, stream.Number, lent,
                             call, tag, operation, detail)),
                 completion => Page.Copy((KmbPage*)completion->Result),
                 cancellationToken);
@@ -133,25 +138,25 @@ namespace Kimberlite.Client
                 FromOffset = from, MaxEvents = maxEvents, MaxBytes = maxBytes, Filter = filter,
             };
 
-        private unsafe PageSource OpenPages(StreamId stream, ReadOptions read)
+        private unsafe PageSource OpenPages(StreamArgument stream, ReadOptions read)
         {
             IntPtr opened = default;
-            read.Lend(Abi.PageEvents, lent =>
+            read.Lend(stream, Abi.PageEvents, lent =>
             {
                 KmbCallOptions call = callOptions;
                 IntPtr reader;
                 KmbDetail* detail = null;
                 uint error = Native.kmb_reader_open(
-                    connection.Value, (ulong)stream.Value, lent, &call, &reader, &detail);
+                    connection.Value, stream.Number, lent, &call, &reader, &detail);
                 Failure.Check(error, detail);
                 opened = reader;
                 return error;
             });
-            return new PageSource(connection, stream, opened);
+            return new PageSource(connection, stream.Id, opened);
         }
 
         private async IAsyncEnumerable<Page> PagesAsync(
-            StreamId stream,
+            StreamArgument stream,
             ReadOptions options,
             [EnumeratorCancellation] CancellationToken cancellationToken)
         {

@@ -9,10 +9,10 @@ namespace Kimberlite.Client
     {
         /// <summary>Keeps the connection open as long as this object is in use.</summary>
         private readonly Connection connection;
-        private readonly StreamId stream;
+        private readonly StreamId? stream;
         private readonly Handle handle;
 
-        internal PageSource(Connection connection, StreamId stream, IntPtr reader)
+        internal PageSource(Connection connection, StreamId? stream, IntPtr reader)
         {
             this.connection = connection;
             this.stream = stream;

@@ -28,7 +28,7 @@ namespace Kimberlite.Client
 
         /// <summary>Calls a function of the library with options that are valid until it
         /// returns.</summary>
-        internal unsafe uint Lend(ulong defaultEvents, Borrower borrower) =>
+        internal unsafe uint Lend(StreamArgument stream, ulong defaultEvents, Borrower borrower) =>
             EventFilter.Lend(Filter, filter =>
             {
                 var options = new KmbReadOptions
@@ -40,7 +40,11 @@ namespace Kimberlite.Client
                     Filter = filter,
                 };
                 Pack(ref options);
-                return borrower(&options);
+                fixed (byte* name = stream.Name(out options.StreamNameLen))
+                {
+                    options.StreamName = name;
+                    return borrower(&options);
+                }
             });
     }
 }

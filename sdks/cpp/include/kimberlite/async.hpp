@@ -148,12 +148,13 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   template <typename = void>
   Call<AppendResult> append(StreamId stream, const Batch &events,
                             const WriteOptions &options = {}) {
-    const auto decode = [count = events.size()](KmbCompletion &completion) {
-      return AppendResult{completion.values[0], count, internal::time_of(completion.values[2]),
-                          completion.values[1]};
-    };
-    return started(internal::pass_append<Call<AppendResult>>(
-        stream, events, options, sender<AppendResult>(kmb_submit_stream_append, decode)));
+    return append_to(internal::StreamArgument(stream), events, options);
+  }
+
+  /// `append` by stream name. The client caches the name's id.
+  Call<AppendResult> append_named(std::string_view name, const Batch &events,
+                                  const WriteOptions &options = {}) {
+    return append_to(internal::StreamArgument(name), events, options);
   }
 
   /// Appends to several streams, all or nothing; see `Client::transact`.
@@ -171,11 +172,12 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   /// Reads one page; see `Client::read`.
   template <typename = void>
   Call<Page> read(StreamId stream, const PageOptions &options = {}) {
-    const auto decode = [](KmbCompletion &completion) {
-      return Page(internal::taken<KmbPage>(completion));
-    };
-    return started(internal::pass_read<Call<Page>>(stream, options, KMB_READ_EVENTS,
-                                                   sender<Page>(kmb_submit_stream_read, decode)));
+    return read_from(internal::StreamArgument(stream), options);
+  }
+
+  /// `read` by stream name. The client caches the name's id.
+  Call<Page> read_named(std::string_view name, const PageOptions &options = {}) {
+    return read_from(internal::StreamArgument(name), options);
   }
 
   /// Opens a producer for `WriteOptions::key`; see `Client::open_producer`.
@@ -434,6 +436,24 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   template <typename T>
   static Call<T> started(Result<Call<T>> call) {
     return call ? *std::move(call) : refused<T>(call.error());
+  }
+
+  Call<AppendResult> append_to(internal::StreamArgument stream, const Batch &events,
+                               const WriteOptions &options) {
+    const auto decode = [count = events.size()](KmbCompletion &completion) {
+      return AppendResult{completion.values[0], count, internal::time_of(completion.values[2]),
+                          completion.values[1]};
+    };
+    return started(internal::pass_append<Call<AppendResult>>(
+        stream, events, options, sender<AppendResult>(kmb_submit_stream_append, decode)));
+  }
+
+  Call<Page> read_from(internal::StreamArgument stream, const PageOptions &options) {
+    const auto decode = [](KmbCompletion &completion) {
+      return Page(internal::taken<KmbPage>(completion));
+    };
+    return started(internal::pass_read<Call<Page>>(stream, options, KMB_READ_EVENTS,
+                                                   sender<Page>(kmb_submit_stream_read, decode)));
   }
 
   template <typename Submit>

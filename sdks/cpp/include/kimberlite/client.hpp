@@ -215,12 +215,13 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   template <typename = void>
   Returned<AppendResult> append(StreamId stream, const Batch &events,
                                 const WriteOptions &options = {}) {
-    const auto decode = [](const KmbAppended &done) {
-      return AppendResult{done.first_offset, done.count, internal::time_of(done.timestamp_ns),
-                          done.position};
-    };
-    return Failures::give(internal::pass_append<AppendResult>(
-        stream, events, options, sender<KmbAppended>(kmb_stream_append, decode)));
+    return append_to(internal::StreamArgument(stream), events, options);
+  }
+
+  /// `append` by stream name. The client caches the name's id.
+  Returned<AppendResult> append_named(std::string_view name, const Batch &events,
+                                      const WriteOptions &options = {}) {
+    return append_to(internal::StreamArgument(name), events, options);
   }
 
   /// Appends to several streams, all or nothing, if every expected offset and condition holds.
@@ -248,18 +249,24 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   /// `resume_offset()`.
   template <typename = void>
   Returned<Page> read(StreamId stream, const PageOptions &options = {}) {
-    return Failures::give(internal::pass_read<Page>(
-        stream, options, KMB_READ_EVENTS,
-        sender<KmbPage *>(kmb_stream_read, [](KmbPage *page) { return Page(page); })));
+    return read_from(internal::StreamArgument(stream), options);
+  }
+
+  /// `read` by stream name. The client caches the name's id.
+  Returned<Page> read_named(std::string_view name, const PageOptions &options = {}) {
+    return read_from(internal::StreamArgument(name), options);
   }
 
   /// Returns the events up to the end of the stream, which are read page by page:
   /// `for (const auto event : client.events(visits))`.
   template <typename = void>
   Returned<Events> events(StreamId stream, const PageOptions &options = {}) {
-    const auto decode = [this](KmbReader *raw) { return Events(raw, closed_flag()); };
-    return Failures::give(internal::pass_read<Events>(
-        stream, options, KMB_PAGE_EVENTS, sender<KmbReader *>(kmb_reader_open, decode)));
+    return events_of(internal::StreamArgument(stream), options);
+  }
+
+  /// `events` by stream name. The client caches the name's id.
+  Returned<Events> events_named(std::string_view name, const PageOptions &options = {}) {
+    return events_of(internal::StreamArgument(name), options);
   }
 
   /// Delivers a stream's existing events, then each new event as it is committed:
@@ -453,6 +460,28 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
     const KmbError error =
         kmb_invoke(get(), number, arguments.data(), arguments.size(), &call, &record, &detail);
     return finish(error, detail, [&] { return internal::take_record(record, decode); });
+  }
+
+  Returned<AppendResult> append_to(internal::StreamArgument stream, const Batch &events,
+                                   const WriteOptions &options) {
+    const auto decode = [](const KmbAppended &done) {
+      return AppendResult{done.first_offset, done.count, internal::time_of(done.timestamp_ns),
+                          done.position};
+    };
+    return Failures::give(internal::pass_append<AppendResult>(
+        stream, events, options, sender<KmbAppended>(kmb_stream_append, decode)));
+  }
+
+  Returned<Page> read_from(internal::StreamArgument stream, const PageOptions &options) {
+    return Failures::give(internal::pass_read<Page>(
+        stream, options, KMB_READ_EVENTS,
+        sender<KmbPage *>(kmb_stream_read, [](KmbPage *page) { return Page(page); })));
+  }
+
+  Returned<Events> events_of(internal::StreamArgument stream, const PageOptions &options) {
+    const auto decode = [this](KmbReader *raw) { return Events(raw, closed_flag()); };
+    return Failures::give(internal::pass_read<Events>(
+        stream, options, KMB_PAGE_EVENTS, sender<KmbReader *>(kmb_reader_open, decode)));
   }
 
   template <typename Verify>

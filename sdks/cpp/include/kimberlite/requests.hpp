@@ -22,6 +22,16 @@ namespace internal {
 // Each `pass_` function packs a request, and calls `send` with the arguments that the blocking and
 // the submitting function of the library have in common. `send` returns a Result.
 
+/// The stream of a read or an append: an id, or 0 and a name.
+struct StreamArgument {
+  explicit StreamArgument(StreamId stream) noexcept : id(stream.value) {}
+  // An empty view may be null, which the library would read as no name.
+  explicit StreamArgument(std::string_view stream) noexcept : name(stream.empty() ? "" : stream) {}
+
+  std::uint64_t id = 0;
+  std::string_view name;
+};
+
 inline KmbPlace raw_place(const Place &place) noexcept {
   return {place.position, place.stream_id.value, place.offset};
 }
@@ -49,16 +59,18 @@ inline KmbAppendOptions raw_write(const WriteOptions &options, const PackedBatch
 }
 
 template <typename T, typename Send>
-Result<T> pass_append(StreamId stream, const Batch &events, const WriteOptions &options,
+Result<T> pass_append(StreamArgument stream, const Batch &events, const WriteOptions &options,
                       Send send) {
   const Result<PackedBatch> packed = PackedBatch::of(events);
   if (!packed) {
     return packed.error();
   }
   std::vector<KmbSubjectCondition> conditions;
-  const KmbAppendOptions raw = raw_write(options, *packed, conditions);
+  KmbAppendOptions raw = raw_write(options, *packed, conditions);
+  raw.stream_name = stream.name.data();
+  raw.stream_name_len = stream.name.size();
   const KmbCallOptions call = call_options(options.timeout);
-  return send(stream.value, packed->data().data(), packed->data().size(), packed->lengths(),
+  return send(stream.id, packed->data().data(), packed->data().size(), packed->lengths(),
               events.size(), &raw, &call);
 }
 
@@ -79,19 +91,21 @@ Result<T> pass_transaction(const std::vector<StreamAppend> &appends,
 }
 
 template <typename T, typename Send>
-Result<T> pass_read(StreamId stream, const PageOptions &options, std::uint64_t default_events,
+Result<T> pass_read(StreamArgument stream, const PageOptions &options, std::uint64_t default_events,
                     Send send) {
   Result<PackedFilter> filter = PackedFilter::of(options.filter);
   if (!filter) {
     return filter.error();
   }
   KmbReadOptions raw = pack_read(options);
+  raw.stream_name = stream.name.data();
+  raw.stream_name_len = stream.name.size();
   raw.from_offset = options.from_offset;
   raw.max_events = options.max_events.value_or(default_events);
   raw.max_bytes = options.max_bytes;
   raw.filter = filter->raw();
   const KmbCallOptions call = call_options(options.timeout, options.min_position, options.stale);
-  return send(stream.value, &raw, &call);
+  return send(stream.id, &raw, &call);
 }
 
 template <typename T, typename Send>
