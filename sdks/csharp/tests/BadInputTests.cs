@@ -138,7 +138,7 @@ namespace Kimberlite.Client.Tests
                 (c, s) => c.FollowAsync(EventFilter.All.WithDataClasses((DataClass)32))),
             Bad<InvalidArgumentException>("FollowAsync", "position is -1",
                 (c, s) => c.FollowAsync(from: Place.Before(-1))),
-            Bad<InvalidArgumentException>("OpenReaderAsync", "within a position",
+            Bad<InvalidArgumentException>("OpenReaderAsync", "starts at a position",
                 (c, s) => c.OpenReaderAsync("r", from: new Place(1, s, 1))),
             Bad<InvalidArgumentException>("AppendWithAsync", "subjects[0] is null",
                 (c, s) => c.AppendWithAsync(
