@@ -143,9 +143,13 @@ fn seeds(first_seed: u64) -> std::ops::Range<u64> {
 }
 
 fn simulate_all(first_seed: u64, faults: Faults) {
-    let count = seeds(first_seed).count() as u64;
+    simulate_seeds(seeds(first_seed), faults);
+}
+
+fn simulate_seeds(seeds: std::ops::Range<u64>, faults: Faults) {
+    let count = seeds.end - seeds.start;
     let (mut acknowledged, mut opened) = (0, 0);
-    for seed in seeds(first_seed) {
+    for seed in seeds {
         let world = simulate(seed, faults);
         acknowledged += world.acknowledged;
         opened += world.database.producers_opened;
@@ -252,7 +256,9 @@ fn everything_at_once() {
         expects: 50,
         late: 5,
     };
-    simulate_all(3_000_000, faults);
+    // With all faults, the share of successful appends varies too much to judge from a few seeds.
+    let first = seeds(3_000_000).start;
+    simulate_seeds(first..first + u64::from(crate::rounds(30, 30)), faults);
 }
 
 /// Shows that without faults every call succeeds over one producer, in order.
