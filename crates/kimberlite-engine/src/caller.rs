@@ -144,8 +144,7 @@ impl Caller {
         self.knows_attributes
     }
 
-    /// Whether it has stated protocol version 4 or later.
-    pub fn speaks_version_4(&self) -> bool {
+    pub(crate) fn speaks_version_4(&self) -> bool {
         self.speaks_version_4
     }
 

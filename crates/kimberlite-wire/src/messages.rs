@@ -307,7 +307,7 @@ pub struct Place {
     pub position: u64,
     /// A stream within that position; 0 precedes all streams.
     pub stream_id: u64,
-    /// An offset of that stream. With stream id 0, it is 0 or a check value that reveals a rollback.
+    /// An offset of that stream.
     pub offset: u64,
 }
 

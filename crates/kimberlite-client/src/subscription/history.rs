@@ -33,12 +33,6 @@ impl SeenHistory {
         }
     }
 
-    /// The place as the application gets it, so that a later subscription can check it.
-    pub(super) fn with_check_value(&self, place: Place) -> Place {
-        let evidence = *lock(&self.0);
-        place.with_check_value(if evidence.place == place { evidence.timestamp_ns } else { 0 })
-    }
-
     /// Checks a response that has just begun at `from`. A check before the request would miss a
     /// rollback while the request waits for a connection.
     pub(super) async fn check_opened(

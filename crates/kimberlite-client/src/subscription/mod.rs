@@ -20,7 +20,7 @@ use self::feed::{BlockFeed, Feed, RunFeed};
 use self::lease::{LeaseGuard, Leases, PendingCommit};
 use self::options::SubscribeOptions;
 use self::receiver::SubscriptionReceiver;
-use self::shared::{Delivery, PageSource, SharedSubscription, Waiter};
+use self::shared::{Delivery, SharedSubscription, Waiter};
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::process;
@@ -56,7 +56,6 @@ impl Subscription {
             leases.add(&held.lease);
             (guard, from) = (Some(held), place);
         }
-        let from = from.without_check_value();
         let feed: Box<dyn Feed> = match is_plain {
             true => Box::new(BlockFeed::new(stream, from.offset, skip_expired)),
             false => Box::new(RunFeed::new(stream.0, from, filter, skip_expired)),
@@ -64,7 +63,7 @@ impl Subscription {
         let lease = guard.as_ref().map(|guard| Arc::downgrade(&guard.lease));
         let mut receiver = SubscriptionReceiver::new(Arc::clone(backend), feed, guard, *call);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
-        saved_start::check(backend, options, receiver.place(), (call, started_ms)).await?;
+        saved_start::check(backend, options, call, started_ms).await?;
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone(), lease));
         Ok(Subscription { stream, shared })
     }
@@ -81,8 +80,7 @@ impl Subscription {
     }
 
     /// The place after the last returned page, from which a later `follow` can continue. While a
-    /// call waits for a page, it moves past events that do not pass. Save all three numbers: with
-    /// stream id 0, the offset is a check value with which `follow` detects a rollback.
+    /// call waits for a page, it moves past events that do not pass.
     pub fn place(&self) -> Place {
         self.shared.progress().place
     }
@@ -101,7 +99,6 @@ impl Subscription {
         let Some(lease) = &self.shared.lease else {
             return Err(Error::invalid("only a named reader can commit; open one with reader"));
         };
-        let place = place.without_check_value();
         let commit = {
             let state = self.shared.progress();
             if place > state.place {

@@ -63,8 +63,7 @@ impl SubscribeOptions {
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {
-        let is_position = self.stream.is_none()
-            && self.from.without_check_value() == Place::before(self.from.position);
+        let is_position = self.stream.is_none() && self.from == Place::before(self.from.position);
         if self.name.is_some() && !is_position {
             return Err(Error::invalid(
                 "a named reader starts at a position, not at a place within it",

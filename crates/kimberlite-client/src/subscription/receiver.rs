@@ -243,7 +243,7 @@ impl SubscriptionReceiver {
 
 impl PageSource for SubscriptionReceiver {
     fn place(&self) -> Place {
-        self.history.with_check_value(self.place)
+        self.place
     }
 
     fn state(&self) -> SubscriptionState {

@@ -18,29 +18,23 @@ use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::wait::timeout::within;
 
-/// OFFSET_OUT_OF_RANGE if the application's evidence contradicts the database. `opened` is the
-/// subscription's first place, with the database's check value.
+/// OFFSET_OUT_OF_RANGE if `last_timestamp_ns` contradicts the database.
 pub(super) async fn check(
     backend: &Arc<Backend>,
     saved: SubscribeOptions,
-    opened: Place,
-    (call, started_ms): (&CallOptions, u64),
+    call: &CallOptions,
+    started_ms: u64,
 ) -> Result<(), Error> {
-    let (from, last_timestamp_ns) = (saved.from.without_check_value(), saved.last_timestamp_ns);
-    let has_check_values =
-        saved.from != from && opened != from && opened.without_check_value() == from;
-    let is_stale = has_check_values && opened != saved.from;
+    let (from, last_timestamp_ns) = (saved.from, saved.last_timestamp_ns);
     if last_timestamp_ns == 0 {
-        let what = "the place's check value does not match the log";
-        return if is_stale { Err(rolled_back(what, from.position)) } else { Ok(()) };
+        return Ok(());
     }
     let stream_id = saved.stream.map_or(0, |stream| stream.0);
     let place = Place { stream_id, ..Place::default() };
     let request = CheckHistoryRequest { place, timestamp_ns: 0, last_timestamp_ns };
     let found = check_history(backend, request, &remaining(backend, call, started_ms)?).await;
     let after_last = found.map_err(name_the_option)?.after_last;
-    let is_current = has_check_values || saved.name.is_some() || from.position == FROM_NOW;
-    if after_last >= from || (is_current && !is_stale) {
+    if after_last >= from || saved.name.is_some() || from.position == FROM_NOW {
         return Ok(());
     }
     // A saved start may lie beyond events that did not match. A rollback can have replaced those.
@@ -56,11 +50,10 @@ pub(super) async fn check(
         }
     });
     let timeout = || Error::new(ErrorCode::Timeout, "checking last_timestamp_ns timed out");
-    let what = "the start would skip events that were committed after last_timestamp_ns";
     match first.await?.ok_or_else(timeout)?? {
-        Some(end) if stream_id == 0 && end <= from => Err(rolled_back(what, end.position)),
+        Some(end) if stream_id == 0 && end <= from => Err(skips_events(end.position)),
         Some(end) if stream_id != 0 && end.offset <= from.offset => {
-            Err(rolled_back(what, end.offset - 1))
+            Err(skips_events(end.offset - 1))
         }
         _ => Ok(()),
     }
@@ -74,10 +67,9 @@ fn name_the_option(error: Error) -> Error {
     Error::new(error.code, detail)
 }
 
-fn rolled_back(what: &str, value: u64) -> Error {
-    let detail = format!(
-        "{what}, so it is wrong or the database was restored from an older backup or copy; \
-         subscribe from an earlier place"
-    );
+fn skips_events(value: u64) -> Error {
+    let detail = "the start would skip events that were committed after last_timestamp_ns, so it \
+                  is wrong or the database was restored from an older backup or copy; subscribe \
+                  from an earlier place";
     Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(value)
 }

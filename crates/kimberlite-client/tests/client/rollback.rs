@@ -152,8 +152,8 @@ fn a_new_subscription_detects_a_rollback() {
     let client = connect(&server);
     let (lost, lost_ns) = append_typed(&client, s, "lost");
     let late = caught_up(&client, 0);
-    let mut cases =
-        vec![(early, true), (late.clone(), false), (caught_up(&client, FROM_NOW), false)];
+    let now = caught_up(&client, FROM_NOW);
+    let mut cases = vec![(early.last_timestamp_ns(kept_ns), true)];
     server.shutdown(TIMEOUT).unwrap();
     let starts = |place: Place| {
         [
@@ -167,14 +167,14 @@ fn a_new_subscription_detects_a_rollback() {
         cases.push((start.clone().last_timestamp_ns(kept_ns), true));
         cases.push((start.last_timestamp_ns(lost_ns), false));
     }
-    for start in starts(lost).into_iter().chain([late.clone()]) {
+    for start in starts(lost).into_iter().chain([late.clone(), now]) {
         cases.push((start.clone().last_timestamp_ns(lost_ns), false));
         let (start, filter) =
             (start.last_timestamp_ns(kept_ns), EventFilter::default().event_type("kept"));
         cases.push((start.clone().filter(filter.clone()), true));
         cases.push((start.filter(filter.event_type("new")), false));
     }
-    cases.push((late.name("late"), false));
+    cases.push((late.name("late").last_timestamp_ns(lost_ns), false));
 
     for (directory, is_original) in [(data.path(), true), (copy.path(), false)] {
         let server = server_in(directory);
@@ -191,18 +191,13 @@ fn a_new_subscription_detects_a_rollback() {
     }
 }
 
-/// Subscriptions and listings agree on a place's check value, so places still compare as equal.
+/// Programs compare the offsets of places and events, so a place must carry no other data.
 #[test]
-fn check_values_are_the_same_everywhere() {
+fn a_caught_up_place_has_offset_zero() {
     let client = memory();
     append_typed(&client, stream(&client, "s"), "a");
     let reader = client.reader("r", 0, EventFilter::default(), &NONE).unwrap();
     catch_up(&reader, 0, u64::MAX);
     let place = reader.place();
-    assert!(place.stream_id == 0 && (1..1 << 31).contains(&place.offset), "{place:?}");
-    reader.commit(place).unwrap();
-    assert_eq!(client.list_readers(&NONE).unwrap()[0].place, place);
-    for from in [place, place.without_check_value()] {
-        assert_eq!(client.follow(from, EventFilter::default(), &NONE).unwrap().place(), place);
-    }
+    assert_eq!(place, Place::before(place.position));
 }

@@ -48,8 +48,6 @@ pub(crate) struct RelayedWrite {
     pub is_admin_of_all: bool,
     pub requires_actor: bool,
     pub allows_removal: bool,
-    /// Whether the places in the response get check values.
-    pub wants_check_values: bool,
     pub grants: Option<Vec<String>>,
     pub actor: Option<Arc<Actor>>,
     pub timeout: Duration,
@@ -289,10 +287,9 @@ fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     put_bytes(out, &body);
     put_bytes(out, &write.payload);
     write.requires_actor.put(out);
-    if write.actor.is_some() || write.allows_removal || write.wants_check_values {
+    if write.actor.is_some() || write.allows_removal {
         write.actor.as_deref().unwrap_or(&Actor::default()).put(out);
         write.allows_removal.put(out);
-        write.wants_check_values.put(out);
     }
 }
 
@@ -321,7 +318,6 @@ fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
         requires_actor: reader.required("requires_actor")?,
         actor: Some(reader.field::<Actor>("actor")?).filter(|a| !a.user.is_empty()).map(Arc::new),
         allows_removal: reader.field("allows_removal")?,
-        wants_check_values: reader.field("wants_check_values")?,
     })
 }
 

@@ -47,7 +47,6 @@ fn requests() -> Vec<Request> {
         is_admin_of_all: false,
         timeout: Duration::from_secs(1),
         requires_actor: true,
-        wants_check_values: false,
         allows_removal: false,
         grants: Some(vec!["append:vitals/*".to_string()]),
         actor: None,

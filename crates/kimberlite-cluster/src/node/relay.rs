@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants};
-use kimberlite_wire::{
-    Error, ErrorCode, Operation, PROTOCOL_VERSION, Request as ClientRequest, Response, SentTwice,
-};
+use kimberlite_wire::{Error, ErrorCode, Operation, Request as ClientRequest, Response, SentTwice};
 
 use super::reads::catch_up;
 use super::state::{Node, Role};
@@ -80,7 +78,6 @@ impl WriteRelay {
             is_admin_of_all: caller.is_admin_of_all(),
             requires_actor: caller.requires_actor(),
             allows_removal: caller.allows_removal(),
-            wants_check_values: operation == Operation::ListReaders && caller.speaks_version_4(),
             grants: caller.grants().map(Grants::to_strings),
             actor: caller.actor().cloned(),
             timeout,
@@ -150,10 +147,6 @@ impl RelayedCallers {
             let caller = caller.restricted_to(key.4.clone());
             Arc::new(caller.requiring_actor(requires_actor).allowing_removal(allows_removal))
         });
-        let caller = match write.wants_check_values {
-            true => Arc::new(caller.speaking(PROTOCOL_VERSION)),
-            false => Arc::clone(caller),
-        };
         // An entry that this member has yet to apply must not look like a rollback.
         let is_behind = matches!(&request, ClientRequest::CommitChecked(commit)
             if commit.seen_position > node.engine.position());

@@ -7,7 +7,6 @@ use kimberlite_wire::{
     ReaderInfo, Response,
 };
 
-use super::history::time_before;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::errors;
@@ -60,15 +59,10 @@ pub(crate) async fn list_readers(
         (tenant.changes.clone(), readers.collect())
     };
     let moment = LagMoment { reads: reads.clone(), changes, position, now_ns };
-    let (grants, has_check_values) = (caller.grants().cloned(), caller.speaks_version_4());
+    let grants = caller.grants().cloned();
     let measured = reads.on_pool(&caller, move |work| {
         let (count, mut left) = (readers.len(), COUNTED_STREAMS);
-        let with_lag = |(done, (mut info, filter)): (usize, (ReaderInfo, EventFilter))| {
-            // Programs compare this place with those that their subscriptions return.
-            if has_check_values && info.place.stream_id == 0 {
-                let time = time_before(&moment.reads, None, info.place);
-                info.place = info.place.with_check_value(time.unwrap_or(0));
-            }
+        let with_lag = |(done, (info, filter)): (usize, (ReaderInfo, EventFilter))| {
             let share = left / (count - done);
             let mut streams = moment.changes.first_since(info.place.position, &filter, share);
             left -= streams.len();

@@ -62,7 +62,6 @@ fn wire() {
         ("block::genesis", "hashes every identity"),
         ("codec::DecodeError::new", "takes every text"),
         ("codec::Reader::new", "takes every body; what it takes from it is judged"),
-        ("Place::with_check_value", "accepts every place and time"),
         ("varint::put_varint", "writes every number"),
         ("codec::put_bytes", "writes every byte string"),
         ("codec::put_nested", "writes what its closure writes"),
