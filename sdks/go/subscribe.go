@@ -74,11 +74,15 @@ func (c *Client) FollowWith(ctx context.Context, params SubscribeParams) (*Subsc
 
 // ReaderWith follows all streams from the place that the database stores under a name, which
 // [NamedReader.Commit] advances. Only a new reader begins at [SubscribeParams.From], which must be
-// between positions, not within one. A reader has one owner at a time: this waits until the
+// a position without a stream or offset. A reader has one owner at a time: this waits until the
 // previous owner closes it or loses its lease, and returns [ErrReaderTaken] at the deadline.
 func (c *Client) ReaderWith(
 	ctx context.Context, name string, params SubscribeParams,
 ) (*NamedReader, error) {
+	if params.From != (Place{Position: params.From.Position}) {
+		return nil, failed(ErrInvalidArgument,
+			"From has a stream or an offset, but a new reader begins at a position; set only that")
+	}
 	s, err := c.follow(ctx, &name, params)
 	if err != nil {
 		return nil, err
