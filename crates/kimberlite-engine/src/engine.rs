@@ -491,13 +491,13 @@ impl Engine {
                 change_reader(ReaderChange::Delete { name: request.name })
             }
             Request::Erase(request) => {
-                Box::pin(removal::erase(removals(), caller.clone(), request, deadline))
+                Box::pin(removal::erase(removals(), caller.clone(), request, payload, deadline))
             }
             Request::SettleErasure(request) => {
                 Box::pin(removal::settle_erasure(removals(), caller.clone(), request, deadline))
             }
             Request::Expire(request) => {
-                Box::pin(removal::expire(removals(), caller.clone(), request, deadline))
+                Box::pin(removal::expire(removals(), caller.clone(), request, payload, deadline))
             }
             Request::RemovalStatus(request) => {
                 let (caller, backup) = (caller.clone(), self.backup_progress());

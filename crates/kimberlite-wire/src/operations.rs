@@ -9,6 +9,11 @@ impl Operation {
         matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
     }
 
+    /// Whether its request's payload may be the position before the call's first attempt.
+    pub const fn has_call_start(self) -> bool {
+        matches!(self, Operation::Erase | Operation::Expire)
+    }
+
     /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
     pub const fn returns_blocks(self) -> bool {
         matches!(

@@ -1,9 +1,10 @@
 //! Erasure and expiry.
 
+use bytes::Bytes;
 use kimberlite_wire::{
-    BackupState, CopyRemovalsRequest, EraseRequest, Error, ExpireRequest, MemberCompaction,
-    OffsetRange, RemovalRecord, RemovalStatusRequest, ReportBackupRequest, Request, Response,
-    SettleErasureRequest,
+    BackupState, CopyRemovalsRequest, EraseRequest, Error, ExpireRequest, ListStreamsRequest,
+    MemberCompaction, OffsetRange, RemovalRecord, RemovalStatusRequest, ReportBackupRequest,
+    Request, Response, SettleErasureRequest,
 };
 
 use super::proofs::prove;
@@ -13,7 +14,9 @@ use super::types::{
 };
 use crate::client::Client;
 use crate::config::CallOptions;
+use crate::subscription::history::remaining;
 use crate::types::{StreamId, unexpected_response};
+use crate::wait::background::now_ms;
 
 impl Client {
     /// Records a backup's generations or, without any, forgets the backup. Returns whether it was
@@ -44,6 +47,26 @@ impl Client {
     }
 }
 
+/// Sends a removal with the current position, so that a resent one can report all its attempts.
+async fn remove(
+    client: &Client,
+    request: Request,
+    dry_run: bool,
+    call: &CallOptions,
+) -> Result<Response, Error> {
+    let (started_ms, mut start) = (now_ms(), Bytes::new());
+    if !dry_run {
+        // Every role and grant may list streams, so a denial is audited as that of the removal.
+        let listing = ListStreamsRequest { after_stream_id: 0, max_streams: 1 };
+        start = match client.request(Request::ListStreams(listing), call).await? {
+            Response::ListStreams(body) => Bytes::copy_from_slice(&body.position.to_le_bytes()),
+            other => return Err(unexpected_response(&other)),
+        };
+    }
+    let call = remaining(&client.backend, call, started_ms)?;
+    Ok(client.backend.call(request, start, &call, None).await?.body)
+}
+
 pub(super) async fn erase(
     client: &Client,
     reference: &str,
@@ -58,7 +81,7 @@ pub(super) async fn erase(
         offsets: options.offsets.clone().unwrap_or_default(),
         dry_run: options.dry_run,
     };
-    let body = match client.request(Request::Erase(request), call).await? {
+    let body = match remove(client, Request::Erase(request), options.dry_run, call).await? {
         Response::Erase(body) => body,
         other => return Err(unexpected_response(&other)),
     };
@@ -112,7 +135,7 @@ pub(super) async fn expire(
         deleted_tenant: options.deleted_tenant.unwrap_or(0),
         dry_run: options.dry_run,
     };
-    match client.request(Request::Expire(request), call).await? {
+    match remove(client, Request::Expire(request), options.dry_run, call).await? {
         Response::Expire(body) => Ok(ExpireResult {
             expired: body.expired,
             bytes: body.bytes,

@@ -65,7 +65,7 @@ impl SeenHistory {
 }
 
 /// The options for the second request of a call.
-pub(super) fn remaining(
+pub(crate) fn remaining(
     backend: &Backend,
     options: &CallOptions,
     started_ms: u64,

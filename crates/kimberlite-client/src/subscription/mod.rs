@@ -3,7 +3,7 @@
 //! A [`Subscription`] may be used by several threads; each page goes to one of them, in order.
 
 mod feed;
-mod history;
+pub(crate) mod history;
 pub(crate) mod lease;
 pub(crate) mod options;
 mod receiver;

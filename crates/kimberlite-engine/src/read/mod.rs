@@ -27,7 +27,7 @@ pub(crate) use self::history::{as_checked, check_commit, check_history};
 pub(crate) use self::log_entries::{BackupProgress, LogReads, as_copy_log, read_log};
 pub(crate) use self::named_readers::{check_reader, list_readers};
 pub(crate) use self::read_path::ReadPath;
-pub(crate) use self::removal_records::visit_removals;
+pub(crate) use self::removal_records::{LoggedRemoval, visit_removals};
 pub(crate) use self::snapshot::{AsOf, TenantSnapshot};
 pub(crate) use self::subscription::subscribe;
 pub(crate) use self::transactions::with_first_offsets;

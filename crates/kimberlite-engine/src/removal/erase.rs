@@ -7,6 +7,7 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kimberlite_proof::{Erase, LedgerRecord, reference_hash};
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
@@ -18,6 +19,7 @@ use super::erase_search::EraseSearch;
 use super::mentions::Mention;
 use super::removal_path::RemovalPath;
 use super::request::{AUDITED_RANGES, RequestState};
+use super::resent::CallStart;
 use super::takeover::take_over;
 use super::task::Task;
 use crate::caller::Caller;
@@ -34,16 +36,18 @@ pub(crate) async fn erase(
     path: Arc<RemovalPath>,
     caller: Arc<Caller>,
     request: EraseRequest,
+    payload: Bytes,
     deadline: Deadline,
 ) -> OperationResult {
     let mut task = Task::new(path, caller, deadline);
     task.authorize(Operation::Erase)?;
     check(&request)?;
+    let start = CallStart::from_payload(&payload)?;
     let EraseRequest { reference, subject, stream_id, prefix, offsets, .. } = &request;
     let call = (task.tenant_id, reference, subject, stream_id, prefix, offsets);
     let (mut earlier, id) = (None, task.path.call_ids.hash_one(call));
     let mut response = loop {
-        if let Some(response) = attempt(&mut task, &request, id, &mut earlier).await? {
+        if let Some(response) = attempt(&mut task, &request, id, start, &mut earlier).await? {
             break response;
         }
     };
@@ -81,6 +85,7 @@ async fn attempt(
     task: &mut Task,
     request: &EraseRequest,
     id: u64,
+    start: CallStart,
     earlier: &mut Option<u64>,
 ) -> Result<Option<EraseResponse>, Error> {
     let (tenant_id, reference) = (task.tenant_id, reference_hash(&request.reference));
@@ -102,15 +107,16 @@ async fn attempt(
         let mut state = RequestState::load(reads, tenant_id, reference)?;
         let has_unnoted = state.has_unnoted_interruption();
         take_over(reads, &mut state.unfinished, &mut note, &wanted.subject)?;
-        Ok((search, state, note, genesis, has_unnoted))
+        let before = state.erased.events.saturating_sub(start.erased(reads, tenant_id, reference)?);
+        Ok((search, state, note, genesis, has_unnoted, before))
     });
-    let (search, state, note, genesis, has_unnoted) = prepared.await?;
+    let (search, state, note, genesis, has_unnoted, before) = prepared.await?;
     let closing = Erase { reference, stream_id: request.stream_id, genesis, ..Erase::default() };
     let mut call = Attempt { task, request, state, note, closing, keeps_more: false };
     if has_unnoted && earlier.is_none() {
         call.note_unknown_call();
     }
-    let erased_earlier = *earlier.get_or_insert(call.state.erased.events);
+    let erased_earlier = *earlier.get_or_insert(before);
     match call.erase(search).await? {
         true => call.close(position, erased_earlier).await,
         false => Ok(None),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kimberlite_proof::LedgerRecord;
 use kimberlite_wire::{
     Error, ErrorCode, ExpireRequest, ExpireResponse, Operation, Response, SetPolicyRequest,
@@ -13,6 +14,7 @@ use super::clock_calls::resume;
 use super::deleted_tenant::remaining_events;
 use super::expire_search::{ExpireSearch, ExpiryBatch, STEP_STREAMS};
 use super::removal_path::RemovalPath;
+use super::resent::CallStart;
 use super::rules::Rules;
 use super::task::{Tally, Task};
 use crate::caller::Caller;
@@ -33,6 +35,8 @@ enum ExpiryMode {
 struct Expiry {
     task: Task,
     mode: ExpiryMode,
+    /// Taken once the earlier attempts have been counted.
+    start: Option<CallStart>,
     expired: Tally,
     bytes: u64,
     kept: u64,
@@ -43,11 +47,13 @@ pub(crate) async fn expire(
     path: Arc<RemovalPath>,
     caller: Arc<Caller>,
     request: ExpireRequest,
+    payload: Bytes,
     deadline: Deadline,
 ) -> OperationResult {
     let mode = if request.dry_run { ExpiryMode::DryRun } else { ExpiryMode::Explicit };
     let mut expiry = Expiry::new(Task::new(path.clone(), caller, deadline), mode);
     expiry.task.authorize(Operation::Expire)?;
+    expiry.start = Some(CallStart::from_payload(&payload)?);
     if !request.dry_run {
         // The time is logged even if nothing is due, so that regular calls leave no long gap.
         path.clock.accept(path.reads.applied.last_timestamp_ns(), PLAUSIBLE_GAP_NS);
@@ -154,11 +160,23 @@ impl Expiry {
         Expiry {
             task,
             mode,
+            start: None,
             expired: Tally::default(),
             bytes: 0,
             kept: 0,
             readers: BTreeSet::new(),
         }
+    }
+
+    /// Starts a search. By then, any earlier attempt of the call has stopped committing.
+    async fn begin(&mut self) -> Result<Rules, Error> {
+        let rules = self.task.begin().await?;
+        if let Some(start) = self.start.take() {
+            let (tenant, caller) = (self.task.tenant_id, self.task.caller.tenant_id());
+            let earlier = self.task.run(move |reads| start.expired(reads, tenant, caller)).await?;
+            self.count(earlier);
+        }
+        Ok(rules)
     }
 
     async fn apply_if_due(&mut self, step_ns: u64) -> Result<(), Error> {
@@ -186,7 +204,7 @@ impl Expiry {
 
     async fn apply_policies(&mut self) -> Result<(), Error> {
         loop {
-            let (tenant, mut rules) = (self.task.tenant_id, self.task.begin().await?);
+            let (tenant, mut rules) = (self.task.tenant_id, self.begin().await?);
             match (rules.time.suspension.take(), self.mode) {
                 (Some(suspension), ExpiryMode::Automatic)
                     if suspension.stops_automatic_expiry() =>
@@ -224,27 +242,34 @@ impl Expiry {
     }
 
     /// Commits and counts a batch, unless it is outdated.
-    async fn add(&mut self, batch: ExpiryBatch) -> Result<bool, Error> {
+    async fn add(&mut self, mut batch: ExpiryBatch) -> Result<bool, Error> {
         let events: u64 = batch.records.iter().map(|r| r.end_offset - r.first_offset).sum();
         if events > 0 && self.mode != ExpiryMode::DryRun {
             let audit = json!({
                 "event": "events_expired",
                 "tenant_id": self.task.tenant_id,
                 "events": events,
+                "bytes": batch.bytes,
+                "readers": batch.readers,
                 "automatic": self.mode == ExpiryMode::Automatic,
             });
             let records = batch.records.iter().copied().map(LedgerRecord::Expire).collect();
-            if self.task.record(records, batch.unchanged, audit).await?.is_none() {
+            let unchanged = std::mem::take(&mut batch.unchanged);
+            if self.task.record(records, unchanged, audit).await?.is_none() {
                 return Ok(false);
             }
         }
+        self.count(batch);
+        Ok(true)
+    }
+
+    fn count(&mut self, batch: ExpiryBatch) {
         for record in &batch.records {
             self.expired.add(record.stream_id, record.first_offset, record.end_offset);
         }
         self.bytes += batch.bytes;
         self.kept += batch.kept;
         self.readers.extend(batch.readers);
-        Ok(true)
     }
 
     /// Expires all events of a deleted tenant. Its deletion has checked its holds and policies.
@@ -261,7 +286,7 @@ impl Expiry {
         };
         self.task.tenant_id = tenant_id;
         'search: loop {
-            self.task.begin().await?;
+            self.begin().await?;
             let (log, lifetime) = (self.task.path.log.clone(), lifetime.clone());
             let found =
                 self.task.run(move |r| remaining_events(r, &log, tenant_id, lifetime)).await?;

@@ -20,6 +20,7 @@ mod mentions;
 mod removal_path;
 pub(crate) mod report_files;
 mod request;
+mod resent;
 mod restore;
 mod restore_notes;
 mod rules;

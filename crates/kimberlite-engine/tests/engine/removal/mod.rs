@@ -9,6 +9,7 @@ mod model;
 mod reads;
 mod report_files;
 mod requests;
+mod resent;
 mod residue;
 mod selection;
 pub mod site;

@@ -1,0 +1,81 @@
+//! The work of a call's earlier attempts, which belongs in the result of a resent removal.
+
+use kimberlite_proof::{Hash, LedgerRecord};
+use kimberlite_wire::Error;
+
+use super::expire_search::ExpiryBatch;
+use super::request::audit_record;
+use crate::read::{LoggedRemoval, ReadPath, visit_removals};
+
+/// The position before a call's first attempt, if the client has sent it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct CallStart(Option<u64>);
+
+impl CallStart {
+    pub(super) fn from_payload(payload: &[u8]) -> Result<CallStart, Error> {
+        match (payload.try_into(), payload.len()) {
+            (Ok(position), _) => Ok(CallStart(Some(u64::from_le_bytes(position)))),
+            (_, 0) => Ok(CallStart(None)),
+            (_, len) => Err(Error::protocol(format!("the payload has {len} bytes instead of 8"))),
+        }
+    }
+
+    /// The number of events erased under a reference since then.
+    pub(super) fn erased(
+        self,
+        reads: &ReadPath,
+        tenant_id: u64,
+        reference: Hash,
+    ) -> Result<u64, Error> {
+        let mut events = 0;
+        self.visit(reads, tenant_id, Some(reference), &mut |removal| {
+            for (_, offsets) in removal.ranges() {
+                events += offsets.end - offsets.start;
+            }
+        })?;
+        Ok(events)
+    }
+
+    /// What explicit calls from the tenant `caller_tenant_id` have expired since then.
+    pub(super) fn expired(
+        self,
+        reads: &ReadPath,
+        tenant_id: u64,
+        caller_tenant_id: u64,
+    ) -> Result<ExpiryBatch, Error> {
+        let (mut found, mut total) = (Vec::new(), ExpiryBatch::default());
+        self.visit(reads, tenant_id, None, &mut |removal| {
+            if let LedgerRecord::Expire(record) = removal.record {
+                found.push((removal.position, record));
+            }
+        })?;
+        for batch in found.chunk_by(|a, b| a.0 == b.0) {
+            let audit = audit_record(reads, caller_tenant_id, batch[0].0)?;
+            if audit["automatic"] == false {
+                total.records.extend(batch.iter().map(|(_, record)| *record));
+                total.bytes += audit["bytes"].as_u64().unwrap_or(0);
+                let readers = audit["readers"].as_array().into_iter().flatten();
+                total.readers.extend(readers.filter_map(|name| name.as_str().map(String::from)));
+            }
+        }
+        Ok(total)
+    }
+
+    fn visit(
+        self,
+        reads: &ReadPath,
+        tenant_id: u64,
+        reference: Option<Hash>,
+        visit: &mut dyn FnMut(LoggedRemoval),
+    ) -> Result<(), Error> {
+        let newest = reads.applied.position();
+        let ledger = reads.applied.catalogue().ledger(tenant_id).cloned();
+        let Some((start, ledger)) = self.0.filter(|start| *start < newest).zip(ledger) else {
+            return Ok(());
+        };
+        visit_removals(&reads.loader, &ledger, start + 1..newest + 1, reference, |removal| {
+            visit(removal);
+            true
+        })
+    }
+}
