@@ -5,6 +5,7 @@ use kimberlite_ffi::*;
 
 use crate::calls::options;
 use crate::environment::{Env, call_library};
+use crate::optional_text::OptionalText;
 
 /// Packed events, copied out of Java's arrays: their data, then a column for each attribute.
 struct Events {
@@ -94,6 +95,7 @@ pub extern "system" fn Java_com_kimberlite_Native_append(
     min_position: jlong,
     flags: jint,
     stream: jlong,
+    name: jbyteArray,
     data: jbyteArray,
     lens: jintArray,
     attributes: jint,
@@ -103,6 +105,8 @@ pub extern "system" fn Java_com_kimberlite_Native_append(
     call_library(|operation, detail| {
         let events = Events::new(env, data, lens, attributes);
         let append = AppendOptions::new(env, packed, subjects);
+        let name = OptionalText::new(Env::new(env), name);
+        let (stream_name, stream_name_len) = name.raw();
         let call = options(timeout_ms, min_position, flags);
         // SAFETY: client and queue are handles, and the events have their lengths.
         unsafe {
@@ -114,7 +118,7 @@ pub extern "system" fn Java_com_kimberlite_Native_append(
                 events.data.len(),
                 events.lens.as_ptr(),
                 events.count(),
-                &append.borrowed(&events),
+                &KmbAppendOptions { stream_name, stream_name_len, ..append.borrowed(&events) },
                 &call,
                 tag as u64,
                 operation,
@@ -132,6 +136,7 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
     client: jlong,
     timeout_ms: jlong,
     stream: jlong,
+    name: jbyteArray,
     data: jbyteArray,
     lens: jintArray,
     attributes: jint,
@@ -142,6 +147,8 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
     call_library(|_, detail| {
         let events = Events::new(env, data, lens, attributes);
         let append = AppendOptions::new(env, packed, subjects);
+        let name = OptionalText::new(Env::new(env), name);
+        let (stream_name, stream_name_len) = name.raw();
         let call = options(timeout_ms, 0, 0);
         let mut appended =
             KmbAppended { first_offset: 0, position: 0, timestamp_ns: 0, count: 0, reserved: 0 };
@@ -154,7 +161,7 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
                 events.data.len(),
                 events.lens.as_ptr(),
                 events.count(),
-                &append.borrowed(&events),
+                &KmbAppendOptions { stream_name, stream_name_len, ..append.borrowed(&events) },
                 &call,
                 &mut appended,
                 detail,

@@ -5,6 +5,7 @@ use kimberlite_ffi::*;
 
 use crate::calls::options;
 use crate::environment::{Env, call_library};
+use crate::optional_text::OptionalText;
 
 /// A filter, copied out of Java's arrays.
 struct Filter {
@@ -43,10 +44,18 @@ fn pointer<T>(value: Option<&T>) -> *const T {
 }
 
 /// `packed` has the offset, the two page limits and the generated options. The result points to the
-/// filter.
-fn read_options(env: Env, packed: jlongArray, filter: Option<&KmbFilter>) -> KmbReadOptions {
+/// name and the filter.
+fn read_options(
+    env: Env,
+    name: &OptionalText,
+    packed: jlongArray,
+    filter: Option<&KmbFilter>,
+) -> KmbReadOptions {
     let numbers = env.all_longs(packed);
+    let (stream_name, stream_name_len) = name.raw();
     KmbReadOptions {
+        stream_name,
+        stream_name_len,
         from_offset: numbers[0],
         max_events: numbers[1],
         max_bytes: numbers[2],
@@ -66,21 +75,23 @@ pub extern "system" fn Java_com_kimberlite_Native_read(
     min_position: jlong,
     flags: jint,
     stream: jlong,
+    name: jbyteArray,
     packed: jlongArray,
     text: jbyteArray,
     shape: jintArray,
 ) -> jlong {
     call_library(|operation, detail| {
         let env = Env::new(env);
+        let name = OptionalText::new(env, name);
         let filter = Filter::new(env, text, shape);
         let filter = filter.as_ref().map(Filter::borrowed);
-        // SAFETY: client and queue are handles, and the filter outlives the call.
+        // SAFETY: client and queue are handles, and the name and the filter outlive the call.
         unsafe {
             kmb_submit_stream_read(
                 client as *mut KmbClient,
                 queue as *mut KmbQueue,
                 stream as u64,
-                &read_options(env, packed, filter.as_ref()),
+                &read_options(env, &name, packed, filter.as_ref()),
                 &options(timeout_ms, min_position, flags),
                 tag as u64,
                 operation,
@@ -100,21 +111,23 @@ pub extern "system" fn Java_com_kimberlite_Native_readerOpen(
     min_position: jlong,
     flags: jint,
     stream: jlong,
+    name: jbyteArray,
     packed: jlongArray,
     text: jbyteArray,
     shape: jintArray,
 ) -> jlong {
     call_library(|reader, detail| {
         let env = Env::new(env);
+        let name = OptionalText::new(env, name);
         let filter = Filter::new(env, text, shape);
         let filter = filter.as_ref().map(Filter::borrowed);
         let mut opened = std::ptr::null_mut();
-        // SAFETY: client is a handle, the filter outlives the call, and the outputs are valid.
+        // SAFETY: client is a handle, the options outlive the call, and the outputs are valid.
         let code = unsafe {
             kmb_reader_open(
                 client as *mut KmbClient,
                 stream as u64,
-                &read_options(env, packed, filter.as_ref()),
+                &read_options(env, &name, packed, filter.as_ref()),
                 &options(timeout_ms, min_position, flags),
                 &mut opened,
                 detail,
@@ -144,9 +157,10 @@ pub extern "system" fn Java_com_kimberlite_Native_subscribe(
 ) -> jlong {
     call_library(|operation, detail| {
         let env = Env::new(env);
+        let name = OptionalText::new(env, name);
         let filter = Filter::new(env, text, shape);
         let filter = filter.as_ref().map(Filter::borrowed);
-        let (numbers, name_bytes) = (env.all_longs(packed), env.all_bytes(name));
+        let (numbers, (name, name_len)) = (env.all_longs(packed), name.raw());
         let from = KmbPlace { position: numbers[3], stream_id: numbers[4], offset: numbers[5] };
         let option_flags = (numbers[0] | numbers[6]) as u32;
         let subscribe = KmbSubscribeOptions {
@@ -154,8 +168,8 @@ pub extern "system" fn Java_com_kimberlite_Native_subscribe(
             from_offset: numbers[2],
             from: &from,
             filter: pointer(filter.as_ref()),
-            name: if name.is_null() { std::ptr::null() } else { name_bytes.as_ptr().cast() },
-            name_len: name_bytes.len(),
+            name,
+            name_len,
             ..KmbSubscribeOptions::from_packed(option_flags, numbers[7..].iter().copied())
         };
         // SAFETY: client and queue are handles, and what the options point to outlives the call.

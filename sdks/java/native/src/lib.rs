@@ -23,6 +23,7 @@ mod environment;
 mod events;
 mod following;
 mod log;
+mod optional_text;
 mod options;
 mod queue;
 mod results;

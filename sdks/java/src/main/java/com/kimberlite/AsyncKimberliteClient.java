@@ -4,7 +4,6 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
@@ -23,7 +22,7 @@ import java.util.concurrent.Flow;
  * After {@code cancel} or {@code completeOnTimeout}, only an {@linkplain
  * AppendOptions#withIdempotent idempotent} write or one with its own key is safe to repeat.
  */
-public final class AsyncKimberliteClient extends AsyncAdminMethods {
+public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     private final Operations operations;
 
     AsyncKimberliteClient(Operations operations) {
@@ -198,7 +197,7 @@ public final class AsyncKimberliteClient extends AsyncAdminMethods {
     @Override
     CompletableFuture<AppendResult> appendBatch(
             StreamId stream, Batch batch, AppendOptions options) {
-        return Call.startWrite(operations.append(stream, batch, options), executor());
+        return appendBatch(new StreamArgument(stream), batch, options);
     }
 
     /**
@@ -255,7 +254,7 @@ public final class AsyncKimberliteClient extends AsyncAdminMethods {
      */
     @Override
     public CompletableFuture<Page> read(StreamId stream, ReadOptions options) {
-        return start(operations.read(stream, options));
+        return start(operations.read(new StreamArgument(stream), options));
     }
 
     /**
@@ -267,10 +266,7 @@ public final class AsyncKimberliteClient extends AsyncAdminMethods {
      */
     @Override
     public Flow.Publisher<Event> events(StreamId stream, ReadOptions options) {
-        Objects.requireNonNull(options, "options");
-        return Delivery.publisher(
-                () -> CompletableFuture.completedFuture(operations.reader(stream, options)),
-                executor());
+        return publisher(new StreamArgument(stream), options);
     }
 
     /**

@@ -32,7 +32,7 @@ import java.util.stream.Stream;
  * The exception is an append to an embedded database, which only waits for the disk and always
  * finishes.
  */
-public final class KimberliteClient extends AdminMethods implements AutoCloseable {
+public final class KimberliteClient extends StreamNameMethods implements AutoCloseable {
     private final Operations operations;
 
     KimberliteClient(Connection connection, CallOptions call) {
@@ -286,7 +286,7 @@ public final class KimberliteClient extends AdminMethods implements AutoCloseabl
 
     @Override
     AppendResult appendBatch(StreamId stream, Batch batch, AppendOptions options) {
-        return operations.appendAndWait(stream, batch, options);
+        return operations.appendAndWait(new StreamArgument(stream), batch, options);
     }
 
     /**
@@ -361,7 +361,7 @@ public final class KimberliteClient extends AdminMethods implements AutoCloseabl
      */
     @Override
     public Page read(StreamId stream, ReadOptions options) {
-        return Waiting.run(operations.read(stream, options));
+        return Waiting.run(operations.read(new StreamArgument(stream), options));
     }
 
     /**
@@ -374,7 +374,7 @@ public final class KimberliteClient extends AdminMethods implements AutoCloseabl
      */
     @Override
     public Stream<Event> events(StreamId stream, ReadOptions options) {
-        return operations.reader(stream, options).events();
+        return operations.reader(new StreamArgument(stream), options).events();
     }
 
     /**
@@ -386,7 +386,7 @@ public final class KimberliteClient extends AdminMethods implements AutoCloseabl
      */
     @Override
     public Stream<Page> pages(StreamId stream, ReadOptions options) {
-        return operations.reader(stream, options).pages();
+        return operations.reader(new StreamArgument(stream), options).pages();
     }
 
     /**
@@ -402,7 +402,7 @@ public final class KimberliteClient extends AdminMethods implements AutoCloseabl
      */
     @Override
     public void forEachPage(StreamId stream, ReadOptions options, Consumer<? super Page> action) {
-        operations.reader(stream, options).forEachPage(action);
+        operations.reader(new StreamArgument(stream), options).forEachPage(action);
     }
 
     // Subscribing.

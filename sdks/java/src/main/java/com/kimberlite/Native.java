@@ -108,6 +108,7 @@ final class Native {
             long minPosition,
             int flags,
             long stream,
+            byte[] streamName,
             byte[] data,
             int[] lengths,
             int attributes,
@@ -119,6 +120,7 @@ final class Native {
             long client,
             long timeoutMs,
             long stream,
+            byte[] streamName,
             byte[] data,
             int[] lengths,
             int attributes,
@@ -153,6 +155,7 @@ final class Native {
             long minPosition,
             int flags,
             long stream,
+            byte[] streamName,
             long[] options,
             byte[] filterText,
             int[] filterShape);
@@ -286,6 +289,7 @@ final class Native {
             long minPosition,
             int flags,
             long stream,
+            byte[] streamName,
             long[] options,
             byte[] filterText,
             int[] filterShape);

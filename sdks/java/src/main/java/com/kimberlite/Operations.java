@@ -158,7 +158,7 @@ final class Operations {
      * Appends and waits. With an embedded database, a platform thread does the work itself, which
      * saves waking two threads; it only waits for the disk.
      */
-    AppendResult appendAndWait(StreamId stream, Batch batch, AppendOptions options) {
+    AppendResult appendAndWait(StreamArgument stream, Batch batch, AppendOptions options) {
         if (!connection.local() || connection.tracing() != null || Waiting.virtual()) {
             return Waiting.run(append(stream, batch, options));
         }
@@ -168,7 +168,8 @@ final class Operations {
                     Native.appendHere(
                             client,
                             timeout,
-                            stream.value(),
+                            stream.id,
+                            stream.name,
                             batch.data,
                             batch.lengths,
                             batch.attributes,
@@ -182,8 +183,8 @@ final class Operations {
         return new AppendResult(appended[0], batch.count(), appended[2], appended[1]);
     }
 
-    Operation<AppendResult> append(StreamId stream, Batch batch, AppendOptions options) {
-        long id = stream.value();
+    Operation<AppendResult> append(StreamArgument stream, Batch batch, AppendOptions options) {
+        long id = stream.id;
         long[] numbers = options.numbers();
         return new Request<>(connection, "append", id, batch, options) {
             @Override
@@ -197,6 +198,7 @@ final class Operations {
                                 position,
                                 flags,
                                 id,
+                                stream.name,
                                 batch.data,
                                 batch.lengths,
                                 batch.attributes,
@@ -265,8 +267,8 @@ final class Operations {
 
     // Reading.
 
-    Operation<Page> read(StreamId stream, ReadOptions options) {
-        long id = stream.value();
+    Operation<Page> read(StreamArgument stream, ReadOptions options) {
+        long id = stream.id;
         PackedFilter filter = options.filter();
         return new Request<>(connection, "read", id) {
             @Override
@@ -280,6 +282,7 @@ final class Operations {
                         position,
                         flags,
                         id,
+                        stream.name,
                         numbers,
                         filter.text,
                         filter.shape);
@@ -298,7 +301,7 @@ final class Operations {
     }
 
     /** Creates a reader, without sending a request yet. */
-    PageSource reader(StreamId stream, ReadOptions options) {
+    PageSource reader(StreamArgument stream, ReadOptions options) {
         long[] numbers = options.numbers(Abi.PAGE_EVENTS);
         PackedFilter filter = options.filter();
         long reader =
@@ -307,12 +310,12 @@ final class Operations {
                         timeout,
                         position,
                         flags,
-                        stream.value(),
+                        stream.id,
+                        stream.name,
                         numbers,
                         filter.text,
                         filter.shape);
-        return new PageSource(
-                connection, stream.value(), Failure.check(reader), options.zeroCopy());
+        return new PageSource(connection, stream.id, Failure.check(reader), options.zeroCopy());
     }
 
     // Subscriptions and named readers. The caller wraps each source in a public class.
