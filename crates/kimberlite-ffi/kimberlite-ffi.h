@@ -78,6 +78,11 @@ struct ArrowArrayStream {
 #define KMB_SYSTEM_EVENT_TYPE_PLACEHOLDER "kimberlite.placeholder"
 
 /**
+ * The type of a removal notice, which only subscriptions that ask for notices receive. It cannot be appended.
+ */
+#define KMB_SYSTEM_EVENT_TYPE_REMOVAL "kimberlite.removal"
+
+/**
  * The version of this C ABI: the number that kmb_abi_version gives. It grows when a function or a
  * layout changes incompatibly, never when one is added.
  */
@@ -486,6 +491,12 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIBE_SKIP_EXPIRED 2
 
 /**
+ * KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
+ * events of the selected streams are erased or expire.
+ */
+#define KMB_SUBSCRIBE_REMOVAL_NOTICES 4
+
+/**
  * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
  * Settings that are omitted or false stay unchanged.
  */
@@ -575,6 +586,11 @@ struct ArrowArrayStream {
  * blockers `interrupted` and `unknown`, erases nothing, and is audited.
  */
 #define KMB_INVOKE_SETTLE_ERASURE 19
+
+/**
+ * Decodes an event of the type `kimberlite.removal`.
+ */
+#define KMB_INVOKE_PARSE_REMOVAL_NOTICE 40
 
 /**
  * Replaces the client's token once a server has accepted the new one; a rejection changes nothing.
@@ -1713,7 +1729,8 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED.
+   * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED,
+   * KMB_SUBSCRIBE_REMOVAL_NOTICES.
    */
   uint32_t flags;
   /**

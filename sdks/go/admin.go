@@ -521,6 +521,21 @@ func (c *Client) SettleErasure(
 	return readErasureSettlement(r), nil
 }
 
+// ParseRemovalNotice decodes an event of the type `kimberlite.removal`.
+//
+// json: the event's data.
+func ParseRemovalNotice(
+	json string,
+) (RemovalNotice, error) {
+	var args record
+	args.putText("json", json)
+	r, err := invokeOffline(40, args)
+	if err != nil {
+		return RemovalNotice{}, err
+	}
+	return readRemovalNotice(r), nil
+}
+
 // SetToken replaces the client's token once a server has accepted the new one; a rejection changes
 // nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
 //
@@ -940,6 +955,32 @@ func readRemovalStatus(r record) (result RemovalStatus) {
 	result.Position = Position(r.number())
 	result.Erased = r.number()
 	result.Kept = r.number()
+	return result
+}
+
+// RemovalNotice is tells a subscriber to delete its copies of some events of one stream.
+type RemovalNotice struct {
+	_ keyed
+	// Why the events were removed: erased or expired.
+	Kind string
+	// The erasure's reference; empty for an expiry, or if the database has only its hash.
+	Reference string
+	// The stream's name.
+	Stream string
+	// The stream.
+	StreamID StreamID
+	// The removed events, in ascending order.
+	Ranges []EventRange
+}
+
+func readRemovalNotice(r record) (result RemovalNotice) {
+	result.Kind = string(r.data())
+	result.Reference = string(r.data())
+	result.Stream = string(r.data())
+	result.StreamID = StreamID(r.number())
+	result.Ranges = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
 	return result
 }
 

@@ -248,6 +248,9 @@ const (
 	SystemEventTypeErased = "kimberlite.erased"
 	// An empty event that an import stores in place of an erased one, to preserve offsets.
 	SystemEventTypePlaceholder = "kimberlite.placeholder"
+	// The type of a removal notice, which only subscriptions that ask for notices receive. It
+	// cannot be appended.
+	SystemEventTypeRemoval = "kimberlite.removal"
 )
 
 // The limits of every database.

@@ -26,4 +26,7 @@ func (p *SubscribeParams) pack(options *native.SubscribeOptions) {
 	if !p.LastTimestamp.IsZero() {
 		options.LastTimestampNS = uint64(p.LastTimestamp.UnixNano())
 	}
+	if p.RemovalNotices {
+		options.Flags |= native.SubscribeRemovalNotices
+	}
 }

@@ -34,6 +34,9 @@ type SubscribeParams struct {
 	// Subscribing fails with [ErrOffsetOutOfRange] if the database no longer has that history. The
 	// zero value means unset.
 	LastTimestamp time.Time
+	// RemovalNotices also delivers a removal notice, in order with the events, whenever events of
+	// the selected streams are erased or expire.
+	RemovalNotices bool
 
 	// /generated
 

@@ -385,6 +385,10 @@ pub const KMB_READ_SKIP_EXPIRED: u32 = 4;
 /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
 pub const KMB_SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
 
+/// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
+/// events of the selected streams are erased or expire.
+pub const KMB_SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
+
 /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
 /// Settings that are omitted or false stay unchanged.
 pub const KMB_INVOKE_SET_POLICY: u32 = 6;
@@ -443,6 +447,9 @@ pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;
 /// States that a request's calls have been repeated, where the database cannot tell. It clears the
 /// blockers `interrupted` and `unknown`, erases nothing, and is audited.
 pub const KMB_INVOKE_SETTLE_ERASURE: u32 = 19;
+
+/// Decodes an event of the type `kimberlite.removal`.
+pub const KMB_INVOKE_PARSE_REMOVAL_NOTICE: u32 = 40;
 
 /// Replaces the client's token once a server has accepted the new one; a rejection changes nothing.
 /// Subscriptions continue without a gap. Embedded databases ignore the token.

@@ -40,6 +40,7 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("expire", &["deleted_tenant", "dry_run"]),
     ("removal_status", &["reference", "compact"]),
     ("settle_erasure", &["reference", "reason"]),
+    ("parse_removal_notice", &["json"]),
     ("set_token", &["token"]),
     ("clock_status", &[]),
     ("confirm_clock", &["date"]),
@@ -365,6 +366,10 @@ pub fn run(
             )?;
             Ok(named(&["calls", "kept"], &result.to_json()))
         }
+        "parse_removal_notice" => {
+            let result = kimberlite_client::parse_removal_notice(a.text("json", ""))?;
+            Ok(named(&["kind", "reference", "stream", "stream_id", "ranges"], &result.to_json()))
+        }
         "set_token" => {
             let result = client.set_token(a.text("token", ""), &a.options()?)?;
             Ok(named(&["principal", "role"], &result.to_json()))
@@ -580,6 +585,18 @@ impl ToJson for kimberlite_client::RemovalStatus {
             self.position.to_json(),
             self.erased.to_json(),
             self.kept.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::RemovalNotice {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.kind.to_json(),
+            self.reference.to_json(),
+            self.stream.to_json(),
+            self.stream_id.to_json(),
+            self.ranges.to_json(),
         ])
     }
 }

@@ -12,7 +12,9 @@ impl Arguments<'_> {
             "read" | "read_all" | "read_filtered" => {
                 &["backwards", "before_offset", "skip_expired"]
             }
-            "subscribe" | "follow" | "reader" => &["skip_expired", "last_timestamp_ns"],
+            "subscribe" | "follow" | "reader" => {
+                &["skip_expired", "last_timestamp_ns", "removal_notices"]
+            }
             _ => &[],
         }
     }
@@ -30,6 +32,7 @@ impl Arguments<'_> {
     ) -> Result<SubscribeOptions> {
         options = options.skip_expired(self.0["skip_expired"] == true);
         options = options.last_timestamp_ns(self.u64("last_timestamp_ns", 0)?);
+        options = options.removal_notices(self.0["removal_notices"] == true);
         Ok(options)
     }
 }

@@ -109,6 +109,8 @@ pub mod constant {
     pub const READ_SKIP_EXPIRED: u32 = 4;
     /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
     pub const SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
+    /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
+    pub const SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
 }
 
 /// The event types that Kimberlite itself writes.
@@ -117,6 +119,8 @@ pub mod system_event_type {
     pub const ERASED: &str = "kimberlite.erased";
     /// An empty event that an import stores in place of an erased one, to preserve offsets.
     pub const PLACEHOLDER: &str = "kimberlite.placeholder";
+    /// The type of a removal notice, which only subscriptions that ask for notices receive. It cannot be appended.
+    pub const REMOVAL: &str = "kimberlite.removal";
 }
 
 /// The names of SQL tables and of their columns, including hidden ones.

@@ -7,9 +7,9 @@ pub use kimberlite_client::{
     ClockConfirmation, ClockStatus, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
     EraseSubjectOptions, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions,
     ExpireResult, HistoryReport, IssueProofOptions, IssuedProof, MemberRemoval, PlaceHoldOptions,
-    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalStatus, RemovalStatusOptions,
-    SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint,
-    verify_checkpoint, verify_proof,
+    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
+    RemovalStatusOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions,
+    TokenIdentity, VerifiedCheckpoint, parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;

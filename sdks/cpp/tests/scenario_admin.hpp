@@ -30,6 +30,7 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"expire", { "deleted_tenant", "dry_run" }},
     {"removal_status", { "reference", "compact" }},
     {"settle_erasure", { "reference", "reason" }},
+    {"parse_removal_notice", { "json" }},
     {"set_token", { "token" }},
     {"clock_status", {  }},
     {"confirm_clock", { "date" }},
@@ -190,6 +191,17 @@ inline Json fields_of(const kimberlite::RemovalStatus &r) {
   return fields;
 }
 
+inline Json fields_of(const kimberlite::RemovalNotice &r) {
+  Json fields = Json::array();
+  fields.push_back(r.kind);
+  fields.push_back(r.reference);
+  fields.push_back(r.stream);
+  fields.push_back(integer(r.stream_id.value));
+  fields.push_back(Json::array());
+  for (const auto &e : r.ranges) fields.back().push_back(fields_of(e));
+  return fields;
+}
+
 inline Json fields_of(const kimberlite::TokenIdentity &r) {
   Json fields = Json::array();
   fields.push_back(r.principal);
@@ -340,6 +352,10 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     options.timeout = timeout;
     const auto result = client.settle_erasure(given.at("reference").get<std::string>(), given.at("reason").get<std::string>(), options);
     return named(fields_of(result), { "calls", "kept" });
+  }
+  if (call == "parse_removal_notice") {
+    const auto result = kimberlite::parse_removal_notice(given.at("json").get<std::string>());
+    return named(fields_of(result), { "kind", "reference", "stream", "stream_id", "ranges" });
   }
   if (call == "set_token") {
     kimberlite::CallOptions options;

@@ -320,6 +320,18 @@ class AdminOperations(Operations):
         result = await self.of(self.clients[client].settle_erasure(**given))
         return _named(result, "calls", "kept")
 
+    async def op_parse_removal_notice(
+        self,
+        json: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {}
+        if json is not None:
+            given["json"] = plain(json)
+        result = await self.of(kimberlite.parse_removal_notice(**given))
+        return _named(result, "kind", "reference", "stream", "stream_id", "ranges")
+
     async def op_set_token(
         self,
         token: Json,

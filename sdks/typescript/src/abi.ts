@@ -139,6 +139,9 @@ export const READ_SKIP_EXPIRED = 4;
 /** KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED. */
 export const SUBSCRIBE_SKIP_EXPIRED = 2;
 
+/** KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire. */
+export const SUBSCRIBE_REMOVAL_NOTICES = 4;
+
 /** What the consumer does after polling a subscription. */
 export const DeliveryAction = {
   /** Wait with the ticket, then poll again. */

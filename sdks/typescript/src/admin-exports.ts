@@ -25,9 +25,11 @@ export {
   type ExpireResult,
   type MemberRemoval,
   type RemovalStatus,
+  type RemovalNotice,
   type TokenIdentity,
   type ClockStatus,
   type ClockConfirmation,
   verifyProof,
   verifyCheckpoint,
+  parseRemovalNotice,
 } from './admin.js';

@@ -698,6 +698,42 @@ function readRemovalStatus(r: RecordReader): RemovalStatus {
 }
 
 /**
+ * Tells a subscriber to delete its copies of some events of one stream.
+ */
+export interface RemovalNotice {
+  /**
+   * Why the events were removed: erased or expired.
+   */
+  readonly kind: string;
+  /**
+   * The erasure's reference; empty for an expiry, or if the database has only its hash.
+   */
+  readonly reference: string;
+  /**
+   * The stream's name.
+   */
+  readonly stream: string;
+  /**
+   * The stream.
+   */
+  readonly streamId: StreamId;
+  /**
+   * The removed events, in ascending order.
+   */
+  readonly ranges: readonly EventRange[];
+}
+
+function readRemovalNotice(r: RecordReader): RemovalNotice {
+  return withJson({
+    kind: r.text(),
+    reference: r.text(),
+    stream: r.text(),
+    streamId: r.number() as StreamId,
+    ranges: r.nested().elements((r) => readEventRange(r.nested())),
+  });
+}
+
+/**
  * The holder of a token.
  */
 export interface TokenIdentity {
@@ -810,6 +846,20 @@ export function verifyCheckpoint(
   call.text('origin', origin);
   const result = call.runOffline();
   return readVerifiedCheckpoint(result);
+}
+
+/**
+ * Decodes an event of the type `kimberlite.removal`. With `@kimberlite/wasm`, connect or `await
+ * loadModule()` first.
+ * @param json The event's data.
+ */
+export function parseRemovalNotice(
+  json: string,
+): RemovalNotice {
+  const call = new Invocation(40);
+  call.text('json', json);
+  const result = call.runOffline();
+  return readRemovalNotice(result);
 }
 
 /** The administrative calls of {@link Client}. They reject every unknown option. */

@@ -5,6 +5,7 @@ import {
   READ_BEFORE_OFFSET,
   READ_SKIP_EXPIRED,
   SUBSCRIBE_SKIP_EXPIRED,
+  SUBSCRIBE_REMOVAL_NOTICES,
 } from './abi.js';
 import { flag, u64 } from './arguments.js';
 import type { PackedOptions } from './native.js';
@@ -30,13 +31,14 @@ export function packRead(options: RangeOptions): PackedOptions {
 }
 
 /** @internal */
-export const SUBSCRIBE_OPTIONS = ['skipExpired', 'lastTimestampNs'] as const;
+export const SUBSCRIBE_OPTIONS = ['skipExpired', 'lastTimestampNs', 'removalNotices'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packSubscribe(options: StateOptions): PackedOptions {
-  const { skipExpired, lastTimestampNs } = options;
+  const { skipExpired, lastTimestampNs, removalNotices } = options;
   let flags = 0;
   flags |= flag(skipExpired, 'skipExpired') ? SUBSCRIBE_SKIP_EXPIRED : 0;
+  flags |= flag(removalNotices, 'removalNotices') ? SUBSCRIBE_REMOVAL_NOTICES : 0;
   if (lastTimestampNs === undefined) {
     return { flags, numbers: undefined };
   }

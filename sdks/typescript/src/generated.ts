@@ -766,6 +766,8 @@ export const SystemEventType = {
   Erased: 'kimberlite.erased',
   /** An empty event that an import stores in place of an erased one, to preserve offsets. */
   Placeholder: 'kimberlite.placeholder',
+  /** The type of a removal notice, which only subscriptions that ask for notices receive. It cannot be appended. */
+  Removal: 'kimberlite.removal',
 } as const;
 
 /** The limits of the contract. */

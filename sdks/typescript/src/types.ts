@@ -210,6 +210,11 @@ export interface StateOptions extends CallOptions {
    * the Unix epoch; 0 means unset.
    */
   lastTimestampNs?: bigint | undefined;
+  /**
+   * Also delivers a removal notice, in order with the events, whenever events of the selected
+   * streams are erased or expire.
+   */
+  removalNotices?: boolean | undefined;
   // /generated
 }
 

@@ -44,6 +44,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
     match number {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
+        40 => parse_removal_notice(record),
         _ if [6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14].contains(&number) => {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
@@ -259,6 +260,13 @@ async fn settle_erasure(
     result.to_record()
 }
 
+fn parse_removal_notice(record: &[u8]) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["json"])?;
+    let json: String = given.required("json")?;
+    let result = super::methods::parse_removal_notice(&json)?;
+    result.to_record()
+}
+
 async fn set_token(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
     let given = Arguments::parse(record, &["token"])?;
     let token: String = given.required("token")?;
@@ -442,6 +450,18 @@ impl ToRecord for RemovalStatus {
             ("position", &self.position),
             ("erased", &self.erased),
             ("kept", &self.kept),
+        ])
+    }
+}
+
+impl ToRecord for RemovalNotice {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("kind", &self.kind),
+            ("reference", &self.reference),
+            ("stream", &self.stream),
+            ("stream_id", &self.stream_id),
+            ("ranges", &self.ranges),
         ])
     }
 }

@@ -43,6 +43,14 @@ pub fn verify_checkpoint(
     super::proofs::verify_checkpoint(checkpoint, public_key, origin)
 }
 
+/// Decodes an event of the type `kimberlite.removal`.
+///
+/// `json`: The event's data.
+pub fn parse_removal_notice(json: &str) -> Result<RemovalNotice, Error> {
+    json.check("json")?;
+    super::notices::parse_removal_notice(json)
+}
+
 impl Client {
     /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
     /// tenant. Settings that are omitted or false stay unchanged.

@@ -6,6 +6,7 @@ pub(crate) mod dispatch;
 mod erase_scopes;
 mod ledger;
 mod methods;
+mod notices;
 mod permissions;
 mod proofs;
 mod removal;

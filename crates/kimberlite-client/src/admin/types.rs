@@ -606,6 +606,22 @@ pub struct RemovalStatus {
     pub kept: u64,
 }
 
+/// Tells a subscriber to delete its copies of some events of one stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemovalNotice {
+    /// Why the events were removed: erased or expired.
+    pub kind: String,
+    /// The erasure's reference; empty for an expiry, or if the database has only its hash.
+    pub reference: String,
+    /// The stream's name.
+    pub stream: String,
+    /// The stream.
+    pub stream_id: crate::types::StreamId,
+    /// The removed events, in ascending order.
+    pub ranges: Vec<EventRange>,
+}
+
 /// The holder of a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

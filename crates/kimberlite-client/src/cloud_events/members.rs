@@ -8,7 +8,7 @@ use super::syntax::{is_media_type, is_reference, is_string, is_uri};
 
 /// The members of a JSON object, each as it was written. Names have JSON escapes, because a string
 /// cannot hold a lone surrogate.
-pub(super) type Members<'a> = BTreeMap<String, &'a RawValue>;
+pub(crate) type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The extension that holds, as the text of a JSON object, metadata that CloudEvents cannot.
 pub(super) const OTHER_METADATA: &str = "kimberlitemetadata";
@@ -25,12 +25,12 @@ pub(super) const CONTENT_TYPE: &str = "datacontenttype";
 pub(super) const BINARY: &str = "application/octet-stream";
 
 /// The text of a JSON string.
-pub(super) fn text(value: &RawValue) -> Option<String> {
+pub(crate) fn text(value: &RawValue) -> Option<String> {
     serde_json::from_str(value.get()).ok()
 }
 
 /// The members of a JSON object; `None` for any other text.
-pub(super) fn members_of(json: &str) -> Option<Members<'_>> {
+pub(crate) fn members_of(json: &str) -> Option<Members<'_>> {
     let mut rest = serde_json::from_str::<&RawValue>(json).ok()?.get().strip_prefix('{')?;
     // The object is valid, so one punctuation mark follows each name and each value.
     let mut next = || {

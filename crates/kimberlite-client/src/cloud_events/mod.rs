@@ -4,6 +4,6 @@
 //! `datacontenttype` and extensions, are the members of `metadata`.
 
 pub(crate) mod format;
-mod members;
+pub(crate) mod members;
 pub(crate) mod parse;
 mod syntax;

@@ -12,6 +12,7 @@ pub struct SubscribeOptions {
     pub(super) filter: Option<EventFilter>,
     pub(super) name: Option<String>,
     pub(super) skip_expired: bool,
+    pub(super) removal_notices: bool,
     pub(super) last_timestamp_ns: u64,
 }
 
@@ -31,6 +32,7 @@ impl SubscribeOptions {
             filter: None,
             name: None,
             skip_expired: false,
+            removal_notices: false,
             last_timestamp_ns: 0,
         }
     }
@@ -53,6 +55,13 @@ impl SubscribeOptions {
     /// Skips expired events instead of failing with REMOVED.
     pub fn skip_expired(self, skip_expired: bool) -> SubscribeOptions {
         SubscribeOptions { skip_expired, ..self }
+    }
+
+    /// Also delivers an event of the type [`REMOVAL`](crate::system_event_type::REMOVAL) whenever
+    /// events of the selected streams are erased or expire. [`crate::parse_removal_notice`] decodes
+    /// its data.
+    pub fn removal_notices(self, removal_notices: bool) -> SubscribeOptions {
+        SubscribeOptions { removal_notices, ..self }
     }
 
     /// The commit time of the last event that the application processed; 0 for none. Subscribing

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_wire::attributes::{ERASED_TYPE, check_name};
+use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{
     AppendKey, AppendRequest, Attribute, CreateStreamRequest, DataClass, Error, ErrorCode,
     EventBatch, Operation, TransactRequest,
@@ -118,15 +119,19 @@ fn events(
     Ok((request, batch))
 }
 
-/// Readers recognize tombstones by their type.
+/// Readers recognize tombstones and removal notices by their type.
 fn check_types(batch: &EventBatch) -> Result<(), Error> {
-    let Some(mut types) = batch.attributes().column(Attribute::Type) else { return Ok(()) };
-    match types.position(|value| value == ERASED_TYPE.as_bytes()) {
-        Some(index) => Err(Error::invalid(format!(
-            "event {index}'s type is {ERASED_TYPE}, which is reserved for erased events"
-        ))),
-        None => Ok(()),
+    let Some(types) = batch.attributes().column(Attribute::Type) else { return Ok(()) };
+    for (index, value) in types.enumerate() {
+        for (name, purpose) in [(ERASED_TYPE, "erased events"), (REMOVAL, "removal notices")] {
+            if value == name.as_bytes() {
+                let detail =
+                    format!("event {index}'s type is {name}, which is reserved for {purpose}");
+                return Err(Error::invalid(detail));
+            }
+        }
     }
+    Ok(())
 }
 
 /// SQL and every SDK take stored metadata for a JSON object.

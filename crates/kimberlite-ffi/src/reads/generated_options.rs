@@ -9,7 +9,8 @@ use kimberlite_wire::Error;
 
 use super::filter::{KmbFilter, KmbPlace};
 use crate::generated::{
-    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_SKIP_EXPIRED,
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED,
+    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED,
 };
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
@@ -44,7 +45,8 @@ pub struct KmbReadOptions {
 pub struct KmbSubscribeOptions {
     /// The size of this struct, which later versions may extend.
     pub size: u32,
-    /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED.
+    /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED,
+    /// KMB_SUBSCRIBE_REMOVAL_NOTICES.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -97,7 +99,7 @@ impl KmbReadOptions {
     }
 }
 
-pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED;
+pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED | KMB_SUBSCRIBE_REMOVAL_NOTICES;
 
 impl KmbSubscribeOptions {
     /// For bindings: `numbers` has the contract's options other than booleans, in its order.
@@ -119,6 +121,7 @@ impl KmbSubscribeOptions {
     pub(super) fn apply(&self, mut options: SubscribeOptions) -> Result<SubscribeOptions, Error> {
         options = options.skip_expired(self.flags & KMB_SUBSCRIBE_SKIP_EXPIRED != 0);
         options = options.last_timestamp_ns(self.last_timestamp_ns);
+        options = options.removal_notices(self.flags & KMB_SUBSCRIBE_REMOVAL_NOTICES != 0);
         Ok(options)
     }
 }

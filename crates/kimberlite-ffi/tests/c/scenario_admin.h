@@ -148,6 +148,16 @@ static cJSON *json_of_RemovalStatus(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_RemovalNotice(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "kind", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "reference", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "stream", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "stream_id", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "ranges", NULL)));
+  return fields;
+}
+
 static cJSON *json_of_TokenIdentity(KmbField record) {
   cJSON *fields = cJSON_CreateArray();
   cJSON_AddItemToArray(fields, json_of_string(field_of(record, "principal", NULL)));
@@ -366,6 +376,16 @@ static KmbError op_settle_erasure(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_parse_removal_notice(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"json", false},
+      {NULL, false}};
+  static const char *const names[] = { "kind", "reference", "stream", "stream_id", "ranges" };
+  const AdminCall call = {KMB_INVOKE_PARSE_REMOVAL_NOTICE, true, parameters, names,
+                          json_of_RemovalNotice};
+  return run_admin(&call, a, result);
+}
+
 static KmbError op_set_token(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"token", false},
@@ -412,6 +432,7 @@ static KmbError op_confirm_clock(const cJSON *a, cJSON *result) {
   {"expire", op_expire, " deleted_tenant dry_run "}, \
   {"removal_status", op_removal_status, " reference compact "}, \
   {"settle_erasure", op_settle_erasure, " reference reason "}, \
+  {"parse_removal_notice", op_parse_removal_notice, " json "}, \
   {"set_token", op_set_token, " token "}, \
   {"clock_status", op_clock_status, "  "}, \
   {"confirm_clock", op_confirm_clock, " date "}

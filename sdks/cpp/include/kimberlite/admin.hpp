@@ -344,6 +344,20 @@ struct RemovalStatus {
   std::uint64_t kept{};
 };
 
+/// Tells a subscriber to delete its copies of some events of one stream.
+struct RemovalNotice {
+  /// Why the events were removed: erased or expired.
+  std::string kind{};
+  /// The erasure's reference; empty for an expiry, or if the database has only its hash.
+  std::string reference{};
+  /// The stream's name.
+  std::string stream{};
+  /// The stream.
+  StreamId stream_id{};
+  /// The removed events, in ascending order.
+  std::vector<EventRange> ranges{};
+};
+
 /// The holder of a token.
 struct TokenIdentity {
   /// The holder's name in the audit trail.
@@ -516,6 +530,16 @@ inline RemovalStatus read_removal_status(RecordReader r) {
   return result;
 }
 
+inline RemovalNotice read_removal_notice(RecordReader r) {
+  RemovalNotice result;
+  result.kind = std::string(r.data());
+  result.reference = std::string(r.data());
+  result.stream = std::string(r.data());
+  result.stream_id = StreamId{r.number()};
+  result.ranges = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  return result;
+}
+
 inline TokenIdentity read_token_identity(RecordReader r) {
   TokenIdentity result;
   result.principal = std::string(r.data());
@@ -573,6 +597,18 @@ typename Failures::template Returned<VerifiedCheckpoint> verify_checkpoint(
   arguments.add("origin", origin);
   return Failures::give(internal::invoke_offline(
       KMB_INVOKE_VERIFY_CHECKPOINT, arguments, internal::read_verified_checkpoint));
+}
+
+/// Decodes an event of the type `kimberlite.removal`.
+/// @param json The event's data.
+/// @tparam Failures With `kimberlite::Returns`, it returns a Result instead of throwing.
+template <typename Failures = internal::DefaultFailures>
+typename Failures::template Returned<RemovalNotice> parse_removal_notice(
+    std::string_view json) {
+  internal::RecordWriter arguments;
+  arguments.add("json", json);
+  return Failures::give(internal::invoke_offline(
+      KMB_INVOKE_PARSE_REMOVAL_NOTICE, arguments, internal::read_removal_notice));
 }
 
 /// The administrative calls of every client. Like its other calls, they return a value, a Result or

@@ -226,6 +226,9 @@ namespace system_event_type {
 inline constexpr std::string_view erased = "kimberlite.erased";
 /// An empty event that an import stores in place of an erased one, to preserve offsets.
 inline constexpr std::string_view placeholder = "kimberlite.placeholder";
+/// The type of a removal notice, which only subscriptions that ask for notices receive. It cannot
+/// be appended.
+inline constexpr std::string_view removal = "kimberlite.removal";
 
 }  // namespace system_event_type
 

@@ -95,6 +95,9 @@ struct SubscribeOptions {
   /// Gives the commit time of the last event that the application processed. Subscribing fails with
   /// `OFFSET_OUT_OF_RANGE` if the database no longer has that history. The zero value means unset.
   Timestamp last_timestamp{};
+  /// Also delivers a removal notice, in order with the events, whenever events of the selected
+  /// streams are erased or expire.
+  bool removal_notices = false;
   // /generated
 };
 

@@ -406,6 +406,22 @@ namespace Kimberlite.Client
                 VerifiedCheckpoint.Read);
     }
 
+    /// <summary>Functions for notices that need no client.</summary>
+    public static class Notices
+    {
+        /// <summary>Decodes an event of the type <c>kimberlite.removal</c>.</summary>
+        /// <param name="json">The event's data.</param>
+        /// <returns>The result.</returns>
+        public static RemovalNotice ParseRemovalNotice(string json) =>
+            Invocation.RunOffline(
+                40,
+                call =>
+                {
+                    call.Add("json", json);
+                },
+                RemovalNotice.Read);
+    }
+
     /// <summary>The options of <see cref="KimberliteClient.SetPolicyAsync"/>.</summary>
     public sealed class SetPolicyOptions
     {
@@ -1208,6 +1224,35 @@ namespace Kimberlite.Client
             Position = r.Number(),
             Erased = r.Number(),
             Kept = r.Number(),
+        };
+    }
+
+    /// <summary>Tells a subscriber to delete its copies of some events of one stream.</summary>
+    public sealed class RemovalNotice
+    {
+        /// <summary>Why the events were removed: erased or expired.</summary>
+        public string Kind { get; init; } = "";
+
+        /// <summary>The erasure's reference; empty for an expiry, or if the database has only its
+        /// hash.</summary>
+        public string Reference { get; init; } = "";
+
+        /// <summary>The stream's name.</summary>
+        public string Stream { get; init; } = "";
+
+        /// <summary>The stream.</summary>
+        public StreamId StreamId { get; init; }
+
+        /// <summary>The removed events, in ascending order.</summary>
+        public IReadOnlyList<EventRange> Ranges { get; init; } = Array.Empty<EventRange>();
+
+        internal static RemovalNotice Read(RecordReader r) => new RemovalNotice
+        {
+            Kind = r.Text(),
+            Reference = r.Text(),
+            Stream = r.Text(),
+            StreamId = new StreamId(r.Number()),
+            Ranges = r.Nested().Elements(r => EventRange.Read(r.Nested())),
         };
     }
 

@@ -129,6 +129,10 @@ namespace Kimberlite.Client
         /// REMOVED.</summary>
         internal const uint SubscribeSkipExpired = 2;
 
+        /// <summary>KmbSubscribeOptions flag: Also delivers a removal notice, in order with the
+        /// events, whenever events of the selected streams are erased or expire.</summary>
+        internal const uint SubscribeRemovalNotices = 4;
+
         /// <summary>The client, cursor or subscription is closed.</summary>
         internal const uint ErrClosed = 20;
 

@@ -35,10 +35,15 @@ namespace Kimberlite.Client
         /// that history. In nanoseconds since the Unix epoch; 0 means unset.</summary>
         public long LastTimestampNs { get; set; }
 
+        /// <summary>Also delivers a removal notice, in order with the events, whenever events of
+        /// the selected streams are erased or expire.</summary>
+        public bool RemovalNotices { get; set; }
+
         private void Pack(ref KmbSubscribeOptions options)
         {
             options.Flags |= SkipExpired ? Abi.SubscribeSkipExpired : 0;
             options.LastTimestampNs = Times.Count(LastTimestampNs, "lastTimestampNs");
+            options.Flags |= RemovalNotices ? Abi.SubscribeRemovalNotices : 0;
         }
     }
 }

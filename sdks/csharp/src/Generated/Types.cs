@@ -52,6 +52,10 @@ namespace Kimberlite.Client
         /// <summary>An empty event that an import stores in place of an erased one, to preserve
         /// offsets.</summary>
         public const string Placeholder = "kimberlite.placeholder";
+
+        /// <summary>The type of a removal notice, which only subscriptions that ask for notices
+        /// receive. It cannot be appended.</summary>
+        public const string Removal = "kimberlite.removal";
     }
 
     /// <summary>The limits of the contract.</summary>

@@ -194,6 +194,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.SettleErasureAsync(reference, reason);
                 return NamedFields(result, "calls", "kept");
             }
+            if (call == "parse_removal_notice")
+            {
+                var json = given.Text("json");
+                given.Done();
+                var result = Notices.ParseRemovalNotice(json);
+                return NamedFields(result, "kind", "reference", "stream", "stream_id", "ranges");
+            }
             if (call == "set_token")
             {
                 var token = given.Text("token");
@@ -240,6 +247,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
             MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),
             RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept }),
+            RemovalNotice r => FieldValue(new object[] { r.Kind, r.Reference, r.Stream, r.StreamId, r.Ranges }),
             TokenIdentity r => FieldValue(new object[] { r.Principal, r.Role }),
             ClockStatus r => FieldValue(new object[] { r.ClockNs, r.LogNs, r.Warning, r.Suspension }),
             ClockConfirmation r => FieldValue(new object[] { r.AcceptedJump, r.Resumed }),

@@ -17,6 +17,7 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             options.SkipExpired = given.Take("skip_expired") is true;
             options.LastTimestampNs = given.Number("last_timestamp_ns", 0);
+            options.RemovalNotices = given.Take("removal_notices") is true;
             return options;
         }
     }

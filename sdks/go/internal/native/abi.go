@@ -77,6 +77,8 @@ const (
 	ReadSkipExpired = 0x4
 	// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
 	SubscribeSkipExpired = 0x2
+	// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
+	SubscribeRemovalNotices = 0x4
 	// The client, cursor or subscription is closed.
 	ErrClosed = 20
 )

@@ -29,6 +29,7 @@ func init() {
 	operations["expire"] = operation{"deleted_tenant dry_run", callExpire}
 	operations["removal_status"] = operation{"reference compact", callRemovalStatus}
 	operations["settle_erasure"] = operation{"reference! reason! ", callSettleErasure}
+	operations["parse_removal_notice"] = operation{"json! ", callParseRemovalNotice}
 	operations["set_token"] = operation{"token! ", callSetToken}
 	operations["clock_status"] = operation{"", callClockStatus}
 	operations["confirm_clock"] = operation{"date! ", callConfirmClock}
@@ -294,6 +295,13 @@ func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, a
 		args.text("reason", ""),
 	)
 	return namedFields(found, "calls", "kept"), err
+}
+
+func callParseRemovalNotice(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := kimberlite.ParseRemovalNotice(
+		args.text("json", ""),
+	)
+	return namedFields(found, "kind", "reference", "stream", "stream_id", "ranges"), err
 }
 
 func callSetToken(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {

@@ -22,7 +22,7 @@ func (a arguments) addReadOptions(params *kimberlite.ReadParams) {
 	}
 }
 
-const subscribeOptionKeys = " skip_expired last_timestamp_ns "
+const subscribeOptionKeys = " skip_expired last_timestamp_ns removal_notices "
 
 func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {
 	if a["skip_expired"] != nil {
@@ -30,5 +30,8 @@ func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {
 	}
 	if a["last_timestamp_ns"] != nil {
 		params.LastTimestamp = time.Unix(0, int64(a.number("last_timestamp_ns", 0)))
+	}
+	if a["removal_notices"] != nil {
+		params.RemovalNotices = a["removal_notices"] == true
 	}
 }

@@ -99,10 +99,12 @@ if TYPE_CHECKING:
         PlaceHoldResult,
         ProvenEvent,
         ReleaseHoldResult,
+        RemovalNotice,
         RemovalStatus,
         SetPolicyResult,
         TokenIdentity,
         VerifiedCheckpoint,
+        parse_removal_notice,
         verify_checkpoint,
         verify_proof,
     )
@@ -124,8 +126,8 @@ else:
         "admin": """
             ClockConfirmation ClockStatus ErasureReceipt ErasureSettlement EventRange ExpireResult
             HistoryReport IssuedProof MemberRemoval PlaceHoldResult ProvenEvent ReleaseHoldResult
-            RemovalStatus SetPolicyResult TokenIdentity VerifiedCheckpoint verify_checkpoint
-            verify_proof
+            RemovalNotice RemovalStatus SetPolicyResult TokenIdentity VerifiedCheckpoint
+            parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -219,6 +221,7 @@ __all__ = [
     "ReaderInfo",
     "ReaderTakenError",
     "ReleaseHoldResult",
+    "RemovalNotice",
     "RemovalStatus",
     "RemovedError",
     "RetainedError",
@@ -248,6 +251,7 @@ __all__ = [
     "append_key_of",
     "enable_logging",
     "from_cloud_events",
+    "parse_removal_notice",
     "to_cloud_event",
     "verify_checkpoint",
     "verify_proof",

@@ -74,6 +74,8 @@ READ_SKIP_EXPIRED: Final = 4
 """KmbReadOptions flag: Skips expired events instead of failing with REMOVED."""
 SUBSCRIBE_SKIP_EXPIRED: Final = 2
 """KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED."""
+SUBSCRIBE_REMOVAL_NOTICES: Final = 4
+"""KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire."""
 APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQ")
 """KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len."""
 APPENDED: Final = Struct("=QQQII")

@@ -716,6 +716,9 @@ class SystemEventType:
     PLACEHOLDER: Final = "kimberlite.placeholder"
     """An empty event that an import stores in place of an erased one, to preserve offsets."""
 
+    REMOVAL: Final = "kimberlite.removal"
+    """The type of a removal notice, which only subscriptions that ask for notices receive. It cannot be appended."""
+
 
 class Limit:
     """The limits of the contract."""

@@ -36,4 +36,5 @@ def pack_subscribe(options: Options) -> tuple[int, ...]:
     flags = 0
     flags |= flag(options[0], "skip_expired", _abi.SUBSCRIBE_SKIP_EXPIRED)
     last_timestamp_ns = u64(options[1], "last_timestamp_ns")
+    flags |= flag(options[2], "removal_notices", _abi.SUBSCRIBE_REMOVAL_NOTICES)
     return flags, last_timestamp_ns

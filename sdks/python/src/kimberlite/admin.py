@@ -401,6 +401,32 @@ def read_removal_status(r: Reader) -> RemovalStatus:
 
 
 @dataclasses.dataclass(frozen=True)
+class RemovalNotice:
+    """Tells a subscriber to delete its copies of some events of one stream."""
+
+    kind: str
+    """Why the events were removed: erased or expired."""
+    reference: str
+    """The erasure's reference; empty for an expiry, or if the database has only its hash."""
+    stream: str
+    """The stream's name."""
+    stream_id: StreamId
+    """The stream."""
+    ranges: tuple[EventRange, ...]
+    """The removed events, in ascending order."""
+
+
+def read_removal_notice(r: Reader) -> RemovalNotice:
+    return RemovalNotice(
+        kind=r.text(),
+        reference=r.text(),
+        stream=r.text(),
+        stream_id=StreamId(r.number()),
+        ranges=r.nested().elements(lambda r: read_event_range(r.nested())),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
 class TokenIdentity:
     """The holder of a token."""
 
@@ -511,6 +537,19 @@ def verify_checkpoint(
     return read_verified_checkpoint(call.run_offline())
 
 
+def parse_removal_notice(
+    json: str,
+) -> RemovalNotice:
+    """Decodes an event of the type `kimberlite.removal`.
+
+    :param json:
+        The event's data.
+    """
+    call = Invocation(40)
+    call.text("json", json)
+    return read_removal_notice(call.run_offline())
+
+
 __all__ = [
     "ClockConfirmation",
     "ClockStatus",
@@ -524,10 +563,12 @@ __all__ = [
     "PlaceHoldResult",
     "ProvenEvent",
     "ReleaseHoldResult",
+    "RemovalNotice",
     "RemovalStatus",
     "SetPolicyResult",
     "TokenIdentity",
     "VerifiedCheckpoint",
+    "parse_removal_notice",
     "verify_checkpoint",
     "verify_proof",
 ]

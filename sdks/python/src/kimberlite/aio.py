@@ -463,6 +463,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        removal_notices: bool = False,
         # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
@@ -474,6 +475,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
             - ``last_timestamp_ns``: Gives the commit time of the last event that the application
               processed. Subscribing fails with ``OffsetOutOfRangeError`` if the database no longer
               has that history. In nanoseconds since the Unix epoch; 0 means unset.
+            - ``removal_notices``: Also delivers a removal notice, in order with the events,
+              whenever events of the selected streams are erased or expire.
 
         ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
         ``SubscriptionState``, from within the loop or ``next_page``::
@@ -483,7 +486,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
                     print(event.offset, event.data)
         """
         # generated: python_tuple(subscribe_options)
-        options = skip_expired, last_timestamp_ns
+        options = skip_expired, last_timestamp_ns, removal_notices
         # /generated
         wanted = packed_filter(types, subjects)
         opened = self._opener(AsyncSubscription, wanted is not None, on_state)
@@ -513,6 +516,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        removal_notices: bool = False,
         # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
@@ -529,7 +533,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
                     print(event.stream, event.offset, event.type)
         """
         # generated: python_tuple(subscribe_options)
-        options = skip_expired, last_timestamp_ns
+        options = skip_expired, last_timestamp_ns, removal_notices
         # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(AsyncFollower, True, on_state)
@@ -549,6 +553,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        removal_notices: bool = False,
         # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
@@ -565,7 +570,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
                     await reader.commit(event)
         """
         # generated: python_tuple(subscribe_options)
-        options = skip_expired, last_timestamp_ns
+        options = skip_expired, last_timestamp_ns, removal_notices
         # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(AsyncNamedReader, True, on_state)

@@ -2,6 +2,7 @@
 
 import { verifyProof } from '@kimberlite/client';
 import { verifyCheckpoint } from '@kimberlite/client';
+import { parseRemovalNotice } from '@kimberlite/client';
 import type { Operation } from './operations.mjs';
 import { type Json, type JsonObject, blob, integer } from './values.mjs';
 
@@ -254,6 +255,16 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
         },
       );
       return named(await Promise.resolve(result), ["calls", "kept"]);
+    },
+  },
+  parse_removal_notice: {
+    required: ["json"],
+    optional: [],
+    async run(given) {
+      const result = parseRemovalNotice(
+        given.text("json", ''),
+      );
+      return named(await Promise.resolve(result), ["kind", "reference", "stream", "stream_id", "ranges"]);
     },
   },
   set_token: {

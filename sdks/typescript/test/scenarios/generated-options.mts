@@ -17,7 +17,7 @@ export function readOptions(given: Given): RangeOptions {
   };
 }
 
-export const SUBSCRIBE_OPTION_KEYS = ["skip_expired", "last_timestamp_ns"];
+export const SUBSCRIBE_OPTION_KEYS = ["skip_expired", "last_timestamp_ns", "removal_notices"];
 
 /** The generated options of a step, and its deadline. */
 export function subscribeOptions(given: Given): StateOptions {
@@ -25,5 +25,6 @@ export function subscribeOptions(given: Given): StateOptions {
     ...given.call,
     skipExpired: given.json('skip_expired') === true,
     lastTimestampNs: given.has('last_timestamp_ns') ? BigInt(given.number('last_timestamp_ns', 0)) : undefined,
+    removalNotices: given.json('removal_notices') === true,
   };
 }

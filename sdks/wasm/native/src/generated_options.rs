@@ -19,5 +19,6 @@ pub fn subscribe(a: &mut Arguments, mut options: SubscribeOptions) -> SubscribeO
     let flags = a.number() as u32;
     options = options.skip_expired(flags & constant::SUBSCRIBE_SKIP_EXPIRED != 0);
     options = options.last_timestamp_ns(a.number());
+    options = options.removal_notices(flags & constant::SUBSCRIBE_REMOVAL_NOTICES != 0);
     options
 }

@@ -229,6 +229,18 @@ pub const CALLS: &[Shape] = &[
         results: &[("calls", Number), ("kept", Number)],
     },
     Shape {
+        name: "parse_removal_notice",
+        shows: "",
+        arguments: &[("json", Text)],
+        results: &[
+            ("kind", Text),
+            ("reference", Text),
+            ("stream", Text),
+            ("stream_id", Number),
+            ("ranges", List(&Record)),
+        ],
+    },
+    Shape {
         name: "set_token",
         shows: "",
         arguments: &[("token", Text)],

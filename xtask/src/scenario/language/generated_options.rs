@@ -10,7 +10,7 @@ pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
             &[("backwards", Bool), ("before_offset", Number), ("skip_expired", Bool)]
         }
         "subscribe" | "follow" | "reader" => {
-            &[("skip_expired", Bool), ("last_timestamp_ns", Number)]
+            &[("skip_expired", Bool), ("last_timestamp_ns", Number), ("removal_notices", Bool)]
         }
         _ => &[],
     }

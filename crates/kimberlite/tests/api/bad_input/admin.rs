@@ -687,6 +687,7 @@ pub fn of_client(t: &mut Table) {
     rejects(t, "verify_checkpoint", "checkpoint", verify_checkpoint("", "x", "x"));
     rejects(t, "verify_checkpoint", "public_key", verify_checkpoint("x", "", "x"));
     rejects(t, "verify_checkpoint", "origin", verify_checkpoint("x", "x", ""));
+    rejects(t, "parse_removal_notice", "json", parse_removal_notice(""));
     builders(t);
     records(t, &client);
 }
@@ -785,7 +786,7 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14] {
+    for number in [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 40, 12, 13, 14] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

@@ -74,6 +74,7 @@ fn client() {
         ("ExpectedOffset::from_number", "takes every number"),
         ("StreamId", "names a stream; the call judges it"),
         ("*::skip_expired", "takes both values"),
+        ("*::removal_notices", "takes both values"),
         ("block_on", "runs every future"),
         ("block_on_for", "accepts every future and duration"),
         ("Poller::for_event_loop", "returns None for an invalid descriptor"),

@@ -183,6 +183,12 @@ final class Abi {
     static final int SUBSCRIBE_SKIP_EXPIRED = 2;
 
     /**
+     * KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
+     * events of the selected streams are erased or expire.
+     */
+    static final int SUBSCRIBE_REMOVAL_NOTICES = 4;
+
+    /**
      * Protected health information: every read and query is audited.
      */
     static final int DATA_CLASS_PHI = 0;

@@ -52,4 +52,17 @@ abstract class GeneratedSubscribeOptions {
         changed[1] = lastTimestampNs;
         return withPacked(changed);
     }
+
+    /**
+     * Also delivers a removal notice, in order with the events, whenever events of the selected
+     * streams are erased or expire.
+     *
+     * @param removalNotices whether to enable the option
+     * @return a copy with this option
+     */
+    public SubscribeOptions withRemovalNotices(boolean removalNotices) {
+        long[] changed = packed.clone();
+        changed[0] = removalNotices ? packed[0] | Abi.SUBSCRIBE_REMOVAL_NOTICES : packed[0] & ~Abi.SUBSCRIBE_REMOVAL_NOTICES;
+        return withPacked(changed);
+    }
 }

@@ -14,4 +14,10 @@ public final class SystemEventType {
      * An empty event that an import stores in place of an erased one, to preserve offsets.
      */
     public static final String PLACEHOLDER = "kimberlite.placeholder";
+
+    /**
+     * The type of a removal notice, which only subscriptions that ask for notices receive. It
+     * cannot be appended.
+     */
+    public static final String REMOVAL = "kimberlite.removal";
 }

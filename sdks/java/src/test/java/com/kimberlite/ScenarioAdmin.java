@@ -218,6 +218,12 @@ final class ScenarioAdmin {
                 var result = scenario.of(client, c -> c.settleErasure(reference, reason), c -> c.settleErasure(reference, reason));
                 return named(result, "calls", "kept");
             }
+            case "parse_removal_notice" -> {
+                var json = given.text("json");
+                given.done();
+                var result = Notices.parseRemovalNotice(json);
+                return named(result, "kind", "reference", "stream", "stream_id", "ranges");
+            }
             case "set_token" -> {
                 var token = given.text("token");
                 given.done();
@@ -293,6 +299,9 @@ final class ScenarioAdmin {
         }
         if (field instanceof RemovalStatus r) {
             return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept()));
+        }
+        if (field instanceof RemovalNotice r) {
+            return value(List.<Object>of(r.kind(), r.reference(), r.stream(), r.streamId(), r.ranges()));
         }
         if (field instanceof TokenIdentity r) {
             return value(List.<Object>of(r.principal(), r.role()));

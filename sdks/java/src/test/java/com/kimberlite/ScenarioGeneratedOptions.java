@@ -28,6 +28,9 @@ final class ScenarioGeneratedOptions {
         if (given.has("last_timestamp_ns")) {
             options = options.withLastTimestampNs(given.number("last_timestamp_ns"));
         }
+        if (given.has("removal_notices")) {
+            options = options.withRemovalNotices(given.flag("removal_notices"));
+        }
         return options;
     }
 }
