@@ -719,6 +719,55 @@ scenarios:
       - next: {subscription: new, expected_events: [a2]}
       - follow: {from_position: 999999999, expected_error: OFFSET_OUT_OF_RANGE}
 
+  - name: subscribe_from_now
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - append: {stream: a, events: [a0, a1], types: [t, t]}
+    steps:
+      - subscribe: {stream: a, from_now: true}
+      - subscribe: {stream: a, from_now: true, with_types: [t], subscription: filtered}
+      - place: {expected_next_offset: 2}
+      - append: {stream: a, events: [a2, a3], types: [u, t]}
+      - next: {wanted: 2, expected_events: [a2, a3]}
+      - next: {subscription: filtered, expected_events: [a3]}
+      - subscribe: {stream: a, from_now: true, from_offset: 1, subscription: both, expected_error: INVALID_ARGUMENT}
+
+  - name: bounded_follow
+    doc: It ends by itself, even if its last events do not match, and its place continues without a gap.
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: PHI}
+    steps:
+      - append: {stream: a, events: [a0, a1], save_position: first}
+      - append: {stream: b, events: [b0], save_position: second}
+      - follow: {until_now: true}
+      - append: {stream: a, events: [a2]}
+      - take: {wanted: 3, expected_events: [a0, a1, b0]}
+      - take: {expected_error: CLOSED}
+      - take: {expected_error: CLOSED}
+      - follow: {subscription: rest, prefix: a, from_position: $first, from_stream: a, from_offset: 1, until_position: $second}
+      - next: {subscription: rest, expected_events: [a1]}
+      - take: {subscription: rest, expected_error: CLOSED}
+      - place: {subscription: rest, expected_position: $second+1, expected_next_offset: 0}
+      - follow: {subscription: empty, from_position: $second+1, until_position: $first}
+      - take: {subscription: empty, expected_error: CLOSED}
+      - follow: {subscription: future, until_position: 999999999, expected_error: OFFSET_OUT_OF_RANGE}
+      - subscribe: {subscription: one, stream: a, until_now: true, expected_error: INVALID_ARGUMENT}
+
+  - name: bounded_reader_commits_after_its_end
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - append: {stream: a, events: [a0]}
+    steps:
+      - reader: {name: nightly, until_now: true}
+      - append: {stream: a, events: [a1]}
+      - next: {expected_events: [a0]}
+      - take: {expected_error: CLOSED}
+      - commit: {event: 0}
+      - close: {subscription: sub}
+      - reader: {name: nightly, until_now: true, subscription: again}
+      - next: {subscription: again, expected_events: [a1]}
+
   - name: follow_some
     setup:
       - create_stream: {name: Order-1, data_class: NonPHI}

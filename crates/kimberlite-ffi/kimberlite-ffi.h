@@ -119,12 +119,13 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIPTION_DISCONNECTED 2
 
 /**
- * Closed, or ended by an error.
+ * Closed, ended by an error, or at the end of a bounded subscription.
  */
 #define KMB_SUBSCRIPTION_CLOSED 3
 
 /**
- * Wait with the ticket, then poll again.
+ * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
+ * delivered everything.
  */
 #define KMB_DELIVERY_WAIT 0
 
@@ -489,6 +490,18 @@ struct ArrowArrayStream {
  * KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
  */
 #define KMB_SUBSCRIBE_SKIP_EXPIRED 2
+
+/**
+ * KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An
+ * existing named reader or group resumes as usual.
+ */
+#define KMB_SUBSCRIBE_FROM_NOW 64
+
+/**
+ * KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it
+ * is opened. Loops over it then end normally.
+ */
+#define KMB_SUBSCRIBE_UNTIL_NOW 128
 
 /**
  * KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
@@ -1730,7 +1743,7 @@ typedef struct {
   uint32_t size;
   /**
    * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED,
-   * KMB_SUBSCRIBE_REMOVAL_NOTICES.
+   * KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW, KMB_SUBSCRIBE_REMOVAL_NOTICES.
    */
   uint32_t flags;
   /**
@@ -1759,11 +1772,24 @@ typedef struct {
    */
   size_t name_len;
   /**
+   * For one stream: its UTF-8 name, or NULL. With a name, stream_id must be 0.
+   */
+  const char *stream_name;
+  /**
+   * The length of stream_name in bytes.
+   */
+  size_t stream_name_len;
+  /**
    * Gives the commit time of the last event that the application processed. Subscribing fails
    * with KMB_ERR_OFFSET_OUT_OF_RANGE if the database no longer has that history. In nanoseconds
    * since the Unix epoch; 0 means unset.
    */
   uint64_t last_timestamp_ns;
+  /**
+   * Ends it after the events of this position instead, with or without until_now; 0 means unset.
+   * A future position is KMB_ERR_OFFSET_OUT_OF_RANGE.
+   */
+  uint64_t until_position;
 } KmbSubscribeOptions;
 
 /**
@@ -3803,7 +3829,8 @@ KmbError kmb_subscription_close(KmbSubscription *subscription, KmbDetail **detai
 
 /**
  * Waits for the next page; returns NULL with OK on timeout. CLOSED after the subscription or its
- * client was closed; any other error ends the subscription too.
+ * client was closed; any other error ends the subscription too. At the end of a bounded
+ * subscription, it returns NULL at once, and kmb_subscription_poll reports the state CLOSED.
  *
  * timeout_ms: 0 does not wait, KMB_FOREVER waits without a limit. page_out: receives the page; the
  * caller frees it with kmb_page_free, which lets the database send more events.

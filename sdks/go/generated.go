@@ -42,7 +42,7 @@ const (
 	SubscriptionStateCaughtUp SubscriptionState = 1
 	// Reconnecting, or waiting to renew its lease. It resumes automatically.
 	SubscriptionStateDisconnected SubscriptionState = 2
-	// Closed, or ended by an error.
+	// Closed, ended by an error, or at the end of a bounded subscription.
 	SubscriptionStateClosed SubscriptionState = 3
 )
 

@@ -26,6 +26,15 @@ func (p *SubscribeParams) pack(options *native.SubscribeOptions) {
 	if !p.LastTimestamp.IsZero() {
 		options.LastTimestampNS = uint64(p.LastTimestamp.UnixNano())
 	}
+	if p.FromNow {
+		options.Flags |= native.SubscribeFromNow
+	}
+	if p.UntilNow {
+		options.Flags |= native.SubscribeUntilNow
+	}
+	if p.UntilPosition != 0 {
+		options.UntilPosition = p.UntilPosition
+	}
 	if p.RemovalNotices {
 		options.Flags |= native.SubscribeRemovalNotices
 	}

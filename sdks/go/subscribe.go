@@ -34,6 +34,15 @@ type SubscribeParams struct {
 	// Subscribing fails with [ErrOffsetOutOfRange] if the database no longer has that history. The
 	// zero value means unset.
 	LastTimestamp time.Time
+	// FromNow starts after the existing events, in place of an offset or a place. An existing named
+	// reader or group resumes as usual.
+	FromNow bool
+	// UntilNow ends a subscription to all streams after the events that exist when it is opened.
+	// Loops over it then end normally.
+	UntilNow bool
+	// UntilPosition ends it after the events of this position instead, with or without UntilNow; 0
+	// means unset. A future position is [ErrOffsetOutOfRange].
+	UntilPosition uint64
 	// RemovalNotices also delivers a removal notice, in order with the events, whenever events of
 	// the selected streams are erased or expire.
 	RemovalNotices bool
@@ -57,6 +66,19 @@ func (c *Client) Subscribe(
 func (c *Client) SubscribeWith(
 	ctx context.Context, stream StreamID, params SubscribeParams,
 ) (*Subscription, error) {
+	return c.subscribeTo(ctx, byID(stream), params)
+}
+
+// SubscribeNamed is [Client.SubscribeWith] by stream name.
+func (c *Client) SubscribeNamed(
+	ctx context.Context, name string, params SubscribeParams,
+) (*Subscription, error) {
+	return c.subscribeTo(ctx, byName(name), params)
+}
+
+func (c *Client) subscribeTo(
+	ctx context.Context, stream streamArgument, params SubscribeParams,
+) (*Subscription, error) {
 	if params.From != (Place{}) || params.Prefix != "" || params.DataClasses != nil {
 		return nil, failed(ErrInvalidArgument,
 			"From, Prefix and DataClasses do not apply to one stream; use FromOffset or FollowWith")
@@ -64,8 +86,9 @@ func (c *Client) SubscribeWith(
 	var pinner runtime.Pinner
 	defer pinner.Unpin()
 	options := native.SubscribeOptions{
-		StreamID: uint64(stream), FromOffset: uint64(params.FromOffset),
+		StreamID: uint64(stream.id), FromOffset: uint64(params.FromOffset),
 	}
+	options.StreamName, options.StreamNameLen = stream.pinnedName(&pinner)
 	return c.subscribe(ctx, "subscribe", &pinner, &options, params)
 }
 
@@ -136,7 +159,7 @@ func (c *Client) subscribe(
 		return nil, err
 	}
 	s := &Subscription{
-		client: c, handle: call.Adopt(), stream: StreamID(options.StreamID),
+		client: c, handle: call.Adopt(),
 		hasOrigins: filter != nil, hasLease: options.Name != 0, onState: params.OnState,
 	}
 	s.refreshPlace()

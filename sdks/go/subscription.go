@@ -2,6 +2,7 @@ package kimberlite
 
 import (
 	"context"
+	"io"
 	"iter"
 	"math"
 	"runtime"
@@ -18,10 +19,8 @@ import (
 // each event reaches one goroutine. No event is delivered after the context has ended, the
 // subscription or its client is closed, or a named reader has lost its lease.
 type Subscription struct {
-	client *Client
-	handle uintptr
-	// stream is 0 for a subscription to all streams.
-	stream     StreamID
+	client     *Client
+	handle     uintptr
 	hasOrigins bool
 	hasLease   bool
 	onState    func(SubscriptionState)
@@ -43,14 +42,15 @@ func (s *Subscription) forgotten() { s.Close() }
 
 // Next returns the next events as soon as there are any; they never end inside a transaction. It
 // returns [ErrTimeout] if none arrive in time, and [ErrClosed] if the subscription or its client is
-// closed. A call that times out or is cancelled consumes nothing.
+// closed. A call that times out or is cancelled consumes nothing. At the end of a bounded
+// subscription, it returns [io.EOF].
 func (s *Subscription) Next(ctx context.Context) ([]Event, error) {
 	return s.next(ctx, math.MaxInt)
 }
 
 // Events iterates over the events until the context or the subscription ends, which is returned as
 // the error of the last pair. After a loop that was left early, the next one continues at the same
-// point.
+// point. At the end of a bounded subscription, the loop ends without an error.
 //
 //	for event, err := range subscription.Events(ctx) {
 func (s *Subscription) Events(ctx context.Context) iter.Seq2[Event, error] {
@@ -58,7 +58,9 @@ func (s *Subscription) Events(ctx context.Context) iter.Seq2[Event, error] {
 		for {
 			events, err := s.next(ctx, 1)
 			if err != nil {
-				yield(Event{}, err)
+				if err != io.EOF {
+					yield(Event{}, err)
+				}
 				return
 			}
 			if !yield(events[0], nil) {
@@ -84,6 +86,9 @@ func (s *Subscription) next(ctx context.Context, limit int) ([]Event, error) {
 		case delivery.Action == native.DeliveryState && s.onState != nil:
 			s.onState(SubscriptionState(delivery.State))
 		case delivery.Action == native.DeliveryWait:
+			if SubscriptionState(delivery.State) == SubscriptionStateClosed {
+				return nil, io.EOF
+			}
 			// tryNext reports an ended context.
 			if err := s.wait(ctx, delivery.Ticket); err != nil && ctx.Err() == nil {
 				return nil, err
@@ -156,7 +161,7 @@ func (s *Subscription) poll() (*native.Delivery, error) {
 func (s *Subscription) take(count int) []Event {
 	events, last := s.buffer[:count:count], &s.buffer[count-1]
 	s.buffer = s.buffer[count:]
-	s.place = Place{StreamID: s.stream, Offset: last.Offset + 1}
+	s.place = Place{StreamID: s.place.StreamID, Offset: last.Offset + 1}
 	if s.hasOrigins {
 		s.place = last.NextPlace()
 	}

@@ -151,10 +151,11 @@ pub const KMB_SUBSCRIPTION_CAUGHT_UP: u32 = 1;
 /// Reconnecting, or waiting to renew its lease. It resumes automatically.
 pub const KMB_SUBSCRIPTION_DISCONNECTED: u32 = 2;
 
-/// Closed, or ended by an error.
+/// Closed, ended by an error, or at the end of a bounded subscription.
 pub const KMB_SUBSCRIPTION_CLOSED: u32 = 3;
 
-/// Wait with the ticket, then poll again.
+/// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
+/// delivered everything.
 pub const KMB_DELIVERY_WAIT: u32 = 0;
 
 /// Deliver the returned page. The state applies after its last event.
@@ -384,6 +385,14 @@ pub const KMB_READ_SKIP_EXPIRED: u32 = 4;
 
 /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
 pub const KMB_SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
+
+/// KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An
+/// existing named reader or group resumes as usual.
+pub const KMB_SUBSCRIBE_FROM_NOW: u32 = 64;
+
+/// KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it
+/// is opened. Loops over it then end normally.
+pub const KMB_SUBSCRIBE_UNTIL_NOW: u32 = 128;
 
 /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
 /// events of the selected streams are erased or expire.

@@ -12,9 +12,14 @@ impl Arguments<'_> {
             "read" | "read_all" | "read_filtered" => {
                 &["backwards", "before_offset", "skip_expired"]
             }
-            "subscribe" | "follow" | "reader" => {
-                &["skip_expired", "last_timestamp_ns", "removal_notices"]
-            }
+            "subscribe" | "follow" | "reader" => &[
+                "skip_expired",
+                "last_timestamp_ns",
+                "from_now",
+                "until_now",
+                "until_position",
+                "removal_notices",
+            ],
             _ => &[],
         }
     }
@@ -32,6 +37,9 @@ impl Arguments<'_> {
     ) -> Result<SubscribeOptions> {
         options = options.skip_expired(self.0["skip_expired"] == true);
         options = options.last_timestamp_ns(self.u64("last_timestamp_ns", 0)?);
+        options = options.from_now(self.0["from_now"] == true);
+        options = options.until_now(self.0["until_now"] == true);
+        options = options.until_position(self.u64("until_position", 0)?);
         options = options.removal_notices(self.0["removal_notices"] == true);
         Ok(options)
     }

@@ -363,6 +363,9 @@ impl ScenarioState {
                 Some(buffer) if subscription.state() != SubscriptionState::Closed => buffer,
                 _ => {
                     let page = subscription.next(Some(Duration::from_secs(10)))?;
+                    if page.is_none() && subscription.state() == SubscriptionState::Closed {
+                        return Err(Error::new(ErrorCode::Closed, "the loop ended").into());
+                    }
                     (page.ok_or("no event arrived".to_string())?, 0)
                 }
             };

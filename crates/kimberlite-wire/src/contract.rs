@@ -109,6 +109,10 @@ pub mod constant {
     pub const READ_SKIP_EXPIRED: u32 = 4;
     /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
     pub const SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
+    /// KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An existing named reader or group resumes as usual.
+    pub const SUBSCRIBE_FROM_NOW: u32 = 64;
+    /// KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it is opened. Loops over it then end normally.
+    pub const SUBSCRIBE_UNTIL_NOW: u32 = 128;
     /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
     pub const SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
 }
@@ -511,7 +515,7 @@ pub enum SubscriptionState {
     CaughtUp = 1,
     /// Reconnecting, or waiting to renew its lease. It resumes automatically.
     Disconnected = 2,
-    /// Closed, or ended by an error.
+    /// Closed, ended by an error, or at the end of a bounded subscription.
     Closed = 3,
 }
 
@@ -555,7 +559,7 @@ impl SubscriptionState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum DeliveryAction {
-    /// Wait with the ticket, then poll again.
+    /// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has delivered everything.
     Wait = 0,
     /// Deliver the returned page. The state applies after its last event.
     Page = 1,

@@ -16,7 +16,7 @@ inline bool is_option(const std::string &operation, const std::string &key) {
     return key == "backwards" || key == "before_offset" || key == "skip_expired";
   }
   if (operation == "subscribe" || operation == "follow" || operation == "reader") {
-    return key == "skip_expired" || key == "last_timestamp_ns" || key == "removal_notices";
+    return key == "skip_expired" || key == "last_timestamp_ns" || key == "from_now" || key == "until_now" || key == "until_position" || key == "removal_notices";
   }
   return false;
 }
@@ -32,6 +32,9 @@ template <typename Arguments, typename Options>
 void add_subscribe_options(const Arguments &a, Options &options) {
   if (a.has("skip_expired")) options.skip_expired = a.flag("skip_expired");
   if (a.has("last_timestamp_ns")) options.last_timestamp = kimberlite::Timestamp(std::chrono::nanoseconds(a.number("last_timestamp_ns", 0)));
+  if (a.has("from_now")) options.from_now = a.flag("from_now");
+  if (a.has("until_now")) options.until_now = a.flag("until_now");
+  if (a.has("until_position")) options.until_position = a.number("until_position", 0);
   if (a.has("removal_notices")) options.removal_notices = a.flag("removal_notices");
 }
 

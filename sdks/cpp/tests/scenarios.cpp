@@ -523,6 +523,9 @@ class World {
       result["transaction_ends"].push_back(subscription(a).at_transaction_end());
       if (result["count"] == a.number("wanted", 1)) break;
     }
+    if (result["count"] != a.number("wanted", 1)) {
+      throw kimberlite::Error(kimberlite::ErrorCode::Closed, "the loop ended");
+    }
     result["state"] = kimberlite::name(subscription(a).state());
     return result;
   }

@@ -30,6 +30,17 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default) =>
             Open(stream, null, options, buffer => new Subscription(buffer), cancellationToken);
 
+        /// <summary><see cref="SubscribeWithAsync"/> by stream name.</summary>
+        /// <param name="name">The stream's name, whose id the client caches.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
+        /// <returns>The subscription, which must be disposed.</returns>
+        public Task<Subscription> SubscribeNamedAsync(
+            string name,
+            SubscribeOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            Open(name, null, options, buffer => new Subscription(buffer), cancellationToken);
+
         /// <summary>Delivers the events of all of the tenant's streams, also of those that are
         /// created later, in one order that is the same live and replayed.</summary>
         /// <param name="filter">The wanted streams and events; null for all.</param>
@@ -87,7 +98,7 @@ namespace Kimberlite.Client
                     cancellationToken);
 
         private Task<T> Open<T>(
-            StreamId? stream,
+            StreamArgument? stream,
             string? name,
             SubscribeOptions? options,
             Func<SubscriptionBuffer, T> create,
@@ -96,7 +107,7 @@ namespace Kimberlite.Client
             SubscribeOptions chosen = options ?? new SubscribeOptions();
             Action<SubscriptionState>? onState = chosen.OnState;
             string kind = stream.HasValue ? "subscribe" : name == null ? "follow" : "open_reader";
-            return connection.Trace(kind, stream).Around(Call<T>.Adopting(
+            return connection.Trace(kind, stream?.Id).Around(Call<T>.Adopting(
                 connection,
                 Submit((client, queue, call, tag, operation, detail) => chosen.Lend(
                     stream,

@@ -2,7 +2,7 @@ using System;
 
 namespace Kimberlite.Client
 {
-    /// <summary>The stream of a read or an append: an id or a name.</summary>
+    /// <summary>The stream of a call: an id or a name.</summary>
     internal readonly struct StreamArgument
     {
         private readonly string? name;

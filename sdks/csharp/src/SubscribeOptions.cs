@@ -26,20 +26,23 @@ namespace Kimberlite.Client
 
         /// <summary>Calls a function of the library with options that are valid until it returns.
         /// Without a stream they select all streams, and with a name a named reader.</summary>
-        internal unsafe uint Lend(StreamId? stream, string? name, Borrower borrower) =>
+        internal unsafe uint Lend(StreamArgument? stream, string? name, Borrower borrower) =>
             EventFilter.Lend(stream == null ? Filter ?? EventFilter.All : Filter, filter =>
             {
                 CheckStart(stream);
                 KmbPlace from = From.ToNative();
                 // With the terminator, an empty name is not a null pointer, which means no name.
                 byte[]? utf8 = name == null ? null : Text.Utf8(name + "\0", nameof(name));
-                fixed (byte* text = utf8)
+                UIntPtr streamNameLen = UIntPtr.Zero;
+                fixed (byte* text = utf8, streamName = stream?.Name(out streamNameLen))
                 {
                     var options = new KmbSubscribeOptions
                     {
                         Size = (uint)sizeof(KmbSubscribeOptions),
                         Flags = stream == null ? Abi.SubscribeAllStreams : 0,
-                        StreamId = (ulong)(stream?.Value ?? 0),
+                        StreamId = stream?.Number ?? 0,
+                        StreamName = streamName,
+                        StreamNameLen = streamNameLen,
                         FromOffset = Times.Count(FromOffset, "fromOffset"),
                         From = stream == null ? &from : null,
                         Filter = filter,
@@ -51,7 +54,7 @@ namespace Kimberlite.Client
                 }
             });
 
-        private void CheckStart(StreamId? stream)
+        private void CheckStart(StreamArgument? stream)
         {
             if (stream == null ? FromOffset != 0 : From != Place.Start)
             {

@@ -41,7 +41,8 @@ namespace Kimberlite.Client
         /// <param name="timeout">The maximum time to wait; zero does not wait,
         /// <see cref="Timeout.InfiniteTimeSpan"/> waits without a limit.</param>
         /// <param name="cancellationToken">Cancels the wait, without losing an event.</param>
-        /// <returns>The events; null if none arrive in time.</returns>
+        /// <returns>The events; null if none arrive in time, and at the end of a bounded
+        /// subscription, whose state is then Closed.</returns>
         public async Task<Page?> NextPageAsync(
             TimeSpan timeout, CancellationToken cancellationToken = default)
         {
@@ -89,7 +90,7 @@ namespace Kimberlite.Client
             {
                 Attempt attempt = Buffer.Take(limit, cancellationToken);
                 ulong elapsedMs = timeoutMs == Abi.Forever ? 0 : (ulong)clock.ElapsedMilliseconds;
-                if (attempt.Page != null || elapsedMs >= timeoutMs)
+                if (attempt.Page != null || attempt.IsEnd || elapsedMs >= timeoutMs)
                 {
                     return attempt;
                 }
@@ -186,15 +187,15 @@ namespace Kimberlite.Client
             {
                 try
                 {
-                    while (current.Page == null)
+                    while (current.Page == null && !current.IsEnd)
                     {
                         await owner.Buffer.WaitAsync(current, Abi.Forever, stop.Token)
                             .ConfigureAwait(false);
                         cancellationToken.ThrowIfCancellationRequested();
                         current = owner.Buffer.Take(1, stop.Token, offers: true);
                     }
-                    unseen = true;
-                    return true;
+                    unseen = !current.IsEnd;
+                    return unseen;
                 }
                 catch (ClosedException) when (owner.Buffer.Disposed)
                 {

@@ -153,7 +153,9 @@ namespace Kimberlite.Client
                     }
                     if (delivery.Action == Abi.DeliveryWait)
                     {
-                        return new Attempt { Ticket = delivery.Ticket, Offer = offer };
+                        return (SubscriptionState)delivery.State == SubscriptionState.Closed
+                            ? new Attempt { IsEnd = true }
+                            : new Attempt { Ticket = delivery.Ticket, Offer = offer };
                     }
                 }
                 if (delivery.Action == Abi.DeliveryState)
@@ -304,6 +306,9 @@ namespace Kimberlite.Client
             internal Offer? Offer { get; init; }
 
             internal ulong Ticket { get; init; }
+
+            /// <summary>Whether a bounded subscription has delivered everything.</summary>
+            internal bool IsEnd { get; init; }
         }
     }
 }

@@ -5,7 +5,7 @@ OPTION_KEYS = {
     "read": ["backwards", "before_offset", "skip_expired"],
     "read_all": ["backwards", "before_offset", "skip_expired"],
     "read_filtered": ["backwards", "before_offset", "skip_expired"],
-    "subscribe": ["skip_expired", "last_timestamp_ns", "removal_notices"],
-    "follow": ["skip_expired", "last_timestamp_ns", "removal_notices"],
-    "reader": ["skip_expired", "last_timestamp_ns", "removal_notices"],
+    "subscribe": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"],
+    "follow": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"],
+    "reader": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"],
 }

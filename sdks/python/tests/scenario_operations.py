@@ -13,6 +13,7 @@ from typing import Any
 
 from kimberlite import (
     AppendKey,
+    ClosedError,
     DataClass,
     NewEvent,
     SubjectCondition,
@@ -321,7 +322,10 @@ class Operations:
         )
         events, ends = [], []
         for _ in range(wanted):
-            events.append(await self.of(take()))
+            try:
+                events.append(await self.of(take()))
+            except (StopIteration, StopAsyncIteration):
+                raise ClosedError("the loop ended") from None
             ends.append(source.at_transaction_end)
         return {**page_result(events), "transaction_ends": ends, "state": state_of(source)}
 

@@ -139,12 +139,18 @@ export const READ_SKIP_EXPIRED = 4;
 /** KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED. */
 export const SUBSCRIBE_SKIP_EXPIRED = 2;
 
+/** KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An existing named reader or group resumes as usual. */
+export const SUBSCRIBE_FROM_NOW = 64;
+
+/** KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it is opened. Loops over it then end normally. */
+export const SUBSCRIBE_UNTIL_NOW = 128;
+
 /** KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire. */
 export const SUBSCRIBE_REMOVAL_NOTICES = 4;
 
 /** What the consumer does after polling a subscription. */
 export const DeliveryAction = {
-  /** Wait with the ticket, then poll again. */
+  /** Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has delivered everything. */
   Wait: 0,
   /** Deliver the returned page. The state applies after its last event. */
   Page: 1,

@@ -501,13 +501,18 @@ export class Client extends AdminMethods implements AsyncDisposable {
    *
    * A `signal` also ends loops over it.
    */
-  async subscribe(streamId: StreamId, options: SubscribeOptions = {}): Promise<Subscription> {
+  async subscribe(
+    stream: StreamId | string,
+    options: SubscribeOptions = {},
+  ): Promise<Subscription> {
     checkOptions(options, OPTIONS.subscribe);
     const offset = u64(options.fromOffset ?? 0, 'fromOffset');
-    const from = { position: 0, streamId: u64(streamId, 'streamId'), offset };
-    const request = { allStreams: false, from, filter: eventFilterOf(options) };
+    const streamName = typeof stream === 'string' ? text(stream, 'stream') : undefined;
+    const streamId = typeof stream === 'string' ? 0 : u64(stream, 'streamId');
+    const from = { position: 0, streamId, offset };
+    const request = { allStreams: false, from, streamName, filter: eventFilterOf(options) };
     return new Subscription(
-      await openFeed('subscribe', streamId, this.#caller, request, options),
+      await openFeed('subscribe', stream, this.#caller, request, options),
       options.signal,
     );
   }

@@ -5,6 +5,8 @@ import {
   READ_BEFORE_OFFSET,
   READ_SKIP_EXPIRED,
   SUBSCRIBE_SKIP_EXPIRED,
+  SUBSCRIBE_FROM_NOW,
+  SUBSCRIBE_UNTIL_NOW,
   SUBSCRIBE_REMOVAL_NOTICES,
 } from './abi.js';
 import { flag, u64 } from './arguments.js';
@@ -31,19 +33,22 @@ export function packRead(options: RangeOptions): PackedOptions {
 }
 
 /** @internal */
-export const SUBSCRIBE_OPTIONS = ['skipExpired', 'lastTimestampNs', 'removalNotices'] as const;
+export const SUBSCRIBE_OPTIONS = ['skipExpired', 'lastTimestampNs', 'fromNow', 'untilNow', 'untilPosition', 'removalNotices'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packSubscribe(options: StateOptions): PackedOptions {
-  const { skipExpired, lastTimestampNs, removalNotices } = options;
+  const { skipExpired, lastTimestampNs, fromNow, untilNow, untilPosition, removalNotices } = options;
   let flags = 0;
   flags |= flag(skipExpired, 'skipExpired') ? SUBSCRIBE_SKIP_EXPIRED : 0;
+  flags |= flag(fromNow, 'fromNow') ? SUBSCRIBE_FROM_NOW : 0;
+  flags |= flag(untilNow, 'untilNow') ? SUBSCRIBE_UNTIL_NOW : 0;
   flags |= flag(removalNotices, 'removalNotices') ? SUBSCRIBE_REMOVAL_NOTICES : 0;
-  if (lastTimestampNs === undefined) {
+  if (lastTimestampNs === undefined && untilPosition === undefined) {
     return { flags, numbers: undefined };
   }
   const numbers = [
-    u64(lastTimestampNs, 'lastTimestampNs'),
+    lastTimestampNs === undefined ? 0 : u64(lastTimestampNs, 'lastTimestampNs'),
+    untilPosition === undefined ? 0 : u64(untilPosition, 'untilPosition'),
   ];
   return { flags, numbers };
 }

@@ -68,7 +68,7 @@ export const SubscriptionState = {
   CaughtUp: 1,
   /** Reconnecting, or waiting to renew its lease. It resumes automatically. */
   Disconnected: 2,
-  /** Closed, or ended by an error. */
+  /** Closed, ended by an error, or at the end of a bounded subscription. */
   Closed: 3,
 } as const;
 

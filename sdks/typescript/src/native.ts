@@ -93,6 +93,8 @@ export interface NativeSubscription extends PackedOptions {
   readonly allStreams: boolean;
   readonly from: NativePlace;
   readonly filter: NativeFilter | undefined;
+  /** Replaces the stream of `from`. */
+  readonly streamName?: string | undefined;
   /** The name of a named reader. */
   readonly name?: string;
 }

@@ -101,7 +101,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
     return rest;
   }
 
-  /** Returns undefined if no event arrives within the timeout. */
+  /** Returns undefined if no event arrives within the timeout, and at the end. */
   async whenReady<R>(
     consumer: Consumer,
     take: () => R,
@@ -131,7 +131,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
         continue;
       }
       const leftMs = Math.ceil(deadlineMs - nowMs());
-      if (leftMs <= 0) {
+      if (leftMs <= 0 || state === SubscriptionState.Closed) {
         return undefined;
       }
       await this.#wait(consumer, ticket, Number.isSafeInteger(leftMs) ? leftMs : FOREVER);

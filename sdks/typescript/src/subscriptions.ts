@@ -101,7 +101,8 @@ export class Subscription<E extends StreamEvent = StreamEvent>
 
   /**
    * Returns the next events as soon as there are any, or an empty array if none arrive in time. The
-   * array never ends inside a transaction.
+   * array never ends inside a transaction. At the end of a bounded subscription, it is empty and
+   * {@link Subscription.state} is `Closed`.
    */
   async nextEvents(options: NextOptions = {}): Promise<readonly E[]> {
     checkOptions(options, OPTIONS.call);

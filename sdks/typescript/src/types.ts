@@ -211,6 +211,21 @@ export interface StateOptions extends CallOptions {
    */
   lastTimestampNs?: bigint | undefined;
   /**
+   * Starts after the existing events, in place of an offset or a place. An existing named reader or
+   * group resumes as usual.
+   */
+  fromNow?: boolean | undefined;
+  /**
+   * Ends a subscription to all streams after the events that exist when it is opened. Loops over it
+   * then end normally.
+   */
+  untilNow?: boolean | undefined;
+  /**
+   * Ends it after the events of this position instead, with or without `untilNow`; 0 means unset. A
+   * future position is {@link OffsetOutOfRangeError}.
+   */
+  untilPosition?: number | bigint | undefined;
+  /**
    * Also delivers a removal notice, in order with the events, whenever events of the selected
    * streams are erased or expire.
    */

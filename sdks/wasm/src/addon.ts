@@ -478,7 +478,8 @@ class Queue implements NativeQueue {
   }
 
   subscribe(client: U64, options: NativeSubscription, timeoutMs: U64, tag: number): Started {
-    const { allStreams, from, filter, name } = options;
+    const { allStreams, from, filter } = options;
+    const name = allStreams ? options.name : options.streamName;
     const start = [client, timeoutMs, 0, 0, Number(allStreams), Number(name !== undefined)];
     const packed = [options.flags, ...(options.numbers ?? [])];
     const numbers = [...start, ...placeNumbers(from), ...filterNumbers(filter), ...packed];

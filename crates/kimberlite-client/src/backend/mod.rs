@@ -107,6 +107,26 @@ impl Backend {
         Backend { shared: Arc::clone(&self.shared), actor: self.actor.clone(), stream }
     }
 
+    /// The same database for requests that address streams by id.
+    pub(crate) fn without_stream(&self) -> Backend {
+        Backend { shared: Arc::clone(&self.shared), actor: self.actor.clone(), stream: None }
+    }
+
+    /// The same database for a subscription, which fails if a server has another id for the name.
+    pub(crate) fn pinned_to(&self, name: &str, id: StreamId) -> Backend {
+        let stream = NamedStream::new(name);
+        stream.reached(id.0);
+        Backend { stream: Some(Arc::new(stream)), ..self.without_stream() }
+    }
+
+    pub(crate) fn cached_stream_id(&self, name: &str) -> Option<StreamId> {
+        match &self.shared.kind {
+            BackendKind::Server(server) => server.cached_stream_id(name).map(StreamId),
+            #[cfg(feature = "embedded")]
+            BackendKind::Embedded(_) => None,
+        }
+    }
+
     /// The stream that a successful request for `requested` has reached.
     pub(crate) fn reached(&self, requested: StreamId) -> StreamId {
         self.stream.as_ref().map_or(requested, |stream| StreamId(stream.stream_id()))
@@ -212,7 +232,9 @@ impl Backend {
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {
             BackendKind::Server(server) => {
-                let (body, stream) = server.stream(self.actor.clone(), request, timeout).await?;
+                let (body, stream) = server
+                    .stream(self.actor.clone(), self.stream.clone(), request, timeout)
+                    .await?;
                 Ok((body, ResponseStream::Server(stream)))
             }
             #[cfg(feature = "embedded")]

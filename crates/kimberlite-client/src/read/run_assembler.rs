@@ -22,6 +22,8 @@ struct RunOrder {
     stream_id: u64,
     /// The place after the events that were added to pages. Within one stream its position is 0.
     place: Place,
+    /// The runs of later positions are ignored.
+    last_position: u64,
     /// The newest place for which the server has stated the preceding commit time, and that time.
     evidence: (Place, u64),
     /// The runs of the newest position. More of them may follow until a later position arrives.
@@ -89,6 +91,10 @@ impl RunOrder {
 
     fn add(&mut self, run: &RawRun<'_>, page: &mut PageBuilder) -> Result<(), Error> {
         let position = if self.stream_id == 0 { run.place.position } else { 0 };
+        if position > self.last_position {
+            self.place = self.place.max(Place::before(self.last_position + 1));
+            return Ok(());
+        }
         let at = |offset: Option<u64>| Place {
             position,
             offset: offset.unwrap_or(run.place.offset),
@@ -128,12 +134,18 @@ impl RunAssembler {
         let order = RunOrder {
             stream_id,
             place,
+            last_position: u64::MAX,
             evidence: (place, 0),
             withheld,
             withheld_position: 0,
             withheld_bytes: 0,
         };
         RunAssembler { chunks: ChunkAssembler::default(), order }
+    }
+
+    /// Ignores the events after a position.
+    pub(crate) fn stop_after(&mut self, position: u64) {
+        self.order.last_position = position;
     }
 
     /// The place after the events that were added to pages.

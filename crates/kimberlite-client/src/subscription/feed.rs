@@ -33,6 +33,11 @@ pub(crate) trait Feed: Send {
     /// Adapts the request after REMOVED with this first retained offset; `false` if that is final.
     fn pass_expired(&mut self, first_offset: u64) -> bool;
 
+    /// Whether it has received everything up to its bound.
+    fn is_finished(&self) -> bool {
+        false
+    }
+
     /// Completes a page with all that it has received.
     fn finish(&self, page: PageBuilder) -> PageBuilder {
         page
@@ -133,6 +138,8 @@ pub(crate) struct RunFeed {
     stream_id: u64,
     filter: EventFilter,
     runs: RunAssembler,
+    /// The position after which it ends; 0 until the first response states the current one.
+    last_position: Option<u64>,
     skip_expired: bool,
     /// Until then it uses `follow`, which servers of every release have.
     has_met_expired: bool,
@@ -149,13 +156,22 @@ impl RunFeed {
             stream_id,
             filter,
             runs: RunAssembler::new(stream_id, from),
+            last_position: None,
             skip_expired,
             has_met_expired: false,
         }
     }
+
+    pub(crate) fn until(self, last_position: Option<u64>) -> RunFeed {
+        RunFeed { last_position, ..self }
+    }
 }
 
 impl Feed for RunFeed {
+    fn is_finished(&self) -> bool {
+        self.last_position.is_some_and(|last| self.place().position > last)
+    }
+
     fn request(&self, credit_bytes: u32) -> Request {
         let (stream_id, filter) = (self.stream_id, self.filter.clone());
         let from = self.place();
@@ -190,6 +206,15 @@ impl Feed for RunFeed {
             place => place,
         };
         self.runs = RunAssembler::new(self.stream_id, from);
+        if let Some(last) = &mut self.last_position {
+            // The server reports progress only for matching streams, so waiting could be endless.
+            if *last > position {
+                let detail = format!("until_position is {last}, but the position is {position}");
+                return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(position));
+            }
+            *last = if *last == 0 { position } else { *last };
+            self.runs.stop_after(*last);
+        }
         Ok(if self.stream_id == 0 { now } else { Place { offset, ..from } })
     }
 

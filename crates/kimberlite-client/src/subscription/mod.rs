@@ -9,6 +9,7 @@ pub(crate) mod options;
 mod receiver;
 mod saved_start;
 pub(crate) mod shared;
+mod start;
 
 use std::fmt;
 use std::sync::Arc;
@@ -41,11 +42,12 @@ impl Subscription {
     pub(crate) async fn open(
         backend: &Arc<Backend>,
         leases: &Leases,
-        options: SubscribeOptions,
+        mut options: SubscribeOptions,
         call: &CallOptions,
     ) -> Result<Subscription, Error> {
         options.check()?;
         let started_ms = now_ms();
+        let source = start::resolve(backend, &mut options, call).await?;
         let SubscribeOptions { stream, mut from, filter, name, skip_expired, .. } = options.clone();
         let is_plain = stream.is_some() && filter.is_none();
         let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
@@ -58,10 +60,15 @@ impl Subscription {
         }
         let feed: Box<dyn Feed> = match is_plain {
             true => Box::new(BlockFeed::new(stream, from.offset, skip_expired)),
-            false => Box::new(RunFeed::new(stream.0, from, filter, skip_expired)),
+            false => Box::new(
+                RunFeed::new(stream.0, from, filter, skip_expired).until(options.last_position()),
+            ),
         };
         let lease = guard.as_ref().map(|guard| Arc::downgrade(&guard.lease));
-        let mut receiver = SubscriptionReceiver::new(Arc::clone(backend), feed, guard, *call);
+        // A reader that has waited for its lease gets a whole timeout to connect.
+        let opening =
+            if guard.is_some() { *call } else { history::remaining(backend, call, started_ms)? };
+        let mut receiver = SubscriptionReceiver::new(source, feed, guard, opening);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
         saved_start::check(backend, options, call, started_ms).await?;
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone(), lease));
@@ -117,9 +124,11 @@ impl Subscription {
     /// The next page, as soon as it has an event; `None` if none comes within `timeout`. Without a
     /// timeout it waits forever. CLOSED after a close. Any error ends the subscription, and later
     /// calls return it again. A lost connection is not an error.
+    ///
+    /// At the end of a bounded subscription, it returns `None` at once, and the state is `Closed`.
     pub async fn next(&self, timeout: Option<Duration>) -> Result<Option<Page>, Error> {
         let mut waiter = Waiter::new(&self.shared);
-        within(timeout, |context| waiter.poll_page(context)).await?.transpose()
+        within(timeout, |context| waiter.poll_page(context)).await?.unwrap_or(Ok(None))
     }
 
     /// Returns the next page if one is there now, without waiting.
@@ -146,7 +155,7 @@ impl Subscription {
         within(timeout, |context| waiter.poll_ready(context, Some(ticket))).await.map(drop)
     }
 
-    /// Resolves when [`Subscription::try_next`] returns a page or an error.
+    /// Resolves when [`Subscription::try_next`] returns a page, an error or the end.
     pub async fn ready(&self) {
         let mut waiter = Waiter::new(&self.shared);
         std::future::poll_fn(|context| waiter.poll_ready(context, None)).await;

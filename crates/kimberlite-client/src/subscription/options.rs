@@ -1,5 +1,6 @@
 //! The options of a subscription.
 
+use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{Error, EventFilter, Place};
 
 use crate::types::StreamId;
@@ -8,7 +9,11 @@ use crate::types::StreamId;
 #[derive(Clone, Debug, PartialEq)]
 pub struct SubscribeOptions {
     pub(super) stream: Option<StreamId>,
+    pub(super) stream_name: Option<String>,
     pub(super) from: Place,
+    pub(super) from_now: bool,
+    until_now: bool,
+    until_position: u64,
     pub(super) filter: Option<EventFilter>,
     pub(super) name: Option<String>,
     pub(super) skip_expired: bool,
@@ -23,12 +28,22 @@ impl SubscribeOptions {
         SubscribeOptions { stream: Some(stream), ..SubscribeOptions::all_streams(from) }
     }
 
+    /// [`SubscribeOptions::stream`] by name. The client caches the name's id.
+    pub fn stream_named(name: impl Into<String>, from_offset: impl Into<u64>) -> SubscribeOptions {
+        let unresolved = SubscribeOptions::stream(StreamId(0), from_offset);
+        SubscribeOptions { stream_name: Some(name.into()), ..unresolved }
+    }
+
     /// All of the tenant's streams, starting at a place or a position: 0 for all events, or
-    /// [`FROM_NOW`](crate::constant::FROM_NOW) for new ones.
+    /// [`FROM_NOW`] for new ones.
     pub fn all_streams(from: impl Into<Place>) -> SubscribeOptions {
         SubscribeOptions {
             stream: None,
+            stream_name: None,
             from: from.into(),
+            from_now: false,
+            until_now: false,
+            until_position: 0,
             filter: None,
             name: None,
             skip_expired: false,
@@ -45,6 +60,27 @@ impl SubscribeOptions {
     /// Makes a subscription to all streams a named reader. It must not start within a position.
     pub fn name(self, name: impl Into<String>) -> SubscribeOptions {
         SubscribeOptions { name: Some(name.into()), ..self }
+    }
+
+    /// Starts after the existing events. The given offset or place must be 0.
+    pub fn from_now(self, from_now: bool) -> SubscribeOptions {
+        SubscribeOptions { from_now, ..self }
+    }
+
+    /// Ends a subscription to all streams after the events that exist when it is opened.
+    pub fn until_now(self, until_now: bool) -> SubscribeOptions {
+        SubscribeOptions { until_now, ..self }
+    }
+
+    /// Ends it after the events of this position instead; 0 means unset. A future position is
+    /// OFFSET_OUT_OF_RANGE.
+    pub fn until_position(self, until_position: u64) -> SubscribeOptions {
+        SubscribeOptions { until_position, ..self }
+    }
+
+    /// The last position of a bounded subscription; 0 for the one at which it is opened.
+    pub(super) fn last_position(&self) -> Option<u64> {
+        (self.until_now || self.until_position != 0).then_some(self.until_position)
     }
 
     /// Delivers only the events that match a filter.
@@ -78,10 +114,22 @@ impl SubscribeOptions {
                 "a named reader starts at a position, not at a place within it",
             ));
         }
-        let Some(filter) = &self.filter else { return Ok(()) };
-        filter.check(self.stream.is_some())?;
+        if self.from_now && (self.from.offset != 0 || ![0, FROM_NOW].contains(&self.from.position))
+        {
+            return Err(Error::invalid("from_now and another start are both set; use one of them"));
+        }
+        if self.last_position().is_some() && self.stream.is_some() {
+            return Err(Error::invalid(
+                "until_now and until_position do not apply to one stream or to a worker group",
+            ));
+        }
+        match &self.filter {
+            Some(filter) => filter.check(self.stream.is_some())?,
+            None if self.from_now => {}
+            None => return Ok(()),
+        }
         // In the request, 0 would select all streams.
-        if self.stream == Some(StreamId(0)) {
+        if self.stream == Some(StreamId(0)) && self.stream_name.is_none() {
             return Err(Error::invalid("stream_id is 0; streams are numbered from 1"));
         }
         Ok(())

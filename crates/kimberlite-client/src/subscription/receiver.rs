@@ -60,6 +60,8 @@ enum ReceiverState {
     Receiving(Box<OpenSubscription>),
     /// The response ended with this error. The pages before it were returned.
     Failed(Error),
+    /// The feed has reached its bound, and the response was cancelled.
+    Finished,
 }
 
 struct OpenSubscription {
@@ -159,6 +161,12 @@ impl SubscriptionReceiver {
             return Poll::Pending;
         };
         let failure = loop {
+            if self.feed.is_finished() {
+                let last = (open.builder.count() > 0).then(|| self.take_page());
+                self.credit.restart(None);
+                self.state = ReceiverState::Finished;
+                return last.map_or(Poll::Pending, |page| Poll::Ready(Ok(page)));
+            }
             if open.page_bytes >= PAGE_BYTES && open.builder.count() > 0 {
                 return Poll::Ready(Ok(self.take_page()));
             }
@@ -232,6 +240,7 @@ impl SubscriptionReceiver {
                     Poll::Ready(page) => page,
                 },
                 ReceiverState::Failed(e) => Err(e.clone()),
+                ReceiverState::Finished => return Poll::Pending,
             };
             match polled {
                 Err(e) if is_temporary(&e) || self.passes_expired(&e) => self.resume(&e),
@@ -249,9 +258,14 @@ impl PageSource for SubscriptionReceiver {
     fn state(&self) -> SubscriptionState {
         match self.state {
             ReceiverState::Opening(_) => SubscriptionState::Disconnected,
+            ReceiverState::Finished => SubscriptionState::CaughtUp,
             _ if self.place < self.backlog_end => SubscriptionState::CatchingUp,
             _ => SubscriptionState::CaughtUp,
         }
+    }
+
+    fn is_finished(&self) -> bool {
+        matches!(self.state, ReceiverState::Finished)
     }
 
     fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
@@ -278,7 +292,7 @@ fn open(
         let started_ms = now_ms();
         let (body, response) = backend.stream(request, &options).await?;
         let options = remaining(&backend, &options, started_ms)?;
-        history.check_opened(&backend, (from, &body), &options).await?;
+        history.check_opened(&backend.without_stream(), (from, &body), &options).await?;
         Ok((body, response))
     })
 }

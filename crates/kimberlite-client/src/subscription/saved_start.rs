@@ -34,7 +34,7 @@ pub(super) async fn check(
     let request = CheckHistoryRequest { place, timestamp_ns: 0, last_timestamp_ns };
     let found = check_history(backend, request, &remaining(backend, call, started_ms)?).await;
     let after_last = found.map_err(name_the_option)?.after_last;
-    if after_last >= from || saved.name.is_some() || from.position == FROM_NOW {
+    if after_last >= from || saved.name.is_some() || saved.from_now || from.position == FROM_NOW {
         return Ok(());
     }
     // A saved start may lie beyond events that did not match. A rollback can have replaced those.

@@ -65,7 +65,7 @@ fn subscription() -> (Arc<SharedSubscription<TestPages>>, JoinHandle<()>) {
 
 fn next(shared: &Arc<SharedSubscription<TestPages>>) -> Result<Page, Error> {
     let mut waiter = Waiter::new(shared);
-    block_on(poll_fn(|context| waiter.poll_page(context)))
+    block_on(poll_fn(|context| waiter.poll_page(context))).map(|page| page.expect("no end"))
 }
 
 /// While one thread waits for readiness, as the watch of a queue does, another gets every page in

@@ -49,6 +49,11 @@ pub(super) trait PageSource: Send + 'static {
 
     /// The state at that place.
     fn state(&self) -> SubscriptionState;
+
+    /// Whether it has returned its last page.
+    fn is_finished(&self) -> bool {
+        false
+    }
 }
 
 pub(super) struct SharedSubscription<S> {
@@ -72,6 +77,8 @@ pub(super) struct Progress<S> {
     source: Option<Box<S>>,
     /// Another caller needed the source while it was being polled.
     missed: bool,
+    /// The source's last page was taken. The source is kept, so that a reader can still commit.
+    is_finished: bool,
     /// The next page, with the place and state after it. An error also waits its turn here, so
     /// that the events before it can still be delivered and committed.
     next: Option<Result<(Page, Place, SubscriptionState), Error>>,
@@ -83,7 +90,13 @@ impl<S> Progress<S> {
         let page;
         (page, self.place, self.state) = match self.next.take_if(|_| lease_ms > 0) {
             Some(next) => next.inspect_err(|error| self.ended = Some(error.clone()))?,
-            None => return Ok(None),
+            None => {
+                // Any earlier, a consumer would discard the rest of its last page.
+                if self.is_finished && lease_ms > 0 {
+                    self.state = SubscriptionState::Closed;
+                }
+                return Ok(None);
+            }
         };
         self.ticket += 1;
         Ok(Some(page))
@@ -109,6 +122,8 @@ impl<S> Progress<S> {
         } else if let Some(page) = self.take_page(lease_ms)? {
             state = self.state;
             (DeliveryAction::Page, Some(page))
+        } else if self.state(lease_ms) != state {
+            return self.deliver(lease_ms, buffered);
         } else {
             (DeliveryAction::Wait, None)
         };
@@ -142,6 +157,7 @@ impl<S: PageSource> SharedSubscription<S> {
             ticket: 0,
             source: Some(Box::new(source)),
             missed: false,
+            is_finished: false,
             next: None,
             ended: None,
         });
@@ -230,7 +246,7 @@ impl<S: PageSource> SharedSubscription<S> {
     /// Polls the source, unless its last result has not been taken yet.
     fn fetch(&self, waker: &Waker) {
         let mut progress = self.progress();
-        if progress.next.is_some() {
+        if progress.next.is_some() || progress.is_finished {
             return;
         }
         let Some(mut source) = progress.source.take() else {
@@ -252,6 +268,7 @@ impl<S: PageSource> SharedSubscription<S> {
             progress.next = Some(result.map(|page| (page, place, state)));
         } else {
             (progress.place, progress.state) = (place, state);
+            progress.is_finished = source.is_finished();
         }
         progress.source = Some(source);
         if std::mem::take(&mut progress.missed) {
@@ -285,21 +302,25 @@ impl<'a, S: PageSource> Waiter<'a, S> {
         }
     }
 
-    pub(super) fn poll_page(&mut self, context: &Context<'_>) -> Poll<Result<Page, Error>> {
+    /// `None` at the end of a bounded subscription.
+    pub(super) fn poll_page(&mut self, context: &Context<'_>) -> Poll<Result<Option<Page>, Error>> {
         self.register(context);
-        let page = self.shared.update(self.id, true, Progress::take_page);
+        let page = self.shared.update(self.id, true, |progress, lease_ms| {
+            let page = progress.take_page(lease_ms)?;
+            Ok((page.is_some() || progress.state == SubscriptionState::Closed).then_some(page))
+        });
         page.transpose().map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Ready once a page or an error can be taken. With a ticket, it is also ready once the state
-    /// has changed or another consumer has taken something.
+    /// Ready once a page, an error or the end can be taken. With a ticket, it is also ready once the
+    /// state has changed or another consumer has taken something.
     pub(super) fn poll_ready(&mut self, context: &Context<'_>, ticket: Option<u64>) -> Poll<()> {
         self.register(context);
         let Ok((progress, lease_ms)) = self.shared.refresh(true) else { return Poll::Ready(()) };
         let has_news = ticket.is_some_and(|ticket| {
             ticket != progress.ticket || progress.state(lease_ms) != progress.announced
         });
-        let has_page = lease_ms > 0 && progress.next.is_some();
+        let has_page = lease_ms > 0 && (progress.next.is_some() || progress.is_finished);
         if has_news || has_page { Poll::Ready(()) } else { Poll::Pending }
     }
 }

@@ -4,7 +4,7 @@ use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::constant::READER_LEASE_MS;
 use kimberlite_client::{
     CallOptions, Config, ErrorCode, EventBatch, EventFilter, ExpectedOffset, NewEvent, Place,
-    StreamId, Transaction, limit,
+    StreamId, SubscribeOptions, SubscriptionState, Transaction, limit,
 };
 use kimberlite_testbed::{TIMEOUT, wait_for, wait_until};
 
@@ -186,4 +186,33 @@ fn a_transaction_survives_a_lost_connection() {
         assert_eq!(done.first_offsets, [round, 2 * round]);
     }
     assert!(proxy.accepted() > 8);
+}
+
+/// A bounded follower keeps its bound over lost connections, and ends exactly there.
+#[test]
+fn a_bounded_follower_ends_at_its_position() {
+    let server = server();
+    let (client, proxy) = (connect(&server), Proxy::start(server.local_addr()));
+    let streams = Vec::from_iter((0..70).map(|n| stream(&client, &format!("s{n}"))));
+    let append = |n: u64| {
+        let appended = client.append(streams[n as usize % 70], ANY, events(n..n + 1), &NONE);
+        appended.expect("done").position
+    };
+    let positions = Vec::from_iter((0..300).map(append));
+    let remote = through(&proxy);
+    for (until_position, count) in [(0, 300), (positions[199], 200)] {
+        let bounded = SubscribeOptions::all_streams(0).until_now(true);
+        proxy.cut_after(2_000);
+        let follower =
+            remote.subscribe_with(bounded.until_position(until_position), &NONE).unwrap();
+        append(300);
+        let mut taken = Vec::new();
+        while let Some(page) = follower.next(Some(TIMEOUT)).expect("no error") {
+            assert_ne!(follower.state(), SubscriptionState::Closed);
+            taken.extend(texts(&page));
+        }
+        assert_eq!((taken, follower.state()), (expected(0..count), SubscriptionState::Closed));
+        let rest = client.follow(follower.place(), all(), &NONE).expect("follows");
+        assert_eq!(take(&rest, 1).0[..1], expected(count..count + 1));
+    }
 }

@@ -1,11 +1,12 @@
-//! Reads and appends by stream name.
+//! Reads, appends and subscriptions by stream name.
 
 use std::path::Path;
 use std::task::{Context, Waker};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendOptions, Config, ErrorCode, EventFilter, ReadOptions, Stop, SubjectCondition, block_on,
+    AppendOptions, Config, ErrorCode, EventFilter, ReadOptions, Stop, SubjectCondition,
+    SubscribeOptions, block_on,
 };
 use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::TIMEOUT;
@@ -128,6 +129,7 @@ fn a_rollback_reassigns_ids() {
     append(&connect(&server), "a", 0).unwrap();
     let mut pages = client.pages_named("a", ReadOptions::default());
     pages.next().unwrap().unwrap();
+    let live = client.subscribe_with(SubscribeOptions::stream_named("b", 0_u64), &NONE).unwrap();
 
     proxy.black_hole(true);
     std::thread::scope(|scope| {
@@ -139,5 +141,25 @@ fn a_rollback_reassigns_ids() {
     });
     assert_eq!([read(&other, "a"), read(&client, "b")], [Ok(expected(1..2)), Ok(vec![])]);
     assert_eq!(append(&client, "lost", 2), Err(ErrorCode::StreamNotFound));
+    assert_eq!(live.next(Some(TIMEOUT)).unwrap_err().code, ErrorCode::StreamNotFound);
     assert_eq!(pages.next().unwrap().unwrap_err().code, ErrorCode::StreamNotFound);
+}
+
+/// A subscription takes a name, whether or not it is cached, filtered or from now.
+#[test]
+fn subscriptions_take_names() {
+    for Backend { client, .. } in &backends() {
+        let named = |offset: u64| SubscribeOptions::stream_named("S", offset);
+        let missing = client.subscribe_with(named(0), &NONE).unwrap_err();
+        assert_eq!(missing.code, ErrorCode::StreamNotFound);
+        let [_, id] = ["other", "s"].map(|name| stream(client, name));
+        append(client, "s", 0).unwrap();
+        let kinds = [named(1), named(1).filter(EventFilter::default()), named(0).from_now(true)];
+        let opened = kinds.map(|options| client.subscribe_with(options, &NONE).unwrap());
+        append(client, "s", 1).unwrap();
+        for subscription in opened {
+            let page = subscription.next(Some(TIMEOUT)).unwrap().unwrap();
+            assert_eq!((subscription.stream(), texts(&page)), (id, expected(1..2)));
+        }
+    }
 }

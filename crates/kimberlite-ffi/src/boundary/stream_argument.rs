@@ -1,4 +1,4 @@
-//! The stream of a read or an append: the argument stream_id, or the option stream_name.
+//! The stream of a call: stream_id, or the option stream_name.
 
 use std::ffi::c_char;
 

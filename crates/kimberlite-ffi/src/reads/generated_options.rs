@@ -9,8 +9,8 @@ use kimberlite_wire::Error;
 
 use super::filter::{KmbFilter, KmbPlace};
 use crate::generated::{
-    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED,
-    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED,
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW,
+    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNTIL_NOW,
 };
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
@@ -46,7 +46,7 @@ pub struct KmbSubscribeOptions {
     /// The size of this struct, which later versions may extend.
     pub size: u32,
     /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED,
-    /// KMB_SUBSCRIBE_REMOVAL_NOTICES.
+    /// KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW, KMB_SUBSCRIBE_REMOVAL_NOTICES.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -61,10 +61,17 @@ pub struct KmbSubscribeOptions {
     pub name: *const c_char,
     /// The length of name in bytes.
     pub name_len: usize,
+    /// For one stream: its UTF-8 name, or NULL. With a name, stream_id must be 0.
+    pub stream_name: *const c_char,
+    /// The length of stream_name in bytes.
+    pub stream_name_len: usize,
     /// Gives the commit time of the last event that the application processed. Subscribing fails
     /// with KMB_ERR_OFFSET_OUT_OF_RANGE if the database no longer has that history. In nanoseconds
     /// since the Unix epoch; 0 means unset.
     pub last_timestamp_ns: u64,
+    /// Ends it after the events of this position instead, with or without until_now; 0 means unset.
+    /// A future position is KMB_ERR_OFFSET_OUT_OF_RANGE.
+    pub until_position: u64,
 }
 
 pub(super) const READ_FLAGS: u32 =
@@ -99,7 +106,10 @@ impl KmbReadOptions {
     }
 }
 
-pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED | KMB_SUBSCRIBE_REMOVAL_NOTICES;
+pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED
+    | KMB_SUBSCRIBE_FROM_NOW
+    | KMB_SUBSCRIBE_UNTIL_NOW
+    | KMB_SUBSCRIBE_REMOVAL_NOTICES;
 
 impl KmbSubscribeOptions {
     /// For bindings: `numbers` has the contract's options other than booleans, in its order.
@@ -113,6 +123,7 @@ impl KmbSubscribeOptions {
             size: size_of::<Self>() as u32,
             flags,
             last_timestamp_ns: numbers.next().unwrap_or(0),
+            until_position: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -121,6 +132,9 @@ impl KmbSubscribeOptions {
     pub(super) fn apply(&self, mut options: SubscribeOptions) -> Result<SubscribeOptions, Error> {
         options = options.skip_expired(self.flags & KMB_SUBSCRIBE_SKIP_EXPIRED != 0);
         options = options.last_timestamp_ns(self.last_timestamp_ns);
+        options = options.from_now(self.flags & KMB_SUBSCRIBE_FROM_NOW != 0);
+        options = options.until_now(self.flags & KMB_SUBSCRIBE_UNTIL_NOW != 0);
+        options = options.until_position(self.until_position);
         options = options.removal_notices(self.flags & KMB_SUBSCRIBE_REMOVAL_NOTICES != 0);
         Ok(options)
     }

@@ -1,6 +1,6 @@
 //! Converts the option structs of reads and subscriptions for the core.
 
-use kimberlite_client::{ReadOptions, StreamId, SubscribeOptions};
+use kimberlite_client::{ReadOptions, SubscribeOptions};
 use kimberlite_wire::{Error, Place};
 
 use super::filter::{read_filter, read_place};
@@ -52,7 +52,14 @@ pub(super) unsafe fn subscribe_selection(
         if from != Place::default() || !options.name.is_null() {
             return Err(Error::invalid("options.from and name require KMB_SUBSCRIBE_ALL_STREAMS"));
         }
-        SubscribeOptions::stream(StreamId(options.stream_id), options.from_offset)
+        let KmbSubscribeOptions { stream_id, stream_name, stream_name_len, .. } = options;
+        // SAFETY: guaranteed by the caller.
+        match unsafe { StreamArgument::new(stream_id, stream_name, stream_name_len)? } {
+            StreamArgument::Id(id) => SubscribeOptions::stream(id, options.from_offset),
+            StreamArgument::Name(name) => SubscribeOptions::stream_named(name, options.from_offset),
+        }
+    } else if !options.stream_name.is_null() {
+        return Err(Error::invalid("options.stream_name must be NULL for all streams"));
     } else if (options.stream_id, options.from_offset) != (0, 0) {
         return Err(Error::invalid("options.stream_id and from_offset must be 0 for all streams"));
     } else if options.name.is_null() {

@@ -99,7 +99,8 @@ pub unsafe extern "C" fn kmb_subscription_place(
 }
 
 /// Waits for the next page; returns NULL with OK on timeout. CLOSED after the subscription or its
-/// client was closed; any other error ends the subscription too.
+/// client was closed; any other error ends the subscription too. At the end of a bounded
+/// subscription, it returns NULL at once, and kmb_subscription_poll reports the state CLOSED.
 ///
 /// timeout_ms: 0 does not wait, KMB_FOREVER waits without a limit. page_out: receives the page; the
 /// caller frees it with kmb_page_free, which lets the database send more events.

@@ -16,11 +16,14 @@ static void add_read_options(const cJSON *a, KmbReadOptions *options) {
   options->flags |= flag(a, "skip_expired", KMB_READ_SKIP_EXPIRED);
 }
 
-#define SUBSCRIBE_OPTION_KEYS "skip_expired last_timestamp_ns removal_notices "
+#define SUBSCRIBE_OPTION_KEYS "skip_expired last_timestamp_ns from_now until_now until_position removal_notices "
 
 static void add_subscribe_options(const cJSON *a, KmbSubscribeOptions *options) {
   options->flags |= flag(a, "skip_expired", KMB_SUBSCRIBE_SKIP_EXPIRED);
   options->last_timestamp_ns = number(a, "last_timestamp_ns", 0);
+  options->flags |= flag(a, "from_now", KMB_SUBSCRIBE_FROM_NOW);
+  options->flags |= flag(a, "until_now", KMB_SUBSCRIBE_UNTIL_NOW);
+  options->until_position = number(a, "until_position", 0);
   options->flags |= flag(a, "removal_notices", KMB_SUBSCRIBE_REMOVAL_NOTICES);
 }
 

@@ -189,7 +189,7 @@ _Static_assert(offsetof(KmbSubjectCondition, stream_id) == 0, "KmbSubjectConditi
 _Static_assert(offsetof(KmbSubjectCondition, since_offset) == 8, "KmbSubjectCondition.since_offset");
 _Static_assert(offsetof(KmbSubjectCondition, subject) == 16, "KmbSubjectCondition.subject");
 _Static_assert(offsetof(KmbSubjectCondition, subject_len) == 24, "KmbSubjectCondition.subject_len");
-_Static_assert(sizeof(KmbSubscribeOptions) == 64, "KmbSubscribeOptions");
+_Static_assert(sizeof(KmbSubscribeOptions) == 88, "KmbSubscribeOptions");
 _Static_assert(offsetof(KmbSubscribeOptions, size) == 0, "KmbSubscribeOptions.size");
 _Static_assert(offsetof(KmbSubscribeOptions, flags) == 4, "KmbSubscribeOptions.flags");
 _Static_assert(offsetof(KmbSubscribeOptions, stream_id) == 8, "KmbSubscribeOptions.stream_id");
@@ -198,7 +198,10 @@ _Static_assert(offsetof(KmbSubscribeOptions, from) == 24, "KmbSubscribeOptions.f
 _Static_assert(offsetof(KmbSubscribeOptions, filter) == 32, "KmbSubscribeOptions.filter");
 _Static_assert(offsetof(KmbSubscribeOptions, name) == 40, "KmbSubscribeOptions.name");
 _Static_assert(offsetof(KmbSubscribeOptions, name_len) == 48, "KmbSubscribeOptions.name_len");
-_Static_assert(offsetof(KmbSubscribeOptions, last_timestamp_ns) == 56, "KmbSubscribeOptions.last_timestamp_ns");
+_Static_assert(offsetof(KmbSubscribeOptions, stream_name) == 56, "KmbSubscribeOptions.stream_name");
+_Static_assert(offsetof(KmbSubscribeOptions, stream_name_len) == 64, "KmbSubscribeOptions.stream_name_len");
+_Static_assert(offsetof(KmbSubscribeOptions, last_timestamp_ns) == 72, "KmbSubscribeOptions.last_timestamp_ns");
+_Static_assert(offsetof(KmbSubscribeOptions, until_position) == 80, "KmbSubscribeOptions.until_position");
 _Static_assert(sizeof(KmbTenantList) == 16, "KmbTenantList");
 _Static_assert(offsetof(KmbTenantList, tenant_ids) == 0, "KmbTenantList.tenant_ids");
 _Static_assert(offsetof(KmbTenantList, count) == 8, "KmbTenantList.count");
@@ -247,4 +250,6 @@ _Static_assert(KMB_READ_BACKWARDS == 1, "READ_BACKWARDS");
 _Static_assert(KMB_READ_BEFORE_OFFSET == 2, "READ_BEFORE_OFFSET");
 _Static_assert(KMB_READ_SKIP_EXPIRED == 4, "READ_SKIP_EXPIRED");
 _Static_assert(KMB_SUBSCRIBE_SKIP_EXPIRED == 2, "SUBSCRIBE_SKIP_EXPIRED");
+_Static_assert(KMB_SUBSCRIBE_FROM_NOW == 64, "SUBSCRIBE_FROM_NOW");
+_Static_assert(KMB_SUBSCRIBE_UNTIL_NOW == 128, "SUBSCRIBE_UNTIL_NOW");
 _Static_assert(KMB_SUBSCRIBE_REMOVAL_NOTICES == 4, "SUBSCRIBE_REMOVAL_NOTICES");

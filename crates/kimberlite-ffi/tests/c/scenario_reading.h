@@ -97,6 +97,7 @@ static KmbError fill(Consumer *c, uint64_t deadline_ms) {
     }
     c->state = next.state;
     if (next.action == KMB_DELIVERY_STATE) continue;
+    if (next.state == KMB_SUBSCRIPTION_CLOSED) return KMB_ERR_CLOSED;
     uint64_t now = now_ms();
     if (now >= deadline_ms) return KMB_ERR_TIMEOUT;
     error = kmb_subscription_wait(c->subscription, next.ticket, deadline_ms - now, &detail);

@@ -9,6 +9,11 @@ use super::types::{Call, CallId, CallKind, ConnectionId};
 use crate::error::Error;
 
 impl Session {
+    /// The cached id of a stream name. The next connection may have another one.
+    pub fn cached_stream_id(&self, name: &str) -> Option<u64> {
+        self.names.get(name)
+    }
+
     /// Returns whether a call has its stream id. Otherwise, it has failed or waits for a lookup.
     pub(super) fn resolve(&mut self, id: CallId) -> bool {
         self.try_resolve(id).unwrap_or_else(|error| {

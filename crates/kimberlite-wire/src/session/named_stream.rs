@@ -63,6 +63,9 @@ pub(super) fn stream_field(request: &mut Request) -> Option<&mut u64> {
         Request::Read(read) => Some(&mut read.stream_id),
         Request::ReadFiltered(read) => Some(&mut read.stream_id),
         Request::ReadBackwards(read) => Some(&mut read.stream_id),
+        Request::Subscribe(open) => Some(&mut open.stream_id),
+        Request::Follow(open) => Some(&mut open.stream_id),
+        Request::FollowRetained(open) => Some(&mut open.stream_id),
         Request::Append(append) => Some(&mut append.stream_id),
         Request::AppendIf(append) if !append.is_transaction => {
             append.appends.first_mut().map(|only| &mut only.stream_id)

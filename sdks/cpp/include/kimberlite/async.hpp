@@ -192,7 +192,13 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   /// Delivers a stream's existing events, then each new event as it is committed.
   Call<Subscription> subscribe(StreamId stream, const SubscribeOptions &options = {}) {
     return started(internal::pass_subscribe<Call<Subscription>>(
-        stream, options, opener<Subscription>(options.on_state)));
+        internal::StreamArgument(stream), options, opener<Subscription>(options.on_state)));
+  }
+
+  /// `subscribe` by stream name. The client caches the name's id.
+  Call<Subscription> subscribe_named(std::string_view name, const SubscribeOptions &options = {}) {
+    return started(internal::pass_subscribe<Call<Subscription>>(
+        internal::StreamArgument(name), options, opener<Subscription>(options.on_state)));
   }
 
   /// Delivers the events of all streams in one order; see `Client::follow`.

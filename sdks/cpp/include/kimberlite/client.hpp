@@ -273,7 +273,14 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   /// `for (const auto event : client.subscribe(visits))`.
   Returned<Subscription> subscribe(StreamId stream, const SubscribeOptions &options = {}) {
     return Failures::give(internal::pass_subscribe<Subscription>(
-        stream, options, opener<Subscription>(options.on_state)));
+        internal::StreamArgument(stream), options, opener<Subscription>(options.on_state)));
+  }
+
+  /// `subscribe` by stream name. The client caches the name's id.
+  Returned<Subscription> subscribe_named(std::string_view name,
+                                         const SubscribeOptions &options = {}) {
+    return Failures::give(internal::pass_subscribe<Subscription>(
+        internal::StreamArgument(name), options, opener<Subscription>(options.on_state)));
   }
 
   /// Delivers the events of all streams, including streams that are created later, in one order: by

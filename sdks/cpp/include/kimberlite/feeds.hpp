@@ -233,7 +233,8 @@ class BasicSubscription : public Feed<Failures, internal::SubscriptionBuffer, Pa
             subscription, std::move(client_closed), std::move(on_state))) {}
 
   /// Returns the next events as soon as there are any, or nothing if none arrive in time. A page
-  /// never ends inside a transaction.
+  /// never ends inside a transaction. At the end of a bounded subscription, it returns nothing and
+  /// the state is `Closed`.
   typename Failures::template Returned<std::optional<Page>> next(
       std::chrono::milliseconds timeout = forever) {
     return Failures::give(this->next_batch(timeout));

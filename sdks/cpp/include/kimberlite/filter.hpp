@@ -82,6 +82,15 @@ struct FollowOptions {
   /// Gives the commit time of the last event that the application processed. Subscribing fails with
   /// `OFFSET_OUT_OF_RANGE` if the database no longer has that history. The zero value means unset.
   Timestamp last_timestamp{};
+  /// Starts after the existing events, in place of an offset or a place. An existing named reader
+  /// or group resumes as usual.
+  bool from_now = false;
+  /// Ends a subscription to all streams after the events that exist when it is opened. Loops over
+  /// it then end normally.
+  bool until_now = false;
+  /// Ends it after the events of this position instead, with or without `until_now`; 0 means unset.
+  /// A future position is `OFFSET_OUT_OF_RANGE`.
+  std::uint64_t until_position = 0;
   /// Also delivers a removal notice, in order with the events, whenever events of the selected
   /// streams are erased or expire.
   bool removal_notices = false;

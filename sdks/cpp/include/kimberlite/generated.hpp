@@ -80,7 +80,7 @@ enum class SubscriptionState : std::uint32_t {
   CaughtUp = 1,
   /// Reconnecting, or waiting to renew its lease. It resumes automatically.
   Disconnected = 2,
-  /// Closed, or ended by an error.
+  /// Closed, ended by an error, or at the end of a bounded subscription.
   Closed = 3,
 };
 

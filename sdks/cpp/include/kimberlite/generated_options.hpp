@@ -32,6 +32,9 @@ KmbSubscribeOptions pack_subscribe(const Options &options) noexcept {
   raw.size = sizeof raw;
   raw.flags |= options.skip_expired ? KMB_SUBSCRIBE_SKIP_EXPIRED : 0U;
   raw.last_timestamp_ns = static_cast<std::uint64_t>(options.last_timestamp.time_since_epoch().count());
+  raw.flags |= options.from_now ? KMB_SUBSCRIBE_FROM_NOW : 0U;
+  raw.flags |= options.until_now ? KMB_SUBSCRIBE_UNTIL_NOW : 0U;
+  raw.until_position = options.until_position;
   raw.flags |= options.removal_notices ? KMB_SUBSCRIBE_REMOVAL_NOTICES : 0U;
   return raw;
 }

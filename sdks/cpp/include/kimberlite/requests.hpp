@@ -22,7 +22,7 @@ namespace internal {
 // Each `pass_` function packs a request, and calls `send` with the arguments that the blocking and
 // the submitting function of the library have in common. `send` returns a Result.
 
-/// The stream of a read or an append: an id, or 0 and a name.
+/// The stream of a call: an id, or 0 and a name.
 struct StreamArgument {
   explicit StreamArgument(StreamId stream) noexcept : id(stream.value) {}
   // An empty view may be null, which the library would read as no name.
@@ -109,13 +109,15 @@ Result<T> pass_read(StreamArgument stream, const PageOptions &options, std::uint
 }
 
 template <typename T, typename Send>
-Result<T> pass_subscribe(StreamId stream, const SubscribeOptions &options, Send send) {
+Result<T> pass_subscribe(StreamArgument stream, const SubscribeOptions &options, Send send) {
   Result<PackedFilter> filter = PackedFilter::of(options.filter);
   if (!filter) {
     return filter.error();
   }
   KmbSubscribeOptions raw = pack_subscribe(options);
-  raw.stream_id = stream.value;
+  raw.stream_id = stream.id;
+  raw.stream_name = stream.name.data();
+  raw.stream_name_len = stream.name.size();
   raw.from_offset = options.from_offset;
   raw.filter = filter->raw();
   const KmbCallOptions call = call_options(options.timeout);

@@ -111,6 +111,9 @@ class SubscriptionBuffer final : public Buffer<Page> {
       push(Page(page));
       state_ = std::exchange(state_when_empty_, reported);
     }
+    if (delivery.action == KMB_DELIVERY_WAIT && reported == SubscriptionState::Closed) {
+      return Step{Step::End};
+    }
     return Step{delivery.action == KMB_DELIVERY_WAIT ? Step::Wait : Step::Take, delivery.ticket};
   }
 

@@ -129,6 +129,14 @@ namespace Kimberlite.Client
         /// REMOVED.</summary>
         internal const uint SubscribeSkipExpired = 2;
 
+        /// <summary>KmbSubscribeOptions flag: Starts after the existing events, in place of an
+        /// offset or a place. An existing named reader or group resumes as usual.</summary>
+        internal const uint SubscribeFromNow = 64;
+
+        /// <summary>KmbSubscribeOptions flag: Ends a subscription to all streams after the events
+        /// that exist when it is opened. Loops over it then end normally.</summary>
+        internal const uint SubscribeUntilNow = 128;
+
         /// <summary>KmbSubscribeOptions flag: Also delivers a removal notice, in order with the
         /// events, whenever events of the selected streams are erased or expire.</summary>
         internal const uint SubscribeRemovalNotices = 4;
@@ -176,10 +184,11 @@ namespace Kimberlite.Client
         /// automatically.</summary>
         internal const uint SubscriptionDisconnected = 2;
 
-        /// <summary>Closed, or ended by an error.</summary>
+        /// <summary>Closed, ended by an error, or at the end of a bounded subscription.</summary>
         internal const uint SubscriptionClosed = 3;
 
-        /// <summary>Wait with the ticket, then poll again.</summary>
+        /// <summary>Wait with the ticket, then poll again. If the state is Closed, a bounded
+        /// subscription has delivered everything.</summary>
         internal const uint DeliveryWait = 0;
 
         /// <summary>Deliver the returned page. The state applies after its last event.</summary>
@@ -762,7 +771,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbSubscribeOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 64;
+        internal const int LayoutBytes = 88;
 
         internal uint Size;
         internal uint Flags;
@@ -772,7 +781,10 @@ namespace Kimberlite.Client
         internal KmbFilter* Filter;
         internal byte* Name;
         internal UIntPtr NameLen;
+        internal byte* StreamName;
+        internal UIntPtr StreamNameLen;
         internal ulong LastTimestampNs;
+        internal ulong UntilPosition;
     }
 
     /// <summary>Tenants by id.</summary>

@@ -35,6 +35,19 @@ namespace Kimberlite.Client
         /// that history. In nanoseconds since the Unix epoch; 0 means unset.</summary>
         public long LastTimestampNs { get; set; }
 
+        /// <summary>Starts after the existing events, in place of an offset or a place. An existing
+        /// named reader or group resumes as usual.</summary>
+        public bool FromNow { get; set; }
+
+        /// <summary>Ends a subscription to all streams after the events that exist when it is
+        /// opened. Loops over it then end normally.</summary>
+        public bool UntilNow { get; set; }
+
+        /// <summary>Ends it after the events of this position instead, with or without
+        /// <c>UntilNow</c>; 0 means unset. A future position is
+        /// <c>OffsetOutOfRangeException</c>.</summary>
+        public long UntilPosition { get; set; }
+
         /// <summary>Also delivers a removal notice, in order with the events, whenever events of
         /// the selected streams are erased or expire.</summary>
         public bool RemovalNotices { get; set; }
@@ -43,6 +56,9 @@ namespace Kimberlite.Client
         {
             options.Flags |= SkipExpired ? Abi.SubscribeSkipExpired : 0;
             options.LastTimestampNs = Times.Count(LastTimestampNs, "lastTimestampNs");
+            options.Flags |= FromNow ? Abi.SubscribeFromNow : 0;
+            options.Flags |= UntilNow ? Abi.SubscribeUntilNow : 0;
+            options.UntilPosition = Times.Count(UntilPosition, "untilPosition");
             options.Flags |= RemovalNotices ? Abi.SubscribeRemovalNotices : 0;
         }
     }

@@ -23,7 +23,7 @@ namespace Kimberlite.Client
         /// <summary>Reconnecting, or waiting to renew its lease. It resumes
         /// automatically.</summary>
         Disconnected = 2,
-        /// <summary>Closed, or ended by an error.</summary>
+        /// <summary>Closed, ended by an error, or at the end of a bounded subscription.</summary>
         Closed = 3,
     }
 

@@ -17,6 +17,9 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             options.SkipExpired = given.Take("skip_expired") is true;
             options.LastTimestampNs = given.Number("last_timestamp_ns", 0);
+            options.FromNow = given.Take("from_now") is true;
+            options.UntilNow = given.Take("until_now") is true;
+            options.UntilPosition = given.Number("until_position", 0);
             options.RemovalNotices = given.Take("removal_notices") is true;
             return options;
         }

@@ -77,6 +77,10 @@ const (
 	ReadSkipExpired = 0x4
 	// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
 	SubscribeSkipExpired = 0x2
+	// KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An existing named reader or group resumes as usual.
+	SubscribeFromNow = 0x40
+	// KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it is opened. Loops over it then end normally.
+	SubscribeUntilNow = 0x80
 	// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
 	SubscribeRemovalNotices = 0x4
 	// The client, cursor or subscription is closed.
@@ -107,13 +111,13 @@ const (
 	SubscriptionCaughtUp = 1
 	// Reconnecting, or waiting to renew its lease. It resumes automatically.
 	SubscriptionDisconnected = 2
-	// Closed, or ended by an error.
+	// Closed, ended by an error, or at the end of a bounded subscription.
 	SubscriptionClosed = 3
 )
 
 // What the consumer does after polling a subscription.
 const (
-	// Wait with the ticket, then poll again.
+	// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has delivered everything.
 	DeliveryWait = 0
 	// Deliver the returned page. The state applies after its last event.
 	DeliveryPage = 1
@@ -451,7 +455,10 @@ type SubscribeOptions struct {
 	Filter          uintptr
 	Name            uintptr
 	NameLen         uintptr
+	StreamName      uintptr
+	StreamNameLen   uintptr
 	LastTimestampNS uint64
+	UntilPosition   uint64
 }
 
 // TenantList is KmbTenantList: Tenants by id.

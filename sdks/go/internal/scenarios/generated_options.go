@@ -22,7 +22,7 @@ func (a arguments) addReadOptions(params *kimberlite.ReadParams) {
 	}
 }
 
-const subscribeOptionKeys = " skip_expired last_timestamp_ns removal_notices "
+const subscribeOptionKeys = " skip_expired last_timestamp_ns from_now until_now until_position removal_notices "
 
 func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {
 	if a["skip_expired"] != nil {
@@ -30,6 +30,15 @@ func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {
 	}
 	if a["last_timestamp_ns"] != nil {
 		params.LastTimestamp = time.Unix(0, int64(a.number("last_timestamp_ns", 0)))
+	}
+	if a["from_now"] != nil {
+		params.FromNow = a["from_now"] == true
+	}
+	if a["until_now"] != nil {
+		params.UntilNow = a["until_now"] == true
+	}
+	if a["until_position"] != nil {
+		params.UntilPosition = a.number("until_position", 0)
 	}
 	if a["removal_notices"] != nil {
 		params.RemovalNotices = a["removal_notices"] == true

@@ -294,6 +294,9 @@ func take(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (re
 			break
 		}
 	}
+	if len(events) < int(args.number("wanted", 1)) {
+		return nil, &kimberlite.Error{Code: kimberlite.ErrClosed, Detail: "the loop ended"}
+	}
 	found := eventsResult(events)
 	found["state"], found["transaction_ends"] = subscription.State().String(), ends
 	return found, nil

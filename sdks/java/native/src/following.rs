@@ -154,6 +154,7 @@ pub extern "system" fn Java_com_kimberlite_Native_subscribe(
     text: jbyteArray,
     shape: jintArray,
     name: jbyteArray,
+    stream: jbyteArray,
 ) -> jlong {
     call_library(|operation, detail| {
         let env = Env::new(env);
@@ -162,6 +163,8 @@ pub extern "system" fn Java_com_kimberlite_Native_subscribe(
         let filter = filter.as_ref().map(Filter::borrowed);
         let (numbers, (name, name_len)) = (env.all_longs(packed), name.raw());
         let from = KmbPlace { position: numbers[3], stream_id: numbers[4], offset: numbers[5] };
+        let stream = OptionalText::new(env, stream);
+        let (stream_name, stream_name_len) = stream.raw();
         let option_flags = (numbers[0] | numbers[6]) as u32;
         let subscribe = KmbSubscribeOptions {
             stream_id: numbers[1],
@@ -170,6 +173,8 @@ pub extern "system" fn Java_com_kimberlite_Native_subscribe(
             filter: pointer(filter.as_ref()),
             name,
             name_len,
+            stream_name,
+            stream_name_len,
             ..KmbSubscribeOptions::from_packed(option_flags, numbers[7..].iter().copied())
         };
         // SAFETY: client and queue are handles, and what the options point to outlives the call.

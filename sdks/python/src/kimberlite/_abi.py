@@ -74,6 +74,10 @@ READ_SKIP_EXPIRED: Final = 4
 """KmbReadOptions flag: Skips expired events instead of failing with REMOVED."""
 SUBSCRIBE_SKIP_EXPIRED: Final = 2
 """KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED."""
+SUBSCRIBE_FROM_NOW: Final = 64
+"""KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An existing named reader or group resumes as usual."""
+SUBSCRIBE_UNTIL_NOW: Final = 128
+"""KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it is opened. Loops over it then end normally."""
 SUBSCRIBE_REMOVAL_NOTICES: Final = 4
 """KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire."""
 APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQ")
@@ -140,8 +144,8 @@ STREAM_PART: Final = Struct("=QQQ")
 """KmbStreamPart: stream_id, offset, count."""
 SUBJECT_CONDITION: Final = Struct("=QQQQ")
 """KmbSubjectCondition: stream_id, since_offset, subject, subject_len."""
-SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQ")
-"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, last_timestamp_ns."""
+SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQQQQ")
+"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, stream_name, stream_name_len, last_timestamp_ns, until_position."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
 TRANSACTED: Final = Struct("=QQQQ")

@@ -34,8 +34,8 @@ class _Poll:
         self.page = OwnedPage()
 
 
-class EventBuffer(Buffer[Union[SubscriptionState, int]]):
-    """Its ``advance`` returns events, a new state to report, or a ticket to wait with."""
+class EventBuffer(Buffer[Union[SubscriptionState, int, None]]):
+    """Its ``advance`` returns events, a new state to report, a ticket, or None at the end."""
 
     def __init__(self, handle: int, start: Place, sourced: bool) -> None:
         super().__init__("subscription")
@@ -84,7 +84,7 @@ class EventBuffer(Buffer[Union[SubscriptionState, int]]):
             self._valid_until = 0.0
             self._offer.withdraw()
 
-    def _advance(self, whole: bool) -> Iterator[Any] | SubscriptionState | int:
+    def _advance(self, whole: bool) -> Iterator[Any] | SubscriptionState | int | None:
         if self._poll is not None:
             action = DELIVERY.unpack(self._poll.delivery)[0]
             # Other responses can be requested again, and the interrupt may have preceded the call.
@@ -96,6 +96,9 @@ class EventBuffer(Buffer[Union[SubscriptionState, int]]):
         if (expired or not self._offer.has_more) and (
             step := self._apply(self._polled())
         ) is not None:
+            if self._state is SubscriptionState.CLOSED:
+                self.skip_filtered()
+                return step if isinstance(step, SubscriptionState) else None
             return step
         self._offer = self._offer.following(whole)
         if self._valid_until == _ALWAYS:

@@ -20,7 +20,7 @@ from kimberlite._filters import Filter
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_options import Options, pack_subscribe
 from kimberlite._native import quick, string_at, u64, utf8
-from kimberlite._operations import address_of, call_options, nothing
+from kimberlite._operations import address_of, call_options, nothing, stream_fields
 
 if TYPE_CHECKING:
     from kimberlite._results import ReaderInfo
@@ -46,7 +46,7 @@ def _packed_place(place: Place, name: str) -> bytes:
 
 def _open(
     client: int,
-    start: tuple[int, int] | bytes,
+    start: tuple[int | str, int] | bytes,
     name: bytes | None,
     wanted: Filter,
     options: Options,
@@ -56,27 +56,30 @@ def _open(
     """Opens a subscription at a stream and offset, or to all streams at a packed place."""
     keep: list[bytes] = []
     flags, *numbers = pack_subscribe(options)
+    stream_id, *stream_name = stream_fields(0 if isinstance(start, bytes) else start[0], keep)
     if isinstance(start, bytes):
         source = flags | SUBSCRIBE_ALL_STREAMS, 0, 0, address_of(start, keep)
     else:
-        source = flags, *start, 0
+        source = flags, stream_id, start[1], 0
     filter_at = 0 if wanted is None else ctypes.addressof(wanted)
     named = (0, 0) if name is None else (address_of(name, keep), len(name))
-    packed = SUBSCRIBE_OPTIONS.pack(SUBSCRIBE_OPTIONS.size, *source, filter_at, *named, *numbers)
+    packed = SUBSCRIBE_OPTIONS.pack(
+        SUBSCRIBE_OPTIONS.size, *source, filter_at, *named, *stream_name, *numbers
+    )
     arguments, decode = (packed, call_options(timeout_ms)), partial(adopted, adopt)
     return Operation(quick.kmb_submit_subscription_open, client, arguments, decode, (keep, wanted))
 
 
 def subscribe(
     client: int,
-    stream_id: int,
+    stream_id: int | str,
     from_offset: int,
     wanted: Filter,
     options: Options,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
-    start = u64(stream_id, "stream_id"), u64(from_offset, "from_offset")
+    start = stream_id, u64(from_offset, "from_offset")
     return _open(client, start, None, wanted, options, timeout_ms, adopt)
 
 

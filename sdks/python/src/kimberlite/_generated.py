@@ -77,14 +77,14 @@ class SubscriptionState(enum.IntEnum):
     """Reconnecting, or waiting to renew its lease. It resumes automatically."""
 
     CLOSED = 3
-    """Closed, or ended by an error."""
+    """Closed, ended by an error, or at the end of a bounded subscription."""
 
 
 class DeliveryAction:
     """What the consumer does after polling a subscription."""
 
     WAIT = 0
-    """Wait with the ticket, then poll again."""
+    """Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has delivered everything."""
 
     PAGE = 1
     """Deliver the returned page. The state applies after its last event."""

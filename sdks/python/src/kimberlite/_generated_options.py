@@ -36,5 +36,8 @@ def pack_subscribe(options: Options) -> tuple[int, ...]:
     flags = 0
     flags |= flag(options[0], "skip_expired", _abi.SUBSCRIBE_SKIP_EXPIRED)
     last_timestamp_ns = u64(options[1], "last_timestamp_ns")
-    flags |= flag(options[2], "removal_notices", _abi.SUBSCRIBE_REMOVAL_NOTICES)
-    return flags, last_timestamp_ns
+    flags |= flag(options[2], "from_now", _abi.SUBSCRIBE_FROM_NOW)
+    flags |= flag(options[3], "until_now", _abi.SUBSCRIBE_UNTIL_NOW)
+    until_position = u64(options[4], "until_position")
+    flags |= flag(options[5], "removal_notices", _abi.SUBSCRIBE_REMOVAL_NOTICES)
+    return flags, last_timestamp_ns, until_position

@@ -62,7 +62,7 @@ def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
         _, flags, stream_id, _, _, _, reader, *_ = SUBSCRIBE_OPTIONS.unpack(arguments[0])
         if flags & SUBSCRIBE_ALL_STREAMS:
             return "open_reader" if reader else "follow", {}
-        return "subscribe", {STREAM_ID: stream_id}
+        return "subscribe", stream_attributes(stream_id or None)
     name = _NAMES.get(function, function)
     return name, stream_attributes(arguments[0]) if function in _STREAM_FIRST else {}
 

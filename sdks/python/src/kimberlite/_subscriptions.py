@@ -73,7 +73,8 @@ class Subscription(AnySubscription):
     def next_page(self, timeout_ms: int | None = None) -> Page | None:
         """Returns the next events as soon as there are any, or None if none arrive in time.
 
-        A page never ends inside a transaction.
+        A page never ends inside a transaction. At the end of a bounded subscription, the result is
+        None and ``state`` is CLOSED.
         """
         deadline_ns = None
         if timeout_ms is not None and u64(timeout_ms, "timeout_ms") != FOREVER:
@@ -86,7 +87,7 @@ class Subscription(AnySubscription):
         return None
 
     def _offer(self, whole: bool = False, deadline_ns: int | None = None) -> Iterator[Any] | None:
-        """Waits until the buffer offers events; returns None at the deadline."""
+        """Waits until the buffer offers events; returns None at the deadline or the end."""
         while True:
             self._queue.checkpoint()
             while self._unreported:

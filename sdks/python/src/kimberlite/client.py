@@ -455,7 +455,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
 
     def subscribe(
         self,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         from_offset: int = 0,
         *,
         types: Texts = None,
@@ -463,6 +463,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        from_now: bool = False,
+        until_now: bool = False,
+        until_position: int = 0,
         removal_notices: bool = False,
         # /generated
         on_state: OnState = None,
@@ -475,6 +478,12 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
             - ``last_timestamp_ns``: Gives the commit time of the last event that the application
               processed. Subscribing fails with ``OffsetOutOfRangeError`` if the database no longer
               has that history. In nanoseconds since the Unix epoch; 0 means unset.
+            - ``from_now``: Starts after the existing events, in place of an offset or a place. An
+              existing named reader or group resumes as usual.
+            - ``until_now``: Ends a subscription to all streams after the events that exist when it
+              is opened. Loops over it then end normally.
+            - ``until_position``: Ends it after the events of this position instead, with or without
+              ``until_now``; 0 means unset. A future position is ``OffsetOutOfRangeError``.
             - ``removal_notices``: Also delivers a removal notice, in order with the events,
               whenever events of the selected streams are erased or expire.
 
@@ -486,7 +495,14 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
                     print(event.offset, event.data)
         """
         # generated: python_tuple(subscribe_options)
-        options = skip_expired, last_timestamp_ns, removal_notices
+        options = (
+            skip_expired,
+            last_timestamp_ns,
+            from_now,
+            until_now,
+            until_position,
+            removal_notices,
+        )
         # /generated
         wanted = packed_filter(types, subjects)
         opened = self._opener(Subscription, wanted is not None, on_state)
@@ -516,6 +532,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        from_now: bool = False,
+        until_now: bool = False,
+        until_position: int = 0,
         removal_notices: bool = False,
         # /generated
         on_state: OnState = None,
@@ -533,7 +552,14 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
                     print(event.stream, event.offset, event.type)
         """
         # generated: python_tuple(subscribe_options)
-        options = skip_expired, last_timestamp_ns, removal_notices
+        options = (
+            skip_expired,
+            last_timestamp_ns,
+            from_now,
+            until_now,
+            until_position,
+            removal_notices,
+        )
         # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(Follower, True, on_state)
@@ -553,6 +579,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        from_now: bool = False,
+        until_now: bool = False,
+        until_position: int = 0,
         removal_notices: bool = False,
         # /generated
         on_state: OnState = None,
@@ -570,7 +599,14 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
                     reader.commit(event)
         """
         # generated: python_tuple(subscribe_options)
-        options = skip_expired, last_timestamp_ns, removal_notices
+        options = (
+            skip_expired,
+            last_timestamp_ns,
+            from_now,
+            until_now,
+            until_position,
+            removal_notices,
+        )
         # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
         opened = self._opener(NamedReader, True, on_state)

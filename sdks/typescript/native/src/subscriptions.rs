@@ -27,6 +27,8 @@ pub struct SubscribeOptions {
     pub all_streams: bool,
     /// Where to begin.
     pub from: Place,
+    /// Replaces the stream of `from`.
+    pub stream_name: Option<String>,
     /// Which events are wanted.
     pub filter: Option<Filter>,
     /// The name of a named reader.
@@ -67,7 +69,8 @@ impl Queue {
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
-        let SubscribeOptions { all_streams, from, filter, name, flags, numbers } = options;
+        let SubscribeOptions { all_streams, from, stream_name, filter, name, flags, numbers } =
+            options;
         let flags = flags | flag(all_streams, KMB_SUBSCRIBE_ALL_STREAMS);
         let from = KmbPlace::from(from);
         with_filter(filter, |filter| {
@@ -78,6 +81,8 @@ impl Queue {
                 filter,
                 name: name.as_ref().map_or(null(), |name| name.as_ptr().cast()),
                 name_len: name.as_ref().map_or(0, String::len),
+                stream_name: stream_name.as_ref().map_or(null(), |name| name.as_ptr().cast()),
+                stream_name_len: stream_name.as_ref().map_or(0, String::len),
                 ..KmbSubscribeOptions::from_packed(flags, numbers.iter().flatten().map(|n| n.0))
             };
             start!(self, kmb_submit_subscription_open(client, &options), deadline(timeout_ms), tag)

@@ -17,7 +17,7 @@ export function readOptions(given: Given): RangeOptions {
   };
 }
 
-export const SUBSCRIBE_OPTION_KEYS = ["skip_expired", "last_timestamp_ns", "removal_notices"];
+export const SUBSCRIBE_OPTION_KEYS = ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"];
 
 /** The generated options of a step, and its deadline. */
 export function subscribeOptions(given: Given): StateOptions {
@@ -25,6 +25,9 @@ export function subscribeOptions(given: Given): StateOptions {
     ...given.call,
     skipExpired: given.json('skip_expired') === true,
     lastTimestampNs: given.has('last_timestamp_ns') ? BigInt(given.number('last_timestamp_ns', 0)) : undefined,
+    fromNow: given.json('from_now') === true,
+    untilNow: given.json('until_now') === true,
+    untilPosition: given.number('until_position'),
     removalNotices: given.json('removal_notices') === true,
   };
 }

@@ -164,7 +164,8 @@ async fn subscribe(a: &mut Arguments) -> CallResult {
     let (of_many, has_name, from) = (a.flag(), a.flag(), place(a));
     let filter = filter(a)?;
     let mut subscribe = match (has_name, of_many) {
-        (true, _) => SubscribeOptions::all_streams(from).name(a.text()?),
+        (true, false) => SubscribeOptions::stream_named(a.text()?, from.offset),
+        (true, true) => SubscribeOptions::all_streams(from).name(a.text()?),
         (false, true) => SubscribeOptions::all_streams(from),
         (false, false) => SubscribeOptions::stream(StreamId(from.stream_id), from.offset),
     };

@@ -19,6 +19,9 @@ pub fn subscribe(a: &mut Arguments, mut options: SubscribeOptions) -> SubscribeO
     let flags = a.number() as u32;
     options = options.skip_expired(flags & constant::SUBSCRIBE_SKIP_EXPIRED != 0);
     options = options.last_timestamp_ns(a.number());
+    options = options.from_now(flags & constant::SUBSCRIBE_FROM_NOW != 0);
+    options = options.until_now(flags & constant::SUBSCRIBE_UNTIL_NOW != 0);
+    options = options.until_position(a.number());
     options = options.removal_notices(flags & constant::SUBSCRIBE_REMOVAL_NOTICES != 0);
     options
 }

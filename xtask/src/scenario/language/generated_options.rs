@@ -9,9 +9,14 @@ pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
         "read" | "read_all" | "read_filtered" => {
             &[("backwards", Bool), ("before_offset", Number), ("skip_expired", Bool)]
         }
-        "subscribe" | "follow" | "reader" => {
-            &[("skip_expired", Bool), ("last_timestamp_ns", Number), ("removal_notices", Bool)]
-        }
+        "subscribe" | "follow" | "reader" => &[
+            ("skip_expired", Bool),
+            ("last_timestamp_ns", Number),
+            ("from_now", Bool),
+            ("until_now", Bool),
+            ("until_position", Number),
+            ("removal_notices", Bool),
+        ],
         _ => &[],
     }
 }

@@ -88,6 +88,10 @@ impl ServerBackend {
         self.log_id
     }
 
+    pub(crate) fn cached_stream_id(&self, name: &str) -> Option<u64> {
+        self.driver.drive(|calls, _| calls.session.cached_stream_id(name))
+    }
+
     pub(crate) fn is_cluster(&self) -> bool {
         self.driver.drive(|calls, _| calls.session.is_cluster())
     }
@@ -121,6 +125,7 @@ impl ServerBackend {
     pub(crate) async fn stream(
         &self,
         actor: Option<Arc<Actor>>,
+        stream: Option<Arc<NamedStream>>,
         request: Request,
         timeout: Duration,
     ) -> Result<(Response, ServerResponseStream), Error> {
@@ -131,7 +136,7 @@ impl ServerBackend {
             calls.call(
                 response,
                 actor,
-                None,
+                stream,
                 Call { request, payload, deadline_ms: u64::MAX, kind },
                 now_ms,
             )

@@ -19,7 +19,7 @@ const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale
 const JUDGED: &str = "takes every value; the call judges it";
 
 /// Why functions of kimberlite-wire have no row.
-pub const WIRE_EXEMPT: [(&str, &str); 23] = [
+pub const WIRE_EXEMPT: [(&str, &str); 24] = [
     ("EventFilter::data_class", JUDGED),
     ("EventFilter::event_type", JUDGED),
     ("EventFilter::stream_prefix", JUDGED),
@@ -31,6 +31,7 @@ pub const WIRE_EXEMPT: [(&str, &str); 23] = [
     ("Request::set_append_key", JUDGED),
     ("session::Session::call_for", JUDGED),
     ("session::Session::call_named", JUDGED),
+    ("session::Session::cached_stream_id", "it looks up any string in a map"),
     ("session::NamedStream::reached", JUDGED),
     ("TransactRequest::is_refused_for_good", "takes every error"),
     ("block::BlockWriter::digests", "hashes every body"),
@@ -262,6 +263,15 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
             "last_timestamp_ns is 7",
         ),
         ("reader", SubscribeOptions::reader("", 0), INVALID, "name"),
+        ("stream_named", SubscribeOptions::stream_named("", 0_u64), INVALID, "name is empty"),
+        ("from_now", SubscribeOptions::all_streams(1).from_now(true), INVALID, "another start"),
+        ("until_now", SubscribeOptions::stream(s, 0_u64).until_now(true), INVALID, "one stream"),
+        (
+            "until_position",
+            SubscribeOptions::all_streams(0).until_position(u64::MAX),
+            ErrorCode::OffsetOutOfRange,
+            "until_position",
+        ),
         ("filter", SubscribeOptions::all_streams(0).filter(nameless()), INVALID, "types[0]"),
     ] {
         t.refused(&format!("SubscribeOptions::{name}"), "a bad value", code, &[words], || {

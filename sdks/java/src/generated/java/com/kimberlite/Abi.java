@@ -183,6 +183,18 @@ final class Abi {
     static final int SUBSCRIBE_SKIP_EXPIRED = 2;
 
     /**
+     * KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place.
+     * An existing named reader or group resumes as usual.
+     */
+    static final int SUBSCRIBE_FROM_NOW = 64;
+
+    /**
+     * KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when
+     * it is opened. Loops over it then end normally.
+     */
+    static final int SUBSCRIBE_UNTIL_NOW = 128;
+
+    /**
      * KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
      * events of the selected streams are erased or expire.
      */
@@ -249,12 +261,13 @@ final class Abi {
     static final int SUBSCRIPTION_DISCONNECTED = 2;
 
     /**
-     * Closed, or ended by an error.
+     * Closed, ended by an error, or at the end of a bounded subscription.
      */
     static final int SUBSCRIPTION_CLOSED = 3;
 
     /**
-     * Wait with the ticket, then poll again.
+     * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
+     * delivered everything.
      */
     static final int DELIVERY_WAIT = 0;
 

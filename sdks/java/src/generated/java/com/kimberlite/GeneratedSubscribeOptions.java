@@ -6,7 +6,7 @@ import java.util.Arrays;
 
 /** The generated part of {@link SubscribeOptions}. */
 abstract class GeneratedSubscribeOptions {
-    static final long[] UNSET = new long[2];
+    static final long[] UNSET = new long[3];
 
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
@@ -50,6 +50,48 @@ abstract class GeneratedSubscribeOptions {
             throw new InvalidArgumentException("lastTimestampNs is " + lastTimestampNs + "; it must be 0 or more");
         }
         changed[1] = lastTimestampNs;
+        return withPacked(changed);
+    }
+
+    /**
+     * Starts after the existing events, in place of an offset or a place. An existing named reader
+     * or group resumes as usual.
+     *
+     * @param fromNow whether to enable the option
+     * @return a copy with this option
+     */
+    public SubscribeOptions withFromNow(boolean fromNow) {
+        long[] changed = packed.clone();
+        changed[0] = fromNow ? packed[0] | Abi.SUBSCRIBE_FROM_NOW : packed[0] & ~Abi.SUBSCRIBE_FROM_NOW;
+        return withPacked(changed);
+    }
+
+    /**
+     * Ends a subscription to all streams after the events that exist when it is opened. Loops over
+     * it then end normally.
+     *
+     * @param untilNow whether to enable the option
+     * @return a copy with this option
+     */
+    public SubscribeOptions withUntilNow(boolean untilNow) {
+        long[] changed = packed.clone();
+        changed[0] = untilNow ? packed[0] | Abi.SUBSCRIBE_UNTIL_NOW : packed[0] & ~Abi.SUBSCRIBE_UNTIL_NOW;
+        return withPacked(changed);
+    }
+
+    /**
+     * Ends it after the events of this position instead, with or without {@code withUntilNow}; 0
+     * means unset. A future position is {@link OffsetOutOfRangeException}.
+     *
+     * @param untilPosition 0 or more
+     * @return a copy with this option
+     */
+    public SubscribeOptions withUntilPosition(long untilPosition) {
+        long[] changed = packed.clone();
+        if (untilPosition < 0) {
+            throw new InvalidArgumentException("untilPosition is " + untilPosition + "; it must be 0 or more");
+        }
+        changed[2] = untilPosition;
         return withPacked(changed);
     }
 

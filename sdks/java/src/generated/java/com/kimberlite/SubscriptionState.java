@@ -21,7 +21,7 @@ public enum SubscriptionState {
     DISCONNECTED,
 
     /**
-     * Closed, or ended by an error.
+     * Closed, ended by an error, or at the end of a bounded subscription.
      */
     CLOSED;
 

@@ -278,7 +278,8 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      */
     public CompletableFuture<AsyncSubscription> subscribe(
             StreamId stream, SubscribeOptions options) {
-        return start(operations.subscribe(stream, options, AsyncSubscription::new));
+        return start(
+                operations.subscribe(new StreamArgument(stream), options, AsyncSubscription::new));
     }
 
     /**

@@ -99,4 +99,17 @@ abstract class AsyncStreamNameMethods extends AsyncAdminMethods {
     public Flow.Publisher<Event> events(String stream, ReadOptions options) {
         return publisher(new StreamArgument(stream), options);
     }
+
+    /**
+     * Like {@link KimberliteClient#subscribe(StreamId, SubscribeOptions)}, by name.
+     *
+     * @param stream the stream's name
+     * @param options the options
+     * @return the subscription, which must be closed
+     */
+    public CompletableFuture<AsyncSubscription> subscribe(String stream, SubscribeOptions options) {
+        return start(
+                operations()
+                        .subscribe(new StreamArgument(stream), options, AsyncSubscription::new));
+    }
 }

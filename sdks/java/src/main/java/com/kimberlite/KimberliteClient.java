@@ -416,7 +416,8 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      */
     @Override
     public Subscription subscribe(StreamId stream, SubscribeOptions options) {
-        return Waiting.run(operations.subscribe(stream, options, Subscription::new));
+        return Waiting.run(
+                operations.subscribe(new StreamArgument(stream), options, Subscription::new));
     }
 
     /**

@@ -222,7 +222,8 @@ abstract class LegacyAsyncClient {
     }
 
     private Flow.Publisher<Event> publisher(StreamId stream, SubscribeOptions options) {
-        Operation<EventSource> open = operations().subscribe(stream, options, LiveSource::receiver);
+        Operation<EventSource> open =
+                operations().subscribe(new StreamArgument(stream), options, LiveSource::receiver);
         Executor executor = operations().connection().executor();
         return Delivery.publisher(() -> Call.start(open, executor), executor);
     }

@@ -69,6 +69,9 @@ final class LiveSource {
         /** Whether the last poll reported a state, after which the library may have more. */
         private boolean notified;
 
+        /** Whether a bounded subscription has delivered everything. */
+        private boolean finished;
+
         /**
          * Applies a function to the buffer if it has a deliverable event; otherwise returns null.
          */
@@ -106,7 +109,7 @@ final class LiveSource {
                 if (value != null) {
                     return value;
                 }
-                if (!notified) {
+                if (!notified && !finished) {
                     long leftMs = timed ? timeoutMs - elapsedMs(startNs) : timeoutMs;
                     if (timed && leftMs <= 0) {
                         break;
@@ -129,7 +132,7 @@ final class LiveSource {
 
         @Override
         public boolean ended() {
-            return handle.closed();
+            return finished || handle.closed();
         }
 
         @Override
@@ -177,6 +180,7 @@ final class LiveSource {
         } else if (action == Abi.DELIVERY_STATE) {
             state = SubscriptionState.of((int) delivery[1]);
         }
+        receiver.finished = action == Abi.DELIVERY_WAIT && state == SubscriptionState.CLOSED;
         receiver.ticket = delivery[2];
         validMs = delivery[3];
         return action;
@@ -220,6 +224,10 @@ final class LiveSource {
         known = placeOf(page.size() - 1, 1);
         page = null;
         state = stateAfterPage;
+    }
+
+    boolean closed() {
+        return handle.closed();
     }
 
     synchronized boolean buffered() {

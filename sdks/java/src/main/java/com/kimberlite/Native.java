@@ -170,7 +170,8 @@ final class Native {
             long[] options,
             byte[] filterText,
             int[] filterShape,
-            byte[] name);
+            byte[] name,
+            byte[] streamName);
 
     static native long query(
             long client,

@@ -321,19 +321,18 @@ final class Operations {
     // Subscriptions and named readers. The caller wraps each source in a public class.
 
     <T> Operation<T> subscribe(
-            StreamId stream, SubscribeOptions options, Function<LiveSource, T> wrap) {
-        return open(
-                "subscribe",
-                stream.value(),
-                options.numbers(0, stream.value()),
-                null,
-                options,
-                wrap);
+            StreamArgument stream, SubscribeOptions options, Function<LiveSource, T> wrap) {
+        return open("subscribe", stream, options.numbers(0, stream.id), null, options, wrap);
     }
 
     <T> Operation<T> follow(SubscribeOptions options, Function<LiveSource, T> wrap) {
         return open(
-                "follow", 0, options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0), null, options, wrap);
+                "follow",
+                StreamArgument.NONE,
+                options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0),
+                null,
+                options,
+                wrap);
     }
 
     <T> Operation<T> namedReader(
@@ -341,7 +340,7 @@ final class Operations {
         byte[] text = Text.utf8(name, "name");
         return open(
                 "open_reader",
-                0,
+                StreamArgument.NONE,
                 options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0),
                 text,
                 options,
@@ -350,14 +349,14 @@ final class Operations {
 
     private <T> Operation<T> open(
             String operation,
-            long stream,
+            StreamArgument stream,
             long[] numbers,
             byte[] name,
             SubscribeOptions options,
             Function<LiveSource, T> wrap) {
         PackedFilter filter = options.filter();
         String kind = name == null ? "Subscription" : "NamedReader";
-        return new Request<>(connection, operation, stream) {
+        return new Request<>(connection, operation, stream.id) {
             @Override
             public long start(long queue, long tag) {
                 return Native.subscribe(
@@ -370,7 +369,8 @@ final class Operations {
                         numbers,
                         filter.text,
                         filter.shape,
-                        name);
+                        name,
+                        stream.name);
             }
 
             @Override

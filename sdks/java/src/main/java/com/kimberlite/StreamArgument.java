@@ -4,6 +4,8 @@ import java.util.Objects;
 
 /** The stream of a call: an id, or a name that the library resolves. */
 final class StreamArgument {
+    static final StreamArgument NONE = new StreamArgument(new StreamId(0));
+
     /** 0 for a name. */
     final long id;
 

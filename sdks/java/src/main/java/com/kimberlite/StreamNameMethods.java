@@ -110,4 +110,16 @@ abstract class StreamNameMethods extends AdminMethods {
     public void forEachPage(String stream, ReadOptions options, Consumer<? super Page> action) {
         operations().reader(new StreamArgument(stream), options).forEachPage(action);
     }
+
+    /**
+     * Like {@link KimberliteClient#subscribe(StreamId, SubscribeOptions)}, by name.
+     *
+     * @param stream the stream's name
+     * @param options the options
+     * @return the subscription, which must be closed
+     */
+    public Subscription subscribe(String stream, SubscribeOptions options) {
+        return Waiting.run(
+                operations().subscribe(new StreamArgument(stream), options, Subscription::new));
+    }
 }

@@ -66,14 +66,14 @@ public sealed class Subscription implements Iterable<Event>, AutoCloseable permi
      * Returns the next events as soon as there are any. A page never ends inside a transaction.
      *
      * @param timeout the maximum time to wait; zero does not wait
-     * @return the events; empty if none arrive in time
+     * @return the events; empty if none arrive in time, and at the end of a bounded subscription
      * @throws ClosedException if the subscription or its client is closed
      */
     public Optional<Page> nextPage(Duration timeout) {
         LiveSource.Receiver receiver = source.receiver();
         Page page =
                 receiver.next(LiveSource::takePage, timeout.isNegative() ? 0 : Millis.of(timeout));
-        if (page == null && receiver.ended()) {
+        if (page == null && source.closed()) {
             throw new ClosedException("the subscription is closed");
         }
         return Optional.ofNullable(page);

@@ -28,6 +28,15 @@ final class ScenarioGeneratedOptions {
         if (given.has("last_timestamp_ns")) {
             options = options.withLastTimestampNs(given.number("last_timestamp_ns"));
         }
+        if (given.has("from_now")) {
+            options = options.withFromNow(given.flag("from_now"));
+        }
+        if (given.has("until_now")) {
+            options = options.withUntilNow(given.flag("until_now"));
+        }
+        if (given.has("until_position")) {
+            options = options.withUntilPosition(given.number("until_position"));
+        }
         if (given.has("removal_notices")) {
             options = options.withRemovalNotices(given.flag("removal_notices"));
         }
