@@ -90,6 +90,14 @@ impl LogReader {
         Entries::new(&self.index.segments, indexes)
     }
 
+    /// Starts reading part of an open segment in the background. It does no other I/O, so that
+    /// simulations stay deterministic whether or not it is called.
+    pub fn prefetch(&self, segment: u64, position: u32, len: u32) {
+        if let Some(file) = self.files.segment_if_open(segment) {
+            file.prefetch(position.into()..u64::from(position) + u64::from(len));
+        }
+    }
+
     /// Fills the buffer from a position in a segment. Fails with STORAGE if the disk fails, and
     /// with CORRUPTION if the segment is missing or too short; does not check the bytes themselves.
     pub fn read_at(&self, segment: u64, position: u64, buffer: &mut [u8]) -> Result<(), Error> {

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kimberlite_log::{BlockLocation, BlockScan, LogIndex, LogReader};
@@ -22,6 +23,10 @@ use crate::state::{AppliedState, BlockCache, CachedPage, Stream};
 /// Blocks with a smaller gap between them are read by one call: moving the bytes together is
 /// cheaper than another call.
 const MAX_GAP_BYTES: u32 = 4 << 10;
+/// A small read that takes longer has missed the page cache.
+const DISK_READ: Duration = Duration::from_micros(25);
+/// Larger reads take as long from the page cache, and benefit from the system's readahead.
+const SMALL_READ_BYTES: usize = 16 << 10;
 /// The total size of the large blocks that stay in memory while they are sent.
 const HELD_BYTES: usize = 16 << 20;
 /// Enough for a typical aggregate, whose list then never grows.
@@ -192,11 +197,17 @@ impl BlockLoader {
 
     fn fill(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Result<(), Error> {
         let mut filled = 0;
-        let mut rest = blocks;
+        let (mut rest, mut is_prefetched) = (blocks, false);
         while let Some(first) = rest.first() {
             let (count, span) = adjacent_blocks(rest, buffer.len() - filled);
             let into = &mut buffer[filled..filled + span];
+            let is_timed = !is_prefetched && span <= SMALL_READ_BYTES && count + 1 < rest.len();
+            let started = is_timed.then(Instant::now);
             self.log.read_at(u64::from(first.segment), u64::from(first.start), into)?;
+            if started.is_some_and(|started| started.elapsed() > DISK_READ) {
+                self.prefetch(&rest[count..]);
+                is_prefetched = true;
+            }
             let base = filled;
             for block in &rest[..count] {
                 let at = base + (block.start - first.start) as usize;
@@ -208,6 +219,17 @@ impl BlockLoader {
             rest = &rest[count..];
         }
         Ok(())
+    }
+
+    /// Lets the disk read scattered blocks concurrently. For cached blocks, this would only double
+    /// the number of system calls.
+    #[cold]
+    fn prefetch(&self, mut blocks: &[BlockLocation]) {
+        while let Some(first) = blocks.first() {
+            let (count, span) = adjacent_blocks(blocks, usize::MAX);
+            self.log.prefetch(first.segment.into(), first.start, span as u32);
+            blocks = &blocks[count..];
+        }
     }
 
     /// The block that holds an offset, which must exist.

@@ -294,6 +294,14 @@ impl DiskFile for FsFile {
         Ok(rustix::fs::fadvise(&self.file, start, len, rustix::fs::Advice::DontNeed)?)
     }
 
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    fn prefetch(&self, range: Range<u64>) {
+        // A length of zero would select the rest of the file.
+        if let len @ Some(_) = NonZeroU64::new(range.end.saturating_sub(range.start)) {
+            let _ = rustix::fs::fadvise(&self.file, range.start, len, rustix::fs::Advice::WillNeed);
+        }
+    }
+
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }

@@ -180,6 +180,9 @@ pub trait DiskFile: Send + Sync + Debug {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Starts reading a range into the system's cache without waiting, where that is supported.
+    fn prefetch(&self, _range: Range<u64>) {}
+
     /// The length of the file, in bytes.
     fn len(&self) -> io::Result<u64>;
 

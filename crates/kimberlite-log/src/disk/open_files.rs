@@ -68,6 +68,11 @@ impl OpenFiles {
         self.get(FileId::Segment(segment))
     }
 
+    pub(crate) fn segment_if_open(&self, segment: u64) -> Option<Arc<dyn DiskFile>> {
+        let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        files.get(&FileId::Segment(segment)).map(|open| Arc::clone(&open.file))
+    }
+
     /// The file of a footer, which is opened if necessary.
     pub(crate) fn footer(&self, id: FooterId) -> io::Result<Arc<dyn DiskFile>> {
         self.get(FileId::Footer(id))

@@ -151,4 +151,9 @@ impl PackedReader {
         let start = if range.start == 0 { 0 } else { start_of(chunk_of(range.start)) };
         Ok(start..start_of(chunk_of(range.end.min(self.header.len)) + 1))
     }
+
+    /// Whether the chunk table is in memory.
+    pub(super) fn has_table(&self) -> bool {
+        self.table.get().is_some()
+    }
 }

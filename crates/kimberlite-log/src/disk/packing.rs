@@ -287,6 +287,15 @@ impl DiskFile for FileHandle {
         self.stored().file.sync_data()
     }
 
+    fn prefetch(&self, range: Range<u64>) {
+        let stored = self.stored();
+        stored.file.prefetch(match stored.packed() {
+            Some(packed) if !packed.has_table() => return,
+            Some(packed) => packed.stored_range(range).unwrap_or_default(),
+            None => range,
+        });
+    }
+
     fn drop_cache(&self, range: Range<u64>) -> io::Result<()> {
         let stored = self.stored();
         match stored.packed() {

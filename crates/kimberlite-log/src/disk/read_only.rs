@@ -72,6 +72,10 @@ impl DiskFile for ReadOnlyFile {
         self.0.read_sparse_at(position, buffer)
     }
 
+    fn prefetch(&self, range: std::ops::Range<u64>) {
+        self.0.prefetch(range);
+    }
+
     fn needs_padding(&self) -> bool {
         self.0.needs_padding()
     }

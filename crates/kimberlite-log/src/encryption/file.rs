@@ -402,6 +402,11 @@ impl DiskFile for FileHandle {
         self.view().drop_cache(range)
     }
 
+    fn prefetch(&self, range: Range<u64>) {
+        let view = self.view();
+        view.file.prefetch(view.stored_range(range));
+    }
+
     fn len(&self) -> io::Result<u64> {
         let view = self.view();
         if view.is_plaintext() { view.file.len() } else { view.sectors().len() }

@@ -191,6 +191,11 @@ fn commits(t: &mut Table, writer: &mut LogWriter) {
 }
 
 fn reads(t: &mut Table, reader: &LogReader) {
+    t.holds("LogReader::prefetch", "a range that does not exist", || {
+        reader.prefetch(99, 0, 8);
+        reader.prefetch(1, u32::MAX, u32::MAX);
+        reader.read_at(1, 0, &mut [0; 8]).is_ok()
+    });
     for (input, code, words, segment, position) in [
         ("another segment", ErrorCode::Storage, "segment 99", 99, 0),
         ("a position beyond the end", ErrorCode::Corruption, "segment 1", 1, 1 << 40),
