@@ -367,6 +367,12 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIBE_ALL_STREAMS 1
 
 /**
+ * KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which
+ * kmb_subscription_settle must follow.
+ */
+#define KMB_SUBSCRIBE_WORKER 256
+
+/**
  * kmb_subscription_poll flag: the caller still has undelivered events.
  */
 #define KMB_POLL_BUFFERED 1
@@ -1742,8 +1748,9 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED,
-   * KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW, KMB_SUBSCRIBE_REMOVAL_NOTICES.
+   * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
+   * KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
+   * KMB_SUBSCRIBE_REMOVAL_NOTICES.
    */
   uint32_t flags;
   /**
@@ -1764,7 +1771,7 @@ typedef struct {
    */
   const KmbFilter *filter;
   /**
-   * For all streams: the UTF-8 name of a named reader, or NULL.
+   * For all streams: the UTF-8 name of a named reader or worker group, or NULL.
    */
   const char *name;
   /**
@@ -1790,6 +1797,27 @@ typedef struct {
    * A future position is KMB_ERR_OFFSET_OUT_OF_RANGE.
    */
   uint64_t until_position;
+  /**
+   * Sets the number of partitions of a new group, which limits how many workers it can use. By
+   * default, an existing group keeps its number and a new one has 64. Requires
+   * KMB_SUBSCRIBE_WORKER.
+   */
+  uint64_t partitions;
+  /**
+   * Parks an event after this many failed attempts by one worker, so that its partition
+   * continues. By default, it is retried forever. Requires KMB_SUBSCRIBE_WORKER.
+   */
+  uint64_t max_attempts;
+  /**
+   * Sets the pause after an event's first failure, which doubles with each further one; 100 ms
+   * by default. Requires KMB_SUBSCRIBE_WORKER.
+   */
+  uint64_t backoff_ms;
+  /**
+   * Limits the pause between two attempts; by default 30 s, or backoff_ms if that is longer.
+   * Requires KMB_SUBSCRIBE_WORKER.
+   */
+  uint64_t max_backoff_ms;
 } KmbSubscribeOptions;
 
 /**
@@ -3739,6 +3767,16 @@ KmbError kmb_submit_subscription_wait(KmbSubscription *subscription,
                                       KmbDetail **detail_out);
 
 /**
+ * Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
+ */
+KmbError kmb_submit_subscription_leave(KmbSubscription *subscription,
+                                       KmbQueue *queue,
+                                       const KmbCallOptions *call,
+                                       uint64_t tag,
+                                       uint64_t *operation_out,
+                                       KmbDetail **detail_out);
+
+/**
  * Submits kmb_transact. The completion's result: the KmbTransacted.
  */
 KmbError kmb_submit_transact(KmbClient *client,
@@ -3865,8 +3903,17 @@ KmbError kmb_subscription_place(KmbSubscription *subscription,
                                 KmbDetail **detail_out);
 
 /**
+ * Stops a worker's deliveries, and waits until its progress is durable and its partitions are
+ * released, for at most KMB_READER_LEASE_MS. The caller must still close the subscription. Closing
+ * alone does the same in the background. INVALID_ARGUMENT if the subscription is not a worker.
+ */
+KmbError kmb_subscription_leave(KmbSubscription *subscription,
+                                const KmbCallOptions *call,
+                                KmbDetail **detail_out);
+
+/**
  * Takes the next page or state change, without waiting for events. Any error ends the
- * subscription; discard its undelivered events. A page never ends inside a transaction.
+ * subscription; discard its undelivered events. Only a worker's page can end inside a transaction.
  *
  * flags: KMB_POLL_BUFFERED if the caller still has undelivered events and only asks whether it may
  * deliver them. page_out: receives a page for KMB_DELIVERY_PAGE, and otherwise NULL; the caller
@@ -3907,6 +3954,19 @@ KmbError kmb_subscription_watch(KmbSubscription *subscription,
  * Frees a list of tenants. Call it only once; NULL is ignored.
  */
 void kmb_tenant_list_free(KmbTenantList *list);
+
+/**
+ * Reports the outcome of a worker's last page, without waiting. The worker delivers nothing more
+ * until then. Progress is committed in the background, and a failed event is retried or parked.
+ * INVALID_ARGUMENT if the subscription is not a worker or has no unsettled page.
+ *
+ * error_type: NULL for success. Otherwise the UTF-8 name of the error's type, which is copied. It
+ * is logged and stored with a parked event, so it must not contain personal data.
+ */
+KmbError kmb_subscription_settle(KmbSubscription *subscription,
+                                 const char *error_type,
+                                 size_t error_type_len,
+                                 KmbDetail **detail_out);
 
 /**
  * Writes events as CloudEvents in JSON. It needs no client.

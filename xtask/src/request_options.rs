@@ -12,6 +12,8 @@ pub struct RequestOption {
     pub flag: Option<u32>,
     #[serde(default)]
     pub fixed_place: bool,
+    #[serde(default)]
+    pub worker: bool,
     pub doc: String,
 }
 

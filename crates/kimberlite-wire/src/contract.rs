@@ -23,6 +23,8 @@ pub mod constant {
     pub const READER_LEASE_MS: u64 = 4000;
     /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
     pub const SUBSCRIBE_ALL_STREAMS: u32 = 1;
+    /// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow.
+    pub const SUBSCRIBE_WORKER: u32 = 256;
     /// kmb_subscription_poll flag: the caller still has undelivered events.
     pub const POLL_BUFFERED: u32 = 1;
     /// kmb_stream_create flag: rejects an existing stream whose name differs in case.

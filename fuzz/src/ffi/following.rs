@@ -194,7 +194,7 @@ impl World {
             name,
             name_len,
             ..KmbSubscribeOptions::from_packed(
-                input.below(3) as u32,
+                input.below(3) as u32 | if input.below(4) == 1 { KMB_SUBSCRIBE_WORKER } else { 0 },
                 from_fn(|| (input.below(4) == 1).then(|| input.number())),
             )
         };
@@ -216,6 +216,9 @@ impl World {
             kmb_subscription_poll(open, flags, delivery.pointer(), page.pointer(), detail)
         });
         self.pages.extend(page.take(error).filter(|page| !page.is_null()));
+        let (name, len) =
+            if input.flag() { self.arena.text(input, &["Failure"]) } else { (std::ptr::null(), 0) };
+        self.called(|detail| unsafe { kmb_subscription_settle(open, name, len, detail) });
         let ticket = delivery.take(error).map_or(input.number(), |delivery| delivery.ticket);
         self.either::<()>(
             submit,
@@ -223,6 +226,18 @@ impl World {
             |_, detail| unsafe { kmb_subscription_wait(open, ticket, 1, detail) },
             |queue, out, detail| unsafe {
                 kmb_submit_subscription_wait(open, queue, ticket, 1, 0, out, detail)
+            },
+        );
+    }
+
+    fn leave(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (worker, call) = (self.handle(&self.subscriptions, input), self.arena.call(input));
+        self.either::<()>(
+            submit,
+            input,
+            |_, detail| unsafe { kmb_subscription_leave(worker, call, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_subscription_leave(worker, queue, call, 0, out, detail)
             },
         );
     }
@@ -247,11 +262,12 @@ impl World {
 
     /// One of the functions that take flags or an options struct.
     pub(super) fn with_options(&mut self, submit: bool, input: &mut Input<'_>) {
-        match input.below(4) {
+        match input.below(5) {
             0 => self.read_with_options(submit, input),
             1 => self.subscribe_with_options(submit, input),
             2 => self.poll_and_wait(submit, input),
-            _ => self.create_with_flags(submit, input),
+            3 => self.create_with_flags(submit, input),
+            _ => self.leave(submit, input),
         }
     }
 

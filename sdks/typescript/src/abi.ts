@@ -61,6 +61,9 @@ export const READER_LEASE_MS = 4000;
 /** KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter. */
 export const SUBSCRIBE_ALL_STREAMS = 1;
 
+/** KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow. */
+export const SUBSCRIBE_WORKER = 256;
+
 /** kmb_subscription_poll flag: the caller still has undelivered events. */
 export const POLL_BUFFERED = 1;
 

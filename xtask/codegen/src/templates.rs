@@ -38,10 +38,13 @@ impl Templates {
             options,
             ..
         } = contract;
+        let (worker_options, subscribe_options): (Vec<_>, Vec<_>) =
+            contract.subscribe_options.iter().partition(|option| option.worker);
         let globals = context! {
             protocol, operations, structs, enums, errors, constants, limits, options,
             read_options => contract.read_options,
-            subscribe_options => contract.subscribe_options,
+            subscribe_options, worker_options,
+            all_subscribe_options => contract.subscribe_options,
             calls => contract.calls,
             results => contract.results,
             system_event_types => contract.system_event_types,

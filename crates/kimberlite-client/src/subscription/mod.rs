@@ -46,6 +46,9 @@ impl Subscription {
         call: &CallOptions,
     ) -> Result<Subscription, Error> {
         options.check()?;
+        if options.is_worker {
+            return Err(Error::invalid("this build has no worker groups"));
+        }
         let started_ms = now_ms();
         let source = start::resolve(backend, &mut options, call).await?;
         let SubscribeOptions { stream, mut from, filter, name, skip_expired, .. } = options.clone();
@@ -119,6 +122,17 @@ impl Subscription {
             state.ended.clone().map_or_else(|| PendingCommit::new(lease), Err)
         };
         commit?.send(place, options).await
+    }
+
+    /// Reports the outcome of a worker's last page: `None` for success, or the name of the error's
+    /// type, which is stored if the event is parked and so must not contain personal data.
+    pub fn settle(&self, _error_type: Option<&str>) -> Result<(), Error> {
+        Err(Error::invalid("only a worker can settle an event"))
+    }
+
+    /// Closes a worker, and waits until its progress is durable and its partitions are released.
+    pub async fn leave(&self, _options: &CallOptions) -> Result<(), Error> {
+        Err(Error::invalid("only a worker can leave a group"))
     }
 
     /// The next page, as soon as it has an event; `None` if none comes within `timeout`. Without a

@@ -19,6 +19,17 @@ pub struct SubscribeOptions {
     pub(super) skip_expired: bool,
     pub(super) removal_notices: bool,
     pub(super) last_timestamp_ns: u64,
+    pub(super) is_worker: bool,
+    pub(super) worker: WorkerOptions,
+}
+
+/// The options that only a worker takes. Zero selects the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct WorkerOptions {
+    pub(super) partitions: u64,
+    pub(super) max_attempts: u64,
+    pub(super) backoff_ms: u64,
+    pub(super) max_backoff_ms: u64,
 }
 
 impl SubscribeOptions {
@@ -49,6 +60,8 @@ impl SubscribeOptions {
             skip_expired: false,
             removal_notices: false,
             last_timestamp_ns: 0,
+            is_worker: false,
+            worker: WorkerOptions::default(),
         }
     }
 
@@ -107,7 +120,45 @@ impl SubscribeOptions {
         SubscribeOptions { last_timestamp_ns, ..self }
     }
 
+    /// A worker of the group with this name. A new group starts with the first event; for another
+    /// start, use [`SubscribeOptions::reader`] and [`SubscribeOptions::worker`].
+    pub fn group(name: impl Into<String>) -> SubscribeOptions {
+        SubscribeOptions::reader(name, 0).worker(true)
+    }
+
+    /// Shares the name's events with other workers. Each page then has one event, which
+    /// [`Subscription::settle`](crate::Subscription::settle) must follow.
+    pub fn worker(self, is_worker: bool) -> SubscribeOptions {
+        SubscribeOptions { is_worker, ..self }
+    }
+
+    /// Sets the number of partitions of a new group, which limits how many workers it can use. By
+    /// default, an existing group keeps its number and a new one has 64.
+    pub fn partitions(self, partitions: u64) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { partitions, ..self.worker }, ..self }
+    }
+
+    /// Parks an event after this many failed attempts by one worker, so that its partition
+    /// continues. By default, it is retried forever.
+    pub fn max_attempts(self, max_attempts: u64) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { max_attempts, ..self.worker }, ..self }
+    }
+
+    /// Sets the pause after an event's first failure, which doubles with each further one; 100 ms
+    /// by default.
+    pub fn backoff_ms(self, backoff_ms: u64) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { backoff_ms, ..self.worker }, ..self }
+    }
+
+    /// Limits the pause between two attempts; by default 30 s, or `backoff_ms` if that is longer.
+    pub fn max_backoff_ms(self, max_backoff_ms: u64) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { max_backoff_ms, ..self.worker }, ..self }
+    }
+
     pub(super) fn check(&self) -> Result<(), Error> {
+        if !self.is_worker && self.worker != WorkerOptions::default() {
+            return Err(Error::invalid("partitions, max_attempts and backoffs require a worker"));
+        }
         let is_position = self.stream.is_none() && self.from == Place::before(self.from.position);
         if self.name.is_some() && !is_position {
             return Err(Error::invalid(

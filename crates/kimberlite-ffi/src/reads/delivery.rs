@@ -36,7 +36,7 @@ pub struct KmbDelivery {
 }
 
 /// Takes the next page or state change, without waiting for events. Any error ends the
-/// subscription; discard its undelivered events. A page never ends inside a transaction.
+/// subscription; discard its undelivered events. Only a worker's page can end inside a transaction.
 ///
 /// flags: KMB_POLL_BUFFERED if the caller still has undelivered events and only asks whether it may
 /// deliver them. page_out: receives a page for KMB_DELIVERY_PAGE, and otherwise NULL; the caller

@@ -45,8 +45,9 @@ pub struct KmbReadOptions {
 pub struct KmbSubscribeOptions {
     /// The size of this struct, which later versions may extend.
     pub size: u32,
-    /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_SKIP_EXPIRED,
-    /// KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW, KMB_SUBSCRIBE_REMOVAL_NOTICES.
+    /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
+    /// KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
+    /// KMB_SUBSCRIBE_REMOVAL_NOTICES.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -57,7 +58,7 @@ pub struct KmbSubscribeOptions {
     pub from: *const KmbPlace,
     /// The events to match, or NULL. Pages have origins, except those of one unfiltered stream.
     pub filter: *const KmbFilter,
-    /// For all streams: the UTF-8 name of a named reader, or NULL.
+    /// For all streams: the UTF-8 name of a named reader or worker group, or NULL.
     pub name: *const c_char,
     /// The length of name in bytes.
     pub name_len: usize,
@@ -72,6 +73,19 @@ pub struct KmbSubscribeOptions {
     /// Ends it after the events of this position instead, with or without until_now; 0 means unset.
     /// A future position is KMB_ERR_OFFSET_OUT_OF_RANGE.
     pub until_position: u64,
+    /// Sets the number of partitions of a new group, which limits how many workers it can use. By
+    /// default, an existing group keeps its number and a new one has 64. Requires
+    /// KMB_SUBSCRIBE_WORKER.
+    pub partitions: u64,
+    /// Parks an event after this many failed attempts by one worker, so that its partition
+    /// continues. By default, it is retried forever. Requires KMB_SUBSCRIBE_WORKER.
+    pub max_attempts: u64,
+    /// Sets the pause after an event's first failure, which doubles with each further one; 100 ms
+    /// by default. Requires KMB_SUBSCRIBE_WORKER.
+    pub backoff_ms: u64,
+    /// Limits the pause between two attempts; by default 30 s, or backoff_ms if that is longer.
+    /// Requires KMB_SUBSCRIBE_WORKER.
+    pub max_backoff_ms: u64,
 }
 
 pub(super) const READ_FLAGS: u32 =
@@ -124,6 +138,10 @@ impl KmbSubscribeOptions {
             flags,
             last_timestamp_ns: numbers.next().unwrap_or(0),
             until_position: numbers.next().unwrap_or(0),
+            partitions: numbers.next().unwrap_or(0),
+            max_attempts: numbers.next().unwrap_or(0),
+            backoff_ms: numbers.next().unwrap_or(0),
+            max_backoff_ms: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -136,6 +154,10 @@ impl KmbSubscribeOptions {
         options = options.until_now(self.flags & KMB_SUBSCRIBE_UNTIL_NOW != 0);
         options = options.until_position(self.until_position);
         options = options.removal_notices(self.flags & KMB_SUBSCRIBE_REMOVAL_NOTICES != 0);
+        options = options.partitions(self.partitions);
+        options = options.max_attempts(self.max_attempts);
+        options = options.backoff_ms(self.backoff_ms);
+        options = options.max_backoff_ms(self.max_backoff_ms);
         Ok(options)
     }
 }

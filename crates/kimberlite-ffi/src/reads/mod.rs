@@ -13,6 +13,7 @@ mod read_result;
 mod reader;
 mod subscription;
 mod subscription_watch;
+mod workers;
 
 pub use compatibility::*;
 pub use delivery::*;
@@ -24,3 +25,4 @@ pub use read_into::*;
 pub use read_result::*;
 pub use reader::*;
 pub use subscription::*;
+pub use workers::*;

@@ -8,7 +8,7 @@ use super::generated_options::{KmbReadOptions, KmbSubscribeOptions, READ_FLAGS, 
 use crate::boundary::arguments::{null, text};
 use crate::boundary::sized::read_sized;
 use crate::boundary::stream_argument::StreamArgument;
-use crate::generated::KMB_SUBSCRIBE_ALL_STREAMS;
+use crate::generated::{KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER};
 
 /// # Safety
 /// The pointer must be NULL or valid as [`KmbReadOptions`] describes.
@@ -43,7 +43,10 @@ pub(super) unsafe fn subscribe_selection(
     }
     // SAFETY: guaranteed by the caller.
     let (options, from, name, filter) = unsafe {
-        let options = read_sized(options, KMB_SUBSCRIBE_ALL_STREAMS | SUBSCRIBE_FLAGS)?;
+        let options = read_sized(
+            options,
+            KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_WORKER | SUBSCRIBE_FLAGS,
+        )?;
         let from = (!options.from.is_null()).then(|| read_place("options.from", options.from));
         let name = text("options.name", options.name, options.name_len)?;
         (options, from.transpose()?.unwrap_or_default(), name, read_filter(options.filter)?)
@@ -67,6 +70,6 @@ pub(super) unsafe fn subscribe_selection(
     } else {
         SubscribeOptions::all_streams(from).name(name)
     };
-    let selection = options.apply(selection)?;
+    let selection = options.apply(selection)?.worker(options.flags & KMB_SUBSCRIBE_WORKER != 0);
     Ok(if options.filter.is_null() { selection } else { selection.filter(filter) })
 }

@@ -189,7 +189,7 @@ _Static_assert(offsetof(KmbSubjectCondition, stream_id) == 0, "KmbSubjectConditi
 _Static_assert(offsetof(KmbSubjectCondition, since_offset) == 8, "KmbSubjectCondition.since_offset");
 _Static_assert(offsetof(KmbSubjectCondition, subject) == 16, "KmbSubjectCondition.subject");
 _Static_assert(offsetof(KmbSubjectCondition, subject_len) == 24, "KmbSubjectCondition.subject_len");
-_Static_assert(sizeof(KmbSubscribeOptions) == 88, "KmbSubscribeOptions");
+_Static_assert(sizeof(KmbSubscribeOptions) == 120, "KmbSubscribeOptions");
 _Static_assert(offsetof(KmbSubscribeOptions, size) == 0, "KmbSubscribeOptions.size");
 _Static_assert(offsetof(KmbSubscribeOptions, flags) == 4, "KmbSubscribeOptions.flags");
 _Static_assert(offsetof(KmbSubscribeOptions, stream_id) == 8, "KmbSubscribeOptions.stream_id");
@@ -202,6 +202,10 @@ _Static_assert(offsetof(KmbSubscribeOptions, stream_name) == 56, "KmbSubscribeOp
 _Static_assert(offsetof(KmbSubscribeOptions, stream_name_len) == 64, "KmbSubscribeOptions.stream_name_len");
 _Static_assert(offsetof(KmbSubscribeOptions, last_timestamp_ns) == 72, "KmbSubscribeOptions.last_timestamp_ns");
 _Static_assert(offsetof(KmbSubscribeOptions, until_position) == 80, "KmbSubscribeOptions.until_position");
+_Static_assert(offsetof(KmbSubscribeOptions, partitions) == 88, "KmbSubscribeOptions.partitions");
+_Static_assert(offsetof(KmbSubscribeOptions, max_attempts) == 96, "KmbSubscribeOptions.max_attempts");
+_Static_assert(offsetof(KmbSubscribeOptions, backoff_ms) == 104, "KmbSubscribeOptions.backoff_ms");
+_Static_assert(offsetof(KmbSubscribeOptions, max_backoff_ms) == 112, "KmbSubscribeOptions.max_backoff_ms");
 _Static_assert(sizeof(KmbTenantList) == 16, "KmbTenantList");
 _Static_assert(offsetof(KmbTenantList, tenant_ids) == 0, "KmbTenantList.tenant_ids");
 _Static_assert(offsetof(KmbTenantList, count) == 8, "KmbTenantList.count");
@@ -224,6 +228,7 @@ _Static_assert(KMB_FOREVER == 18446744073709551615u, "FOREVER");
 _Static_assert(KMB_FROM_NOW == 18446744073709551615u, "FROM_NOW");
 _Static_assert(KMB_READER_LEASE_MS == 4000, "READER_LEASE_MS");
 _Static_assert(KMB_SUBSCRIBE_ALL_STREAMS == 1, "SUBSCRIBE_ALL_STREAMS");
+_Static_assert(KMB_SUBSCRIBE_WORKER == 256, "SUBSCRIBE_WORKER");
 _Static_assert(KMB_POLL_BUFFERED == 1, "POLL_BUFFERED");
 _Static_assert(KMB_CREATE_EXACT_NAME == 1, "CREATE_EXACT_NAME");
 _Static_assert(KMB_HASH_BYTES == 32, "HASH_BYTES");

@@ -35,6 +35,10 @@ namespace Kimberlite.Client
         /// the filter.</summary>
         internal const uint SubscribeAllStreams = 1;
 
+        /// <summary>KmbSubscribeOptions flag: joins the worker group with that name. Each page has
+        /// one event, which kmb_subscription_settle must follow.</summary>
+        internal const uint SubscribeWorker = 256;
+
         /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
         internal const uint PollBuffered = 1;
 
@@ -771,7 +775,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbSubscribeOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 88;
+        internal const int LayoutBytes = 120;
 
         internal uint Size;
         internal uint Flags;
@@ -785,6 +789,10 @@ namespace Kimberlite.Client
         internal UIntPtr StreamNameLen;
         internal ulong LastTimestampNs;
         internal ulong UntilPosition;
+        internal ulong Partitions;
+        internal ulong MaxAttempts;
+        internal ulong BackoffMs;
+        internal ulong MaxBackoffMs;
     }
 
     /// <summary>Tenants by id.</summary>
@@ -1724,6 +1732,17 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Submits kmb_subscription_leave. The completion's kind is
+        /// KMB_COMPLETION_COMMIT_READER.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_subscription_leave(
+            IntPtr @subscription,
+            IntPtr @queue,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Submits kmb_subscription_next. The completion's result: the KmbPage, NULL on
         /// timeout.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -1836,7 +1855,7 @@ namespace Kimberlite.Client
             KmbDetail** @detailOut);
 
         /// <summary>Takes the next page or state change, without waiting for events. Any error ends
-        /// the subscription; discard its undelivered events. A page never ends inside a
+        /// the subscription; discard its undelivered events. Only a worker's page can end inside a
         /// transaction.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_subscription_poll(
@@ -1844,6 +1863,17 @@ namespace Kimberlite.Client
             uint @flags,
             KmbDelivery* @deliveryOut,
             KmbPage** @pageOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Reports the outcome of a worker's last page, without waiting. The worker
+        /// delivers nothing more until then. Progress is committed in the background, and a failed
+        /// event is retried or parked. INVALID_ARGUMENT if the subscription is not a worker or has
+        /// no unsettled page.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_subscription_settle(
+            IntPtr @subscription,
+            byte* @errorType,
+            UIntPtr @errorTypeLen,
             KmbDetail** @detailOut);
 
         /// <summary>Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue

@@ -25,6 +25,8 @@ const (
 	ReaderLeaseMS = 0xfa0
 	// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 	SubscribeAllStreams = 0x1
+	// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow.
+	SubscribeWorker = 0x100
 	// kmb_subscription_poll flag: the caller still has undelivered events.
 	PollBuffered = 0x1
 	// kmb_stream_create flag: rejects an existing stream whose name differs in case.
@@ -459,6 +461,10 @@ type SubscribeOptions struct {
 	StreamNameLen   uintptr
 	LastTimestampNS uint64
 	UntilPosition   uint64
+	Partitions      uint64
+	MaxAttempts     uint64
+	BackoffMS       uint64
+	MaxBackoffMS    uint64
 }
 
 // TenantList is KmbTenantList: Tenants by id.
@@ -575,6 +581,7 @@ const (
 	inSubmitStreamRead
 	inSubmitSubscribe
 	inSubmitSubscribeFiltered
+	inSubmitSubscriptionLeave
 	inSubmitSubscriptionNext
 	inSubmitSubscriptionOpen
 	inSubmitSubscriptionWait
@@ -585,6 +592,7 @@ const (
 	inSubscriptionClose
 	inSubscriptionPlace
 	inSubscriptionPoll
+	inSubscriptionSettle
 	inSubscriptionWatch
 	inTenantListFree
 	inToCloudEvents
@@ -684,6 +692,7 @@ var symbols = [...]string{
 	"kmb_submit_stream_read",
 	"kmb_submit_subscribe",
 	"kmb_submit_subscribe_filtered",
+	"kmb_submit_subscription_leave",
 	"kmb_submit_subscription_next",
 	"kmb_submit_subscription_open",
 	"kmb_submit_subscription_wait",
@@ -694,6 +703,7 @@ var symbols = [...]string{
 	"kmb_subscription_close",
 	"kmb_subscription_place",
 	"kmb_subscription_poll",
+	"kmb_subscription_settle",
 	"kmb_subscription_watch",
 	"kmb_tenant_list_free",
 	"kmb_to_cloud_events",
@@ -1225,6 +1235,12 @@ func SubmitSubscribeFiltered(client uintptr, queue uintptr, streamID uint64, fro
 	return uint32(r)
 }
 
+// SubmitSubscriptionLeave is kmb_submit_subscription_leave: Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
+func SubmitSubscriptionLeave(subscription uintptr, queue uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionLeave], subscription, queue, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubmitSubscriptionNext is kmb_submit_subscription_next: Submits kmb_subscription_next. The completion's result: the KmbPage, NULL on timeout.
 func SubmitSubscriptionNext(subscription uintptr, queue uintptr, timeoutMS uint64, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionNext], subscription, queue, uintptr(timeoutMS), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1279,9 +1295,15 @@ func SubscriptionPlace(subscription uintptr, placeOut *Place, detailOut *uintptr
 	return uint32(r)
 }
 
-// SubscriptionPoll is kmb_subscription_poll: Takes the next page or state change, without waiting for events. Any error ends the subscription; discard its undelivered events. A page never ends inside a transaction.
+// SubscriptionPoll is kmb_subscription_poll: Takes the next page or state change, without waiting for events. Any error ends the subscription; discard its undelivered events. Only a worker's page can end inside a transaction.
 func SubscriptionPoll(subscription uintptr, flags uint32, deliveryOut *Delivery, pageOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubscriptionPoll], subscription, uintptr(flags), uintptr(unsafe.Pointer(deliveryOut)), uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubscriptionSettle is kmb_subscription_settle: Reports the outcome of a worker's last page, without waiting. The worker delivers nothing more until then. Progress is committed in the background, and a failed event is retried or parked. INVALID_ARGUMENT if the subscription is not a worker or has no unsettled page.
+func SubscriptionSettle(subscription uintptr, errorType *byte, errorTypeLen uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubscriptionSettle], subscription, uintptr(unsafe.Pointer(errorType)), errorTypeLen, uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

@@ -22,6 +22,8 @@ READER_LEASE_MS: Final = 4000
 """How long a named reader's owner may be unresponsive before another can take over."""
 SUBSCRIBE_ALL_STREAMS: Final = 1
 """KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter."""
+SUBSCRIBE_WORKER: Final = 256
+"""KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow."""
 POLL_BUFFERED: Final = 1
 """kmb_subscription_poll flag: the caller still has undelivered events."""
 CREATE_EXACT_NAME: Final = 1
@@ -144,8 +146,8 @@ STREAM_PART: Final = Struct("=QQQ")
 """KmbStreamPart: stream_id, offset, count."""
 SUBJECT_CONDITION: Final = Struct("=QQQQ")
 """KmbSubjectCondition: stream_id, since_offset, subject, subject_len."""
-SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQQQQ")
-"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, stream_name, stream_name_len, last_timestamp_ns, until_position."""
+SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQQQQQQQQ")
+"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, stream_name, stream_name_len, last_timestamp_ns, until_position, partitions, max_attempts, backoff_ms, max_backoff_ms."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
 TRANSACTED: Final = Struct("=QQQQ")
@@ -749,6 +751,11 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     (
+        "kmb_submit_subscription_leave",
+        c_uint32,
+        (c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
         "kmb_submit_subscription_next",
         c_uint32,
         (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p),
@@ -820,10 +827,12 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p),
     ),
     ("kmb_subscription_close", c_uint32, (c_void_p, c_void_p)),
+    ("kmb_subscription_leave", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_next", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_subscription_open", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_place", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_poll", c_uint32, (c_void_p, c_uint32, c_void_p, c_void_p, c_void_p)),
+    ("kmb_subscription_settle", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p)),
     ("kmb_subscription_wait", c_uint32, (c_void_p, c_uint64, c_uint64, c_void_p)),
     ("kmb_subscription_watch", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_tenant_list_free", None, (c_void_p,)),

@@ -40,4 +40,4 @@ def pack_subscribe(options: Options) -> tuple[int, ...]:
     flags |= flag(options[3], "until_now", _abi.SUBSCRIBE_UNTIL_NOW)
     until_position = u64(options[4], "until_position")
     flags |= flag(options[5], "removal_notices", _abi.SUBSCRIBE_REMOVAL_NOTICES)
-    return flags, last_timestamp_ns, until_position
+    return flags, last_timestamp_ns, until_position, 0, 0, 0, 0

@@ -1324,6 +1324,16 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_submit_subscription_leave(
+        self,
+        subscription: Any,
+        queue: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_subscription_next(
         self,
         subscription: Any,
@@ -1441,6 +1451,13 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_subscription_leave(
+        self,
+        subscription: Any,
+        call: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_subscription_next(
         self,
         subscription: Any,
@@ -1471,6 +1488,14 @@ class Functions:
         flags: int,
         delivery_out: Any,
         page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_subscription_settle(
+        self,
+        subscription: Any,
+        error_type: Any,
+        error_type_len: int,
         detail_out: Any,
         /,
     ) -> int: ...

@@ -46,6 +46,12 @@ final class Abi {
     static final int SUBSCRIBE_ALL_STREAMS = 1;
 
     /**
+     * KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event,
+     * which kmb_subscription_settle must follow.
+     */
+    static final int SUBSCRIBE_WORKER = 256;
+
+    /**
      * kmb_subscription_poll flag: the caller still has undelivered events.
      */
     static final int POLL_BUFFERED = 1;

@@ -1,0 +1,67 @@
+//! The calls that only a subscription with KMB_SUBSCRIBE_WORKER accepts.
+
+use std::ffi::c_char;
+
+use kimberlite_wire::{CompletionKind, Error};
+
+use crate::boundary::arguments::{OutParam, text};
+use crate::boundary::boundary;
+use crate::calls::{Call, KmbCallOptions};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::subscription::{KmbSubscription, get};
+use crate::queue::KmbQueue;
+
+/// Reports the outcome of a worker's last page, without waiting. The worker delivers nothing more
+/// until then. Progress is committed in the background, and a failed event is retried or parked.
+/// INVALID_ARGUMENT if the subscription is not a worker or has no unsettled page.
+///
+/// error_type: NULL for success. Otherwise the UTF-8 name of the error's type, which is copied. It
+/// is logged and stored with a parked event, so it must not contain personal data.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscription_settle(
+    subscription: *mut KmbSubscription,
+    error_type: *const c_char,
+    error_type_len: usize,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let worker = get(subscription)?;
+        let name = text("error_type", error_type, error_type_len)?;
+        worker.subscription.settle((!error_type.is_null()).then_some(name))
+    })
+}
+
+fn leave(call: Call<()>, worker: *mut KmbSubscription) -> Result<(), Error> {
+    call.run(get(worker)?, async move |worker, options| worker.subscription.leave(&options).await)
+}
+
+/// Stops a worker's deliveries, and waits until its progress is durable and its partitions are
+/// released, for at most KMB_READER_LEASE_MS. The caller must still close the subscription. Closing
+/// alone does the same in the background. INVALID_ARGUMENT if the subscription is not a worker.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscription_leave(
+    subscription: *mut KmbSubscription,
+    call: *const KmbCallOptions,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        leave(Call::blocking(OutParam::none()).with_options(call)?, subscription)
+    })
+}
+
+/// Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_subscription_leave(
+    subscription: *mut KmbSubscription,
+    queue: *mut KmbQueue,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::CommitReader;
+        leave(Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?, subscription)
+    })
+}
