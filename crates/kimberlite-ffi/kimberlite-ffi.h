@@ -629,6 +629,30 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_CONFIRM_CLOCK 14
 
 /**
+ * Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
+ * partitions.
+ */
+#define KMB_INVOKE_GROUP_STATUS 41
+
+/**
+ * Delivers a group's parked events again, out of order. Each stays parked until a worker has
+ * handled it.
+ */
+#define KMB_INVOKE_REPLAY_PARKED 42
+
+/**
+ * Removes events from a group's parked list without handling them. The events stay in their
+ * streams.
+ */
+#define KMB_INVOKE_DISCARD_PARKED 43
+
+/**
+ * Moves a named reader or worker group back, never forward. An open reader fails with
+ * READER_TAKEN; workers continue from the new place.
+ */
+#define KMB_INVOKE_REWIND_READER 44
+
+/**
  * Bytes in one event.
  */
 #define KMB_LIMIT_EVENT_BYTES 8388608
@@ -676,9 +700,24 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_FILTER_VALUES 256
 
 /**
- * Named readers per tenant.
+ * Named readers and worker groups per tenant.
  */
 #define KMB_LIMIT_READERS_PER_TENANT 1024
+
+/**
+ * Partitions per worker group.
+ */
+#define KMB_LIMIT_GROUP_PARTITIONS 1024
+
+/**
+ * Live workers per worker group.
+ */
+#define KMB_LIMIT_GROUP_WORKERS 1024
+
+/**
+ * Parked events per worker group. Further failing events are retried instead.
+ */
+#define KMB_LIMIT_PARKED_EVENTS 1000
 
 /**
  * Bytes of event data and attributes in one read result, unless a single event is larger. Larger
@@ -3735,6 +3774,16 @@ KmbError kmb_submit_subscribe_filtered(KmbClient *client,
                                        KmbDetail **detail_out);
 
 /**
+ * Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
+ */
+KmbError kmb_submit_subscription_leave(KmbSubscription *subscription,
+                                       KmbQueue *queue,
+                                       const KmbCallOptions *call,
+                                       uint64_t tag,
+                                       uint64_t *operation_out,
+                                       KmbDetail **detail_out);
+
+/**
  * Submits kmb_subscription_next. The completion's result: the KmbPage, NULL on timeout.
  */
 KmbError kmb_submit_subscription_next(KmbSubscription *subscription,
@@ -3765,16 +3814,6 @@ KmbError kmb_submit_subscription_wait(KmbSubscription *subscription,
                                       uint64_t tag,
                                       uint64_t *operation_out,
                                       KmbDetail **detail_out);
-
-/**
- * Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
- */
-KmbError kmb_submit_subscription_leave(KmbSubscription *subscription,
-                                       KmbQueue *queue,
-                                       const KmbCallOptions *call,
-                                       uint64_t tag,
-                                       uint64_t *operation_out,
-                                       KmbDetail **detail_out);
 
 /**
  * Submits kmb_transact. The completion's result: the KmbTransacted.
@@ -3866,6 +3905,15 @@ KmbError kmb_subscribe_filtered(KmbClient *client,
 KmbError kmb_subscription_close(KmbSubscription *subscription, KmbDetail **detail_out);
 
 /**
+ * Stops a worker's deliveries, and waits until its progress is durable and its partitions are
+ * released, for at most KMB_READER_LEASE_MS. The caller must still close the subscription. Closing
+ * alone does the same in the background. INVALID_ARGUMENT if the subscription is not a worker.
+ */
+KmbError kmb_subscription_leave(KmbSubscription *subscription,
+                                const KmbCallOptions *call,
+                                KmbDetail **detail_out);
+
+/**
  * Waits for the next page; returns NULL with OK on timeout. CLOSED after the subscription or its
  * client was closed; any other error ends the subscription too. At the end of a bounded
  * subscription, it returns NULL at once, and kmb_subscription_poll reports the state CLOSED.
@@ -3903,15 +3951,6 @@ KmbError kmb_subscription_place(KmbSubscription *subscription,
                                 KmbDetail **detail_out);
 
 /**
- * Stops a worker's deliveries, and waits until its progress is durable and its partitions are
- * released, for at most KMB_READER_LEASE_MS. The caller must still close the subscription. Closing
- * alone does the same in the background. INVALID_ARGUMENT if the subscription is not a worker.
- */
-KmbError kmb_subscription_leave(KmbSubscription *subscription,
-                                const KmbCallOptions *call,
-                                KmbDetail **detail_out);
-
-/**
  * Takes the next page or state change, without waiting for events. Any error ends the
  * subscription; discard its undelivered events. Only a worker's page can end inside a transaction.
  *
@@ -3924,6 +3963,19 @@ KmbError kmb_subscription_poll(KmbSubscription *subscription,
                                KmbDelivery *delivery_out,
                                KmbPage **page_out,
                                KmbDetail **detail_out);
+
+/**
+ * Reports the outcome of a worker's last page, without waiting. The worker delivers nothing more
+ * until then. Progress is committed in the background, and a failed event is retried or parked.
+ * INVALID_ARGUMENT if the subscription is not a worker or has no unsettled page.
+ *
+ * error_type: NULL for success. Otherwise the UTF-8 name of the error's type, which is copied. It
+ * is logged and stored with a parked event, so it must not contain personal data.
+ */
+KmbError kmb_subscription_settle(KmbSubscription *subscription,
+                                 const char *error_type,
+                                 size_t error_type_len,
+                                 KmbDetail **detail_out);
 
 /**
  * Waits until kmb_subscription_poll has a result, or has given one to another caller since the
@@ -3954,19 +4006,6 @@ KmbError kmb_subscription_watch(KmbSubscription *subscription,
  * Frees a list of tenants. Call it only once; NULL is ignored.
  */
 void kmb_tenant_list_free(KmbTenantList *list);
-
-/**
- * Reports the outcome of a worker's last page, without waiting. The worker delivers nothing more
- * until then. Progress is committed in the background, and a failed event is retried or parked.
- * INVALID_ARGUMENT if the subscription is not a worker or has no unsettled page.
- *
- * error_type: NULL for success. Otherwise the UTF-8 name of the error's type, which is copied. It
- * is logged and stored with a parked event, so it must not contain personal data.
- */
-KmbError kmb_subscription_settle(KmbSubscription *subscription,
-                                 const char *error_type,
-                                 size_t error_type_len,
-                                 KmbDetail **detail_out);
 
 /**
  * Writes events as CloudEvents in JSON. It needs no client.

@@ -582,6 +582,125 @@ func (c *Client) ConfirmClock(
 	return readClockConfirmation(r), nil
 }
 
+// GroupStatus reports the workers, partitions, lag and parked events of a worker group. A named
+// reader has no partitions.
+//
+// name: the group or reader.
+func (c *Client) GroupStatus(
+	ctx context.Context,
+	name string,
+) (GroupStatus, error) {
+	var args record
+	args.putText("name", name)
+	r, err := c.invoke(ctx, "group_status", 41, args)
+	if err != nil {
+		return GroupStatus{}, err
+	}
+	return readGroupStatus(r), nil
+}
+
+// ReplayParkedOptions are the options of [Client.ReplayParked].
+type ReplayParkedOptions struct {
+	_ keyed
+	// Replays only events of this stream. Set it with [Ptr].
+	Stream *StreamID
+	// Replays only the events at these offsets of the stream. Set it with [Ptr].
+	Offsets *[]Offset
+}
+
+// ReplayParked delivers a group's parked events again, out of order. Each stays parked until a
+// worker has handled it.
+//
+// name: the group.
+func (c *Client) ReplayParked(
+	ctx context.Context,
+	name string,
+	options ReplayParkedOptions,
+) (ParkedResult, error) {
+	var args record
+	args.putText("name", name)
+	if options.Stream != nil {
+		args.putNumber("stream", uint64(*options.Stream))
+	}
+	if options.Offsets != nil {
+		var offsetsList record
+		for _, element := range *options.Offsets {
+			offsetsList.putNumber("", uint64(element))
+		}
+		args.putText("offsets", string(offsetsList))
+	}
+	r, err := c.invoke(ctx, "replay_parked", 42, args)
+	if err != nil {
+		return ParkedResult{}, err
+	}
+	return readParkedResult(r), nil
+}
+
+// DiscardParkedOptions are the options of [Client.DiscardParked].
+type DiscardParkedOptions struct {
+	_ keyed
+	// Discards only events of this stream. Set it with [Ptr].
+	Stream *StreamID
+	// Discards only the events at these offsets of the stream. Set it with [Ptr].
+	Offsets *[]Offset
+}
+
+// DiscardParked removes events from a group's parked list without handling them. The events stay in
+// their streams.
+//
+// name: the group.
+func (c *Client) DiscardParked(
+	ctx context.Context,
+	name string,
+	options DiscardParkedOptions,
+) (ParkedResult, error) {
+	var args record
+	args.putText("name", name)
+	if options.Stream != nil {
+		args.putNumber("stream", uint64(*options.Stream))
+	}
+	if options.Offsets != nil {
+		var offsetsList record
+		for _, element := range *options.Offsets {
+			offsetsList.putNumber("", uint64(element))
+		}
+		args.putText("offsets", string(offsetsList))
+	}
+	r, err := c.invoke(ctx, "discard_parked", 43, args)
+	if err != nil {
+		return ParkedResult{}, err
+	}
+	return readParkedResult(r), nil
+}
+
+// RewindReaderOptions are the options of [Client.RewindReader].
+type RewindReaderOptions struct {
+	_ keyed
+	// The first position to deliver again. The default is the start. Set it with [Ptr].
+	ToPosition *uint64
+}
+
+// RewindReader moves a named reader or worker group back, never forward. An open reader fails with
+// READER_TAKEN; workers continue from the new place.
+//
+// name: the reader or group.
+func (c *Client) RewindReader(
+	ctx context.Context,
+	name string,
+	options RewindReaderOptions,
+) (RewindResult, error) {
+	var args record
+	args.putText("name", name)
+	if options.ToPosition != nil {
+		args.putNumber("to_position", uint64(*options.ToPosition))
+	}
+	r, err := c.invoke(ctx, "rewind_reader", 44, args)
+	if err != nil {
+		return RewindResult{}, err
+	}
+	return readRewindResult(r), nil
+}
+
 // SetPolicyResult is the result of setting a retention policy.
 type SetPolicyResult struct {
 	_ keyed
@@ -1032,5 +1151,129 @@ type ClockConfirmation struct {
 func readClockConfirmation(r record) (result ClockConfirmation) {
 	result.AcceptedJump = r.number() != 0
 	result.Resumed = r.number() != 0
+	return result
+}
+
+// PartitionStatus is the state of one partition of a worker group.
+type PartitionStatus struct {
+	_ keyed
+	// Its number, starting at 0.
+	Partition uint64
+	// Its owner's random id; empty if it has no live owner.
+	Worker string
+	// The position at which it resumes.
+	Position Position
+	// The age of the oldest event of the group's streams that it has not passed; 0 if there is
+	// none.
+	LagMS uint64
+}
+
+func readPartitionStatus(r record) (result PartitionStatus) {
+	result.Partition = r.number()
+	result.Worker = string(r.data())
+	result.Position = Position(r.number())
+	result.LagMS = r.number()
+	return result
+}
+
+// ParkedEvent is a reference to an event that a worker group failed to handle.
+type ParkedEvent struct {
+	_ keyed
+	// The event's stream.
+	Stream StreamID
+	// The event's offset.
+	Offset Offset
+	// The event's position.
+	Position Position
+	// The event's partition.
+	Partition uint64
+	// The number of failed attempts, including those of replays.
+	Attempts uint64
+	// The name of the last error's type. Messages are not stored, because they can contain personal
+	// data.
+	ErrorType string
+	// When it was last parked.
+	Parked time.Time
+	// Whether a replay is pending.
+	Replaying bool
+}
+
+func readParkedEvent(r record) (result ParkedEvent) {
+	result.Stream = StreamID(r.number())
+	result.Offset = Offset(r.number())
+	result.Position = Position(r.number())
+	result.Partition = r.number()
+	result.Attempts = r.number()
+	result.ErrorType = string(r.data())
+	result.Parked = moment(r.number())
+	result.Replaying = r.number() != 0
+	return result
+}
+
+// GroupStatus is the state of a worker group or named reader.
+type GroupStatus struct {
+	_ keyed
+	// The name.
+	Name string
+	// The principal that it belongs to.
+	Principal string
+	// The number of workers with an unexpired lease.
+	Workers uint64
+	// Whether it receives removal notices.
+	RemovalNotices bool
+	// The number of events of its streams, of any type, subject and partition, that its slowest
+	// partition has not passed.
+	LagEvents uint64
+	// The age of the oldest of those events; 0 if there are none.
+	LagMS uint64
+	// All partitions, in order; empty for a named reader.
+	Partitions []PartitionStatus
+	// The parked events, in commit order.
+	Parked []ParkedEvent
+	// The position that the result reflects.
+	Position Position
+}
+
+func readGroupStatus(r record) (result GroupStatus) {
+	result.Name = string(r.data())
+	result.Principal = string(r.data())
+	result.Workers = r.number()
+	result.RemovalNotices = r.number() != 0
+	result.LagEvents = r.number()
+	result.LagMS = r.number()
+	result.Partitions = readList(r.data(), func(r *record) PartitionStatus {
+		return readPartitionStatus(r.data())
+	})
+	result.Parked = readList(r.data(), func(r *record) ParkedEvent {
+		return readParkedEvent(r.data())
+	})
+	result.Position = Position(r.number())
+	return result
+}
+
+// ParkedResult is the result of replaying or discarding parked events.
+type ParkedResult struct {
+	_ keyed
+	// The number of parked events that matched.
+	Events uint64
+	// The position that the result reflects.
+	Position Position
+}
+
+func readParkedResult(r record) (result ParkedResult) {
+	result.Events = r.number()
+	result.Position = Position(r.number())
+	return result
+}
+
+// RewindResult is the result of rewinding a named reader or worker group.
+type RewindResult struct {
+	_ keyed
+	// The position at which the change took effect.
+	Position Position
+}
+
+func readRewindResult(r record) (result RewindResult) {
+	result.Position = Position(r.number())
 	return result
 }

@@ -275,8 +275,14 @@ const (
 	LimitIdempotencyWindowEvents = 100000
 	// Event types in one filter; also applies to subjects.
 	LimitFilterValues = 256
-	// Named readers per tenant.
+	// Named readers and worker groups per tenant.
 	LimitReadersPerTenant = 1024
+	// Partitions per worker group.
+	LimitGroupPartitions = 1024
+	// Live workers per worker group.
+	LimitGroupWorkers = 1024
+	// Parked events per worker group. Further failing events are retried instead.
+	LimitParkedEvents = 1000
 	// Bytes of event data and attributes in one read result, unless a single event is larger.
 	// Larger requests are capped.
 	LimitReadBytes = 16777216

@@ -214,9 +214,14 @@ impl Member {
             // The committer confirms the state on which it decides.
             Request::Append(_) | Request::Transact(_) | Request::AppendIf(_) => true,
             Request::CreateStream(_) | Request::OpenProducer(_) => true,
-            Request::ClaimReader(_) | Request::CommitReader(_) => true,
+            Request::ClaimReader(_) | Request::ClaimWith(_) | Request::CommitReader(_) => true,
             // An entry that this member has yet to apply must not look like a rollback.
-            Request::CommitChecked(commit) => commit.seen_position <= node.engine.position(),
+            Request::CommitChecked(_) | Request::GroupHeartbeat(_) => {
+                request.seen_position() <= node.engine.position()
+            }
+            Request::DescribeGroup(_) | Request::ResolveParked(_) | Request::RewindReader(_) => {
+                true
+            }
             Request::ListReaders(_) | Request::DeleteReader(_) => true,
             Request::ReadFiltered(read) => read.stale,
             Request::ReadBackwards(read) => read.stale,

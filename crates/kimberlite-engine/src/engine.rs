@@ -10,8 +10,8 @@ use kimberlite_log::{
 };
 use kimberlite_proof::Signer;
 use kimberlite_wire::{
-    Error, ErrorCode, FollowRequest, FollowRetainedRequest, Operation, Origin, Request, Role,
-    SentTwice,
+    ClaimReaderRequest, ClaimWithRequest, Error, ErrorCode, FollowRequest, FollowRetainedRequest,
+    FollowWithRequest, Operation, Origin, Request, Role, SentTwice,
 };
 
 use crate::audit::{AdminAct, Attempt, AuditedCall};
@@ -32,7 +32,7 @@ use crate::read::{self, BackupProgress, LogReads, ReadPath};
 use crate::removal::{self, RemovalPath};
 use crate::response::{BoxFuture, EngineResponse, ready, translating};
 use crate::state::{AppliedState, EngineStateMachine};
-use crate::stats::{CommitStats, Load};
+use crate::stats::{CommitStats, Load, WorkerGroupStats};
 use crate::sync::thread::{JoinHandle, current};
 use crate::sync::{Mutex, lock};
 use crate::wait::block_on;
@@ -463,11 +463,12 @@ impl Engine {
         self.removals().note_request(request.operation());
         let change_reader = |change| write(checks::change_reader(applied, caller, change));
         let removals = || self.removals().clone();
-        let follow = |request, as_operation| {
+        let operation = request.operation();
+        let follow = |request| {
             let queue = writes.queue.clone();
             let timer: crate::state::Timer =
                 Arc::new(move |at, waker| queue.wake_at(at, &mut None, waker));
-            ready(read::follow(reads.clone(), caller.clone(), request, as_operation, timer))
+            ready(read::follow(reads.clone(), caller.clone(), request, operation, timer))
         };
         let retain = |change| write(change_retention(applied, caller, change));
         match request {
@@ -479,7 +480,20 @@ impl Engine {
                 conditional::append_if(lookups, caller, (request, payload), deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
             }
-            Request::ClaimReader(request) => change_reader(ReaderChange::Claim(request)),
+            Request::ClaimReader(ClaimReaderRequest { name, owner, from_position, filter }) => {
+                let claim =
+                    ClaimWithRequest { name, owner, from_position, filter, removal_notices: false };
+                change_reader(ReaderChange::Claim(claim, operation))
+            }
+            Request::ClaimWith(claim) => change_reader(ReaderChange::Claim(claim, operation)),
+            Request::GroupHeartbeat(beat) => {
+                let (position, time) = (beat.seen_position, beat.seen_timestamp_ns);
+                let change = ReaderChange::Heartbeat(Box::new(beat));
+                let job = checks::change_reader(applied, caller, change);
+                write(job.and_then(|job| read::check_seen(reads, position, time).map(|()| job)))
+            }
+            Request::ResolveParked(request) => change_reader(ReaderChange::ResolveParked(request)),
+            Request::RewindReader(request) => change_reader(ReaderChange::Rewind(request)),
             Request::CommitReader(request) => change_reader(ReaderChange::Commit(request)),
             Request::CommitChecked(request) => match read::check_commit(reads, caller, request) {
                 Ok(commit) => {
@@ -524,7 +538,9 @@ impl Engine {
             Request::SetPolicy(request) => retain(RetentionChange::SetPolicy(request)),
             Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
             Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),
-            Request::ListReaders(_) => self.list_readers(caller.clone(), deadline),
+            Request::ListReaders(_) | Request::DescribeGroup(_) => {
+                self.describe_readers(caller.clone(), request, deadline)
+            }
             Request::ReadFiltered(request) => {
                 Box::pin(read::read_filtered(reads.clone(), caller.clone(), request, deadline))
             }
@@ -533,10 +549,12 @@ impl Engine {
             }
             Request::CheckHistory(request) => ready(read::check_history(reads, caller, &request)),
             Request::CheckReader(request) => ready(read::check_reader(reads, caller, &request)),
-            Request::Follow(request) => follow(request, Operation::Follow),
-            Request::FollowRetained(FollowRetainedRequest { stream_id, from, filter, .. }) => {
-                let request = FollowRequest { stream_id, from, filter, credit_bytes: 0 };
-                follow(request, Operation::FollowRetained)
+            Request::FollowWith(request) => follow(request),
+            Request::Follow(FollowRequest { stream_id, from, filter, .. })
+            | Request::FollowRetained(FollowRetainedRequest { stream_id, from, filter, .. }) => {
+                let (skip_expired, rest) =
+                    (operation == Operation::FollowRetained, Default::default());
+                follow(FollowWithRequest { stream_id, from, filter, skip_expired, ..rest })
             }
             Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
             Request::CreateStream(request) => {
@@ -585,7 +603,6 @@ impl Engine {
                 self.read_log(caller, (Operation::CopyLog, request), deadline)
             }
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
-                let operation = request.operation();
                 ready(caller.check_admin_of_all(operation).and(Err(no_cluster(operation))))
             }
             Request::Hello(_) => {
@@ -607,21 +624,39 @@ impl Engine {
     }
 
     /// Only a leader knows the leases, so on a member the request passes the committer first.
-    fn list_readers(
+    fn describe_readers(
         &self,
         caller: Arc<Caller>,
+        request: Request,
         deadline: Deadline,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
         let EngineInner { writes, reads, clock, .. } = &*self.inner;
         let (writes, reads, clock) = (writes.clone(), reads.clone(), clock.clone());
         Box::pin(async move {
-            let look = checks::change_reader(&reads.applied, &caller, ReaderChange::Look)?;
+            let look = ReaderChange::Look(request.operation());
+            let look = checks::change_reader(&reads.applied, &caller, look)?;
             if reads.applied.may_lag {
                 writes.run_on_commit_thread(look, deadline.at()).await??;
             }
             let now_ns = clock.now_ns(reads.applied.last_timestamp_ns());
-            read::list_readers(reads, caller, now_ns, deadline).await
+            match request {
+                Request::DescribeGroup(group) => {
+                    read::describe_group(reads, caller, group.name, now_ns, deadline).await
+                }
+                _ => read::list_readers(reads, caller, now_ns, deadline).await,
+            }
         })
+    }
+
+    /// The worker groups of all tenants, in order.
+    pub fn worker_groups(&self) -> Vec<WorkerGroupStats> {
+        let catalogue = self.inner.reads.applied.catalogue();
+        let groups = catalogue.readers().filter_map(|(tenant_id, name, reader)| {
+            let group = reader.group.as_ref()?;
+            let (workers, parked_events) = (group.live_workers().len(), group.parked.len());
+            Some(WorkerGroupStats { tenant_id, name: name.clone(), workers, parked_events })
+        });
+        groups.collect()
     }
 
     /// The tenants that have named readers, in order.
@@ -739,6 +774,8 @@ pub(crate) fn recover(
     for (.., reader) in machine.applied.catalogue().readers() {
         if reader.record.principal == LOCAL_PRINCIPAL {
             reader.end_lease();
+        } else {
+            reader.renew_lease();
         }
     }
     machine.publish(writer.next_index().saturating_sub(1));

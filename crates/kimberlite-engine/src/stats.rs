@@ -3,6 +3,20 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+/// The state of one worker group.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct WorkerGroupStats {
+    /// The group's tenant.
+    pub tenant_id: u64,
+    /// The group's name.
+    pub name: String,
+    /// The number of workers with an unexpired lease. Only the leader knows it.
+    pub workers: usize,
+    /// The number of parked events.
+    pub parked_events: usize,
+}
+
 /// Upper bounds of the buckets for durations, in microseconds.
 const DURATION_BOUNDS_US: &[u64] = &[
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,

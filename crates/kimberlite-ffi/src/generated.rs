@@ -475,6 +475,22 @@ pub const KMB_INVOKE_CLOCK_STATUS: u32 = 13;
 /// suspension of expiry. The call itself removes nothing.
 pub const KMB_INVOKE_CONFIRM_CLOCK: u32 = 14;
 
+/// Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
+/// partitions.
+pub const KMB_INVOKE_GROUP_STATUS: u32 = 41;
+
+/// Delivers a group's parked events again, out of order. Each stays parked until a worker has
+/// handled it.
+pub const KMB_INVOKE_REPLAY_PARKED: u32 = 42;
+
+/// Removes events from a group's parked list without handling them. The events stay in their
+/// streams.
+pub const KMB_INVOKE_DISCARD_PARKED: u32 = 43;
+
+/// Moves a named reader or worker group back, never forward. An open reader fails with
+/// READER_TAKEN; workers continue from the new place.
+pub const KMB_INVOKE_REWIND_READER: u32 = 44;
+
 /// Bytes in one event.
 pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;
 
@@ -504,8 +520,17 @@ pub const KMB_LIMIT_IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
 /// Event types in one filter; also applies to subjects.
 pub const KMB_LIMIT_FILTER_VALUES: u64 = 256;
 
-/// Named readers per tenant.
+/// Named readers and worker groups per tenant.
 pub const KMB_LIMIT_READERS_PER_TENANT: u64 = 1024;
+
+/// Partitions per worker group.
+pub const KMB_LIMIT_GROUP_PARTITIONS: u64 = 1024;
+
+/// Live workers per worker group.
+pub const KMB_LIMIT_GROUP_WORKERS: u64 = 1024;
+
+/// Parked events per worker group. Further failing events are retried instead.
+pub const KMB_LIMIT_PARKED_EVENTS: u64 = 1000;
 
 /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger
 /// requests are capped.

@@ -44,6 +44,10 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("set_token", &["token"]),
     ("clock_status", &[]),
     ("confirm_clock", &["date"]),
+    ("group_status", &["name"]),
+    ("replay_parked", &["name", "stream", "offsets"]),
+    ("discard_parked", &["name", "stream", "offsets"]),
+    ("rewind_reader", &["name", "to_position"]),
 ];
 
 pub fn run(
@@ -382,6 +386,65 @@ pub fn run(
             let result = client.confirm_clock(a.text("date", ""), &a.options()?)?;
             Ok(named(&["accepted_jump", "resumed"], &result.to_json()))
         }
+        "group_status" => {
+            let result = client.group_status(a.text("name", ""), &a.options()?)?;
+            Ok(named(
+                &[
+                    "name",
+                    "principal",
+                    "workers",
+                    "removal_notices",
+                    "lag_events",
+                    "lag_ms",
+                    "partitions",
+                    "parked",
+                    "position",
+                ],
+                &result.to_json(),
+            ))
+        }
+        "replay_parked" => {
+            let mut options = kimberlite_client::ReplayParkedOptions::default();
+            if a.0.get("stream").is_some() {
+                options = options.stream(stream("stream")?);
+            }
+            if a.0.get("offsets").is_some() {
+                options = options.offsets(
+                    a.list("offsets")
+                        .iter()
+                        .map(|n| a.number(n))
+                        .collect::<Result<Vec<_>>>()?
+                        .as_slice(),
+                );
+            }
+            let result = client.replay_parked(a.text("name", ""), &options, &a.options()?)?;
+            Ok(named(&["events", "position"], &result.to_json()))
+        }
+        "discard_parked" => {
+            let mut options = kimberlite_client::DiscardParkedOptions::default();
+            if a.0.get("stream").is_some() {
+                options = options.stream(stream("stream")?);
+            }
+            if a.0.get("offsets").is_some() {
+                options = options.offsets(
+                    a.list("offsets")
+                        .iter()
+                        .map(|n| a.number(n))
+                        .collect::<Result<Vec<_>>>()?
+                        .as_slice(),
+                );
+            }
+            let result = client.discard_parked(a.text("name", ""), &options, &a.options()?)?;
+            Ok(named(&["events", "position"], &result.to_json()))
+        }
+        "rewind_reader" => {
+            let mut options = kimberlite_client::RewindReaderOptions::default();
+            if a.0.get("to_position").is_some() {
+                options = options.to_position(a.u64("to_position", 0)?);
+            }
+            let result = client.rewind_reader(a.text("name", ""), &options, &a.options()?)?;
+            Ok(named(&["position"], &result.to_json()))
+        }
         _ => Err(format!("unknown operation {name}").into()),
     }
 }
@@ -621,5 +684,59 @@ impl ToJson for kimberlite_client::ClockStatus {
 impl ToJson for kimberlite_client::ClockConfirmation {
     fn to_json(&self) -> Json {
         Json::from([self.accepted_jump.to_json(), self.resumed.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::PartitionStatus {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.partition.to_json(),
+            self.worker.to_json(),
+            self.position.to_json(),
+            self.lag_ms.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ParkedEvent {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.stream.to_json(),
+            self.offset.to_json(),
+            self.position.to_json(),
+            self.partition.to_json(),
+            self.attempts.to_json(),
+            self.error_type.to_json(),
+            self.parked_ns.to_json(),
+            self.replaying.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::GroupStatus {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.name.to_json(),
+            self.principal.to_json(),
+            self.workers.to_json(),
+            self.removal_notices.to_json(),
+            self.lag_events.to_json(),
+            self.lag_ms.to_json(),
+            self.partitions.to_json(),
+            self.parked.to_json(),
+            self.position.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ParkedResult {
+    fn to_json(&self) -> Json {
+        Json::from([self.events.to_json(), self.position.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::RewindResult {
+    fn to_json(&self) -> Json {
+        Json::from([self.position.to_json()])
     }
 }

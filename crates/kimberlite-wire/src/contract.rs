@@ -101,6 +101,8 @@ pub mod constant {
     pub const SUBSCRIPTION_RESERVE_DIVISOR: usize = 64;
     /// The first version of the protocol with the operations after `follow_retained`.
     pub const CLOCK_PROTOCOL_VERSION: u8 = 4;
+    /// The default number of partitions of a new worker group.
+    pub const DEFAULT_PARTITIONS: u32 = 64;
     /// The size of a row batch header in bytes.
     pub const ROW_BATCH_HEADER_BYTES: usize = 16;
     /// KmbReadOptions flag: Returns the newest events first, each with its origin.
@@ -305,8 +307,14 @@ pub mod limit {
     pub const IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
     /// Event types in one filter; also applies to subjects.
     pub const FILTER_VALUES: u64 = 256;
-    /// Named readers per tenant.
+    /// Named readers and worker groups per tenant.
     pub const READERS_PER_TENANT: u64 = 1024;
+    /// Partitions per worker group.
+    pub const GROUP_PARTITIONS: u64 = 1024;
+    /// Live workers per worker group.
+    pub const GROUP_WORKERS: u64 = 1024;
+    /// Parked events per worker group. Further failing events are retried instead.
+    pub const PARKED_EVENTS: u64 = 1000;
     /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped.
     pub const READ_BYTES: u64 = 16777216;
     /// Body and payload of one request frame.
@@ -1496,6 +1504,18 @@ pub enum Operation {
     ReadStored = 45,
     /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
     CommitChecked = 46,
+    /// Like `follow`, with more options.
+    FollowWith = 47,
+    /// Like `claim_reader`, with more options.
+    ClaimWith = 48,
+    /// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
+    GroupHeartbeat = 49,
+    /// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
+    DescribeGroup = 50,
+    /// Marks a group's parked events for replay, or discards them. Another principal's group requires the admin role.
+    ResolveParked = 51,
+    /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
+    RewindReader = 52,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1513,7 +1533,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 46] = [
+    pub const ALL: [Operation; 52] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1560,6 +1580,12 @@ impl Operation {
         Operation::SettleErasure,
         Operation::ReadStored,
         Operation::CommitChecked,
+        Operation::FollowWith,
+        Operation::ClaimWith,
+        Operation::GroupHeartbeat,
+        Operation::DescribeGroup,
+        Operation::ResolveParked,
+        Operation::RewindReader,
     ];
 
     /// The operation with this number, if there is one.
@@ -1611,6 +1637,12 @@ impl Operation {
             44 => Some(Operation::SettleErasure),
             45 => Some(Operation::ReadStored),
             46 => Some(Operation::CommitChecked),
+            47 => Some(Operation::FollowWith),
+            48 => Some(Operation::ClaimWith),
+            49 => Some(Operation::GroupHeartbeat),
+            50 => Some(Operation::DescribeGroup),
+            51 => Some(Operation::ResolveParked),
+            52 => Some(Operation::RewindReader),
             _ => None,
         }
     }
@@ -1669,6 +1701,12 @@ impl Operation {
             Operation::SettleErasure => "settle_erasure",
             Operation::ReadStored => "read_stored",
             Operation::CommitChecked => "commit_checked",
+            Operation::FollowWith => "follow_with",
+            Operation::ClaimWith => "claim_with",
+            Operation::GroupHeartbeat => "group_heartbeat",
+            Operation::DescribeGroup => "describe_group",
+            Operation::ResolveParked => "resolve_parked",
+            Operation::RewindReader => "rewind_reader",
         }
     }
 
@@ -1721,6 +1759,12 @@ impl Operation {
             Operation::SettleErasure => Role::Admin,
             Operation::ReadStored => Role::Reader,
             Operation::CommitChecked => Role::Reader,
+            Operation::FollowWith => Role::Reader,
+            Operation::ClaimWith => Role::Reader,
+            Operation::GroupHeartbeat => Role::Reader,
+            Operation::DescribeGroup => Role::Reader,
+            Operation::ResolveParked => Role::Reader,
+            Operation::RewindReader => Role::Reader,
         }
     }
 
@@ -1773,6 +1817,12 @@ impl Operation {
             Operation::SettleErasure => SentTwice::Same,
             Operation::ReadStored => SentTwice::Read,
             Operation::CommitChecked => SentTwice::Same,
+            Operation::FollowWith => SentTwice::Read,
+            Operation::ClaimWith => SentTwice::Same,
+            Operation::GroupHeartbeat => SentTwice::Same,
+            Operation::DescribeGroup => SentTwice::Same,
+            Operation::ResolveParked => SentTwice::Same,
+            Operation::RewindReader => SentTwice::Same,
         }
     }
 }

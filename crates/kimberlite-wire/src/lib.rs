@@ -16,6 +16,7 @@ pub mod frame;
 mod messages;
 mod operations;
 mod options;
+pub mod partition;
 #[cfg(not(target_family = "wasm"))]
 pub mod pem;
 mod place;

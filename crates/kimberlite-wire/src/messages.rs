@@ -394,6 +394,198 @@ impl Field for ReaderInfo {
     }
 }
 
+/// A worker's ownership of one partition.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PartitionLease {
+    /// The partition.
+    pub partition: u32,
+    /// Increases with each assignment and rewind. When it changes, the worker restarts at the place.
+    pub epoch: u64,
+    /// Where the partition resumes. In a request, it is ignored if it precedes the current place.
+    pub place: Place,
+    /// In a request, releases the partition. In a response, asks the worker to do so.
+    pub release: bool,
+}
+
+impl PartitionLease {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.put(out);
+        self.epoch.put(out);
+        self.place.put(out);
+        self.release.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<PartitionLease, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(PartitionLease {
+            partition: reader.required("partition")?,
+            epoch: reader.required("epoch")?,
+            place: reader.required("place")?,
+            release: reader.required("release")?,
+        })
+    }
+}
+
+impl Field for PartitionLease {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<PartitionLease, DecodeError> {
+        PartitionLease::decode(reader.take_bytes()?)
+    }
+}
+
+/// An event that a worker parks or has replayed.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EventOutcome {
+    /// The event's partition.
+    pub partition: u32,
+    /// The partition's epoch.
+    pub epoch: u64,
+    /// The event's position, stream and offset.
+    pub event: Place,
+    /// The number from the ParkedEntry; 0 parks the event and advances the partition past it.
+    pub replay: u64,
+    /// The number of failed attempts; 0 for a replay that succeeded.
+    pub attempts: u32,
+    /// The name of the last error's type: at most `attribute_bytes` bytes without control characters.
+    pub error_type: String,
+}
+
+impl EventOutcome {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.put(out);
+        self.epoch.put(out);
+        self.event.put(out);
+        self.replay.put(out);
+        self.attempts.put(out);
+        self.error_type.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<EventOutcome, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(EventOutcome {
+            partition: reader.required("partition")?,
+            epoch: reader.required("epoch")?,
+            event: reader.required("event")?,
+            replay: reader.required("replay")?,
+            attempts: reader.required("attempts")?,
+            error_type: reader.required("error_type")?,
+        })
+    }
+}
+
+impl Field for EventOutcome {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<EventOutcome, DecodeError> {
+        EventOutcome::decode(reader.take_bytes()?)
+    }
+}
+
+/// A reference to an event that a worker group failed to handle.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ParkedEntry {
+    /// The event's partition.
+    pub partition: u32,
+    /// The event's position, stream and offset.
+    pub event: Place,
+    /// Identifies a pending replay; 0 if there is none.
+    pub replay: u64,
+    /// The number of failed attempts, including those of replays.
+    pub attempts: u32,
+    /// The name of the last error's type.
+    pub error_type: String,
+    /// When it was last parked, in nanoseconds since the Unix epoch.
+    pub parked_ns: u64,
+}
+
+impl ParkedEntry {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.put(out);
+        self.event.put(out);
+        self.replay.put(out);
+        self.attempts.put(out);
+        self.error_type.put(out);
+        self.parked_ns.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ParkedEntry, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ParkedEntry {
+            partition: reader.required("partition")?,
+            event: reader.required("event")?,
+            replay: reader.required("replay")?,
+            attempts: reader.required("attempts")?,
+            error_type: reader.required("error_type")?,
+            parked_ns: reader.required("parked_ns")?,
+        })
+    }
+}
+
+impl Field for ParkedEntry {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ParkedEntry, DecodeError> {
+        ParkedEntry::decode(reader.take_bytes()?)
+    }
+}
+
+/// The state of one partition of a worker group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PartitionProgress {
+    /// Its owner; 0 if it has none with an unexpired lease.
+    pub worker: u64,
+    /// Where it resumes.
+    pub place: Place,
+    /// The age of the oldest event at or after the place in the group's streams, of any partition; 0 if there is none.
+    pub lag_ms: u64,
+}
+
+impl PartitionProgress {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.worker.put(out);
+        self.place.put(out);
+        self.lag_ms.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<PartitionProgress, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(PartitionProgress {
+            worker: reader.required("worker")?,
+            place: reader.required("place")?,
+            lag_ms: reader.required("lag_ms")?,
+        })
+    }
+}
+
+impl Field for PartitionProgress {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<PartitionProgress, DecodeError> {
+        PartitionProgress::decode(reader.take_bytes()?)
+    }
+}
+
 /// The status of a cluster member.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MemberStatus {
@@ -3650,6 +3842,438 @@ impl CommitCheckedResponse {
     }
 }
 
+/// Like `follow`, with more options.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FollowWithRequest {
+    /// As in `follow`.
+    pub stream_id: u64,
+    /// As in `follow`.
+    pub from: Place,
+    /// As in `follow`.
+    pub filter: EventFilter,
+    /// As in `follow`.
+    pub credit_bytes: u32,
+    /// Skips expired events instead of failing with REMOVED.
+    pub skip_expired: bool,
+    /// Also sends removal notices, whatever the partitions.
+    pub removal_notices: bool,
+    /// The number of partitions that events are divided into; 0 for no division.
+    pub partition_count: u32,
+    /// The partitions to send, each less than partition_count.
+    pub partitions: Vec<u32>,
+}
+
+impl FollowWithRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.from.put(out);
+        self.filter.put(out);
+        self.credit_bytes.put(out);
+        self.skip_expired.put(out);
+        self.removal_notices.put(out);
+        self.partition_count.put(out);
+        self.partitions.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<FollowWithRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(FollowWithRequest {
+            stream_id: reader.field("stream_id")?,
+            from: reader.field("from")?,
+            filter: reader.field("filter")?,
+            credit_bytes: reader.field("credit_bytes")?,
+            skip_expired: reader.field("skip_expired")?,
+            removal_notices: reader.field("removal_notices")?,
+            partition_count: reader.field("partition_count")?,
+            partitions: reader.field("partitions")?,
+        })
+    }
+}
+
+/// The answer to [`FollowWithRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FollowWithResponse {
+    /// As in `follow`.
+    pub next_offset: u64,
+    /// As in `follow`.
+    pub position: u64,
+}
+
+impl FollowWithResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<FollowWithResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(FollowWithResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Like `claim_reader`, with more options.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClaimWithRequest {
+    /// As in `claim_reader`.
+    pub name: String,
+    /// As in `claim_reader`.
+    pub owner: u64,
+    /// As in `claim_reader`.
+    pub from_position: u64,
+    /// As in `claim_reader`.
+    pub filter: EventFilter,
+    /// Whether the owner handles removal notices.
+    pub removal_notices: bool,
+}
+
+impl ClaimWithRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.owner.put(out);
+        self.from_position.put(out);
+        self.filter.put(out);
+        self.removal_notices.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ClaimWithRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ClaimWithRequest {
+            name: reader.field("name")?,
+            owner: reader.field("owner")?,
+            from_position: reader.field("from_position")?,
+            filter: reader.field("filter")?,
+            removal_notices: reader.field("removal_notices")?,
+        })
+    }
+}
+
+/// The answer to [`ClaimWithRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClaimWithResponse {
+    /// As in `claim_reader`.
+    pub place: Place,
+    /// As in `claim_reader`.
+    pub position: u64,
+}
+
+impl ClaimWithResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.place.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ClaimWithResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ClaimWithResponse {
+            place: reader.required("place")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupHeartbeatRequest {
+    /// The group, which shares its namespace with named readers.
+    pub name: String,
+    /// A nonzero random number chosen by the caller.
+    pub worker: u64,
+    /// The id from an earlier response; READER_TAKEN if that group was deleted. With 0, the group is created if necessary.
+    pub group_id: u64,
+    /// The group's number of partitions; 0 for the existing number or the default.
+    pub partition_count: u32,
+    /// Where a new group starts; 2^64 - 1 for new events only.
+    pub from_position: u64,
+    /// The events to read. All live workers must use the same filter.
+    pub filter: EventFilter,
+    /// Whether the worker handles removal notices. All live workers must agree.
+    pub removal_notices: bool,
+    /// Partitions to advance or release. Those with a stale epoch are ignored.
+    pub commits: Vec<PartitionLease>,
+    /// Events to park, and finished replays. Those with a stale epoch are ignored.
+    pub outcomes: Vec<EventOutcome>,
+    /// Releases all of the worker's partitions and ends its lease.
+    pub leave: bool,
+    /// As in `commit_checked`.
+    pub seen_position: u64,
+    /// As in `commit_checked`.
+    pub seen_timestamp_ns: u64,
+}
+
+impl GroupHeartbeatRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.worker.put(out);
+        self.group_id.put(out);
+        self.partition_count.put(out);
+        self.from_position.put(out);
+        self.filter.put(out);
+        self.removal_notices.put(out);
+        self.commits.put(out);
+        self.outcomes.put(out);
+        self.leave.put(out);
+        self.seen_position.put(out);
+        self.seen_timestamp_ns.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<GroupHeartbeatRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(GroupHeartbeatRequest {
+            name: reader.field("name")?,
+            worker: reader.field("worker")?,
+            group_id: reader.field("group_id")?,
+            partition_count: reader.field("partition_count")?,
+            from_position: reader.field("from_position")?,
+            filter: reader.field("filter")?,
+            removal_notices: reader.field("removal_notices")?,
+            commits: reader.field("commits")?,
+            outcomes: reader.field("outcomes")?,
+            leave: reader.field("leave")?,
+            seen_position: reader.field("seen_position")?,
+            seen_timestamp_ns: reader.field("seen_timestamp_ns")?,
+        })
+    }
+}
+
+/// The answer to [`GroupHeartbeatRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupHeartbeatResponse {
+    /// Distinguishes the group from deleted ones of the same name.
+    pub group_id: u64,
+    /// The group's number of partitions.
+    pub partition_count: u32,
+    /// All of the worker's partitions, in order.
+    pub owned: Vec<PartitionLease>,
+    /// The oldest 64 parked events of those partitions that await a replay.
+    pub replays: Vec<ParkedEntry>,
+    /// Whether the worker is due partitions that others have yet to release.
+    pub is_rebalancing: bool,
+    /// As in `check_reader`.
+    pub same_filter: bool,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl GroupHeartbeatResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.group_id.put(out);
+        self.partition_count.put(out);
+        self.owned.put(out);
+        self.replays.put(out);
+        self.is_rebalancing.put(out);
+        self.same_filter.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<GroupHeartbeatResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(GroupHeartbeatResponse {
+            group_id: reader.required("group_id")?,
+            partition_count: reader.required("partition_count")?,
+            owned: reader.required("owned")?,
+            replays: reader.required("replays")?,
+            is_rebalancing: reader.required("is_rebalancing")?,
+            same_filter: reader.required("same_filter")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct DescribeGroupRequest {
+    /// The group or reader.
+    pub name: String,
+}
+
+impl DescribeGroupRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<DescribeGroupRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(DescribeGroupRequest { name: reader.field("name")? })
+    }
+}
+
+/// The answer to [`DescribeGroupRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct DescribeGroupResponse {
+    /// As in `list_readers`. A group's place is the earliest of its partitions.
+    pub reader: ReaderInfo,
+    /// Whether it handles removal notices.
+    pub removal_notices: bool,
+    /// The number of workers with an unexpired lease.
+    pub workers: u32,
+    /// All partitions, in order; empty for a named reader.
+    pub partitions: Vec<PartitionProgress>,
+    /// The parked events, in the order of their places.
+    pub parked: Vec<ParkedEntry>,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl DescribeGroupResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.reader.put(out);
+        self.removal_notices.put(out);
+        self.workers.put(out);
+        self.partitions.put(out);
+        self.parked.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<DescribeGroupResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(DescribeGroupResponse {
+            reader: reader.required("reader")?,
+            removal_notices: reader.required("removal_notices")?,
+            workers: reader.required("workers")?,
+            partitions: reader.required("partitions")?,
+            parked: reader.required("parked")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Marks a group's parked events for replay, or discards them. Another principal's group requires the admin role.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ResolveParkedRequest {
+    /// The group.
+    pub name: String,
+    /// The events' stream; 0 for all streams.
+    pub stream_id: u64,
+    /// Offsets in the stream; empty for any.
+    pub offsets: Vec<u64>,
+    /// Discards the references instead of replaying the events.
+    pub discard: bool,
+}
+
+impl ResolveParkedRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.stream_id.put(out);
+        self.offsets.put(out);
+        self.discard.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ResolveParkedRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ResolveParkedRequest {
+            name: reader.field("name")?,
+            stream_id: reader.field("stream_id")?,
+            offsets: reader.field("offsets")?,
+            discard: reader.field("discard")?,
+        })
+    }
+}
+
+/// The answer to [`ResolveParkedRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ResolveParkedResponse {
+    /// The number of parked events that matched.
+    pub events: u64,
+    /// A position at which the change is in effect.
+    pub position: u64,
+}
+
+impl ResolveParkedResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.events.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ResolveParkedResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ResolveParkedResponse {
+            events: reader.required("events")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RewindReaderRequest {
+    /// The reader or group.
+    pub name: String,
+    /// The first position to deliver again. A reader or partition that has not reached it stays where it is.
+    pub to_position: u64,
+}
+
+impl RewindReaderRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.to_position.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<RewindReaderRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(RewindReaderRequest {
+            name: reader.field("name")?,
+            to_position: reader.field("to_position")?,
+        })
+    }
+}
+
+/// The answer to [`RewindReaderRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RewindReaderResponse {
+    /// A position at which the change is in effect.
+    pub position: u64,
+}
+
+impl RewindReaderResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<RewindReaderResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(RewindReaderResponse { position: reader.required("position")? })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -3745,6 +4369,18 @@ pub enum Request {
     ReadStored(ReadStoredRequest),
     /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
     CommitChecked(CommitCheckedRequest),
+    /// Like `follow`, with more options.
+    FollowWith(FollowWithRequest),
+    /// Like `claim_reader`, with more options.
+    ClaimWith(ClaimWithRequest),
+    /// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
+    GroupHeartbeat(GroupHeartbeatRequest),
+    /// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
+    DescribeGroup(DescribeGroupRequest),
+    /// Marks a group's parked events for replay, or discards them. Another principal's group requires the admin role.
+    ResolveParked(ResolveParkedRequest),
+    /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
+    RewindReader(RewindReaderRequest),
 }
 
 impl Request {
@@ -3797,6 +4433,12 @@ impl Request {
             Request::SettleErasure(_) => Operation::SettleErasure,
             Request::ReadStored(_) => Operation::ReadStored,
             Request::CommitChecked(_) => Operation::CommitChecked,
+            Request::FollowWith(_) => Operation::FollowWith,
+            Request::ClaimWith(_) => Operation::ClaimWith,
+            Request::GroupHeartbeat(_) => Operation::GroupHeartbeat,
+            Request::DescribeGroup(_) => Operation::DescribeGroup,
+            Request::ResolveParked(_) => Operation::ResolveParked,
+            Request::RewindReader(_) => Operation::RewindReader,
         }
     }
 
@@ -3849,6 +4491,12 @@ impl Request {
             Request::SettleErasure(body) => body.encode(out),
             Request::ReadStored(body) => body.encode(out),
             Request::CommitChecked(body) => body.encode(out),
+            Request::FollowWith(body) => body.encode(out),
+            Request::ClaimWith(body) => body.encode(out),
+            Request::GroupHeartbeat(body) => body.encode(out),
+            Request::DescribeGroup(body) => body.encode(out),
+            Request::ResolveParked(body) => body.encode(out),
+            Request::RewindReader(body) => body.encode(out),
         }
     }
 
@@ -3905,6 +4553,14 @@ impl Request {
             Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::decode(body)?),
             Operation::ReadStored => Request::ReadStored(ReadStoredRequest::decode(body)?),
             Operation::CommitChecked => Request::CommitChecked(CommitCheckedRequest::decode(body)?),
+            Operation::FollowWith => Request::FollowWith(FollowWithRequest::decode(body)?),
+            Operation::ClaimWith => Request::ClaimWith(ClaimWithRequest::decode(body)?),
+            Operation::GroupHeartbeat => {
+                Request::GroupHeartbeat(GroupHeartbeatRequest::decode(body)?)
+            }
+            Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest::decode(body)?),
+            Operation::ResolveParked => Request::ResolveParked(ResolveParkedRequest::decode(body)?),
+            Operation::RewindReader => Request::RewindReader(RewindReaderRequest::decode(body)?),
         })
     }
 }
@@ -4004,6 +4660,18 @@ pub enum Response {
     ReadStored(ReadStoredResponse),
     /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
     CommitChecked(CommitCheckedResponse),
+    /// Like `follow`, with more options.
+    FollowWith(FollowWithResponse),
+    /// Like `claim_reader`, with more options.
+    ClaimWith(ClaimWithResponse),
+    /// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
+    GroupHeartbeat(GroupHeartbeatResponse),
+    /// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
+    DescribeGroup(DescribeGroupResponse),
+    /// Marks a group's parked events for replay, or discards them. Another principal's group requires the admin role.
+    ResolveParked(ResolveParkedResponse),
+    /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
+    RewindReader(RewindReaderResponse),
 }
 
 impl Response {
@@ -4056,6 +4724,12 @@ impl Response {
             Response::SettleErasure(_) => Operation::SettleErasure,
             Response::ReadStored(_) => Operation::ReadStored,
             Response::CommitChecked(_) => Operation::CommitChecked,
+            Response::FollowWith(_) => Operation::FollowWith,
+            Response::ClaimWith(_) => Operation::ClaimWith,
+            Response::GroupHeartbeat(_) => Operation::GroupHeartbeat,
+            Response::DescribeGroup(_) => Operation::DescribeGroup,
+            Response::ResolveParked(_) => Operation::ResolveParked,
+            Response::RewindReader(_) => Operation::RewindReader,
         }
     }
 
@@ -4108,6 +4782,12 @@ impl Response {
             Response::SettleErasure(body) => body.encode(out),
             Response::ReadStored(body) => body.encode(out),
             Response::CommitChecked(body) => body.encode(out),
+            Response::FollowWith(body) => body.encode(out),
+            Response::ClaimWith(body) => body.encode(out),
+            Response::GroupHeartbeat(body) => body.encode(out),
+            Response::DescribeGroup(body) => body.encode(out),
+            Response::ResolveParked(body) => body.encode(out),
+            Response::RewindReader(body) => body.encode(out),
         }
     }
 
@@ -4176,6 +4856,18 @@ impl Response {
             Operation::CommitChecked => {
                 Response::CommitChecked(CommitCheckedResponse::decode(body)?)
             }
+            Operation::FollowWith => Response::FollowWith(FollowWithResponse::decode(body)?),
+            Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse::decode(body)?),
+            Operation::GroupHeartbeat => {
+                Response::GroupHeartbeat(GroupHeartbeatResponse::decode(body)?)
+            }
+            Operation::DescribeGroup => {
+                Response::DescribeGroup(DescribeGroupResponse::decode(body)?)
+            }
+            Operation::ResolveParked => {
+                Response::ResolveParked(ResolveParkedResponse::decode(body)?)
+            }
+            Operation::RewindReader => Response::RewindReader(RewindReaderResponse::decode(body)?),
         })
     }
 }

@@ -24,17 +24,33 @@ impl Operation {
 
     /// Whether its response goes on until it is cancelled.
     pub const fn is_endless(self) -> bool {
-        matches!(self, Operation::Subscribe | Operation::Follow | Operation::FollowRetained)
+        matches!(
+            self,
+            Operation::Subscribe
+                | Operation::Follow
+                | Operation::FollowRetained
+                | Operation::FollowWith
+        )
     }
 }
 
 impl Request {
+    /// The position that a member must have applied before it checks the request's history.
+    pub const fn seen_position(&self) -> u64 {
+        match self {
+            Request::CommitChecked(commit) => commit.seen_position,
+            Request::GroupHeartbeat(heartbeat) => heartbeat.seen_position,
+            _ => 0,
+        }
+    }
+
     /// The credit with which its response begins, if that is not the connection's.
     pub const fn credit_bytes(&self) -> Option<u64> {
         let bytes = match self {
             Request::Subscribe(subscribe) => subscribe.credit_bytes,
             Request::Follow(follow) => follow.credit_bytes,
             Request::FollowRetained(follow) => follow.credit_bytes,
+            Request::FollowWith(follow) => follow.credit_bytes,
             _ => 0,
         };
         if bytes == 0 { None } else { Some(bytes as u64) }

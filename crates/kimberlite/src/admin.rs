@@ -4,12 +4,14 @@
 
 use kimberlite_client::Error;
 pub use kimberlite_client::{
-    ClockConfirmation, ClockStatus, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
-    EraseSubjectOptions, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions,
-    ExpireResult, HistoryReport, IssueProofOptions, IssuedProof, MemberRemoval, PlaceHoldOptions,
-    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
-    RemovalStatusOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions,
-    TokenIdentity, VerifiedCheckpoint, parse_removal_notice, verify_checkpoint, verify_proof,
+    ClockConfirmation, ClockStatus, DiscardParkedOptions, EraseOffsetsOptions, EraseOptions,
+    EraseStreamOptions, EraseSubjectOptions, ErasureReceipt, ErasureSettlement, EventRange,
+    ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IssueProofOptions, IssuedProof,
+    MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult,
+    ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions,
+    ReplayParkedOptions, RewindReaderOptions, RewindResult, SetPolicyOptions, SetPolicyResult,
+    SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint, parse_removal_notice,
+    verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -205,6 +207,50 @@ impl Client {
     pub async fn confirm_clock(&self, date: &str) -> Result<ClockConfirmation, Error> {
         self.as_core().confirm_clock(date, &self.options).await
     }
+
+    /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has
+    /// no partitions.
+    ///
+    /// `name`: The group or reader.
+    pub async fn group_status(&self, name: &str) -> Result<GroupStatus, Error> {
+        self.as_core().group_status(name, &self.options).await
+    }
+
+    /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
+    /// handled it.
+    ///
+    /// `name`: The group.
+    pub async fn replay_parked(
+        &self,
+        name: &str,
+        options: &ReplayParkedOptions,
+    ) -> Result<ParkedResult, Error> {
+        self.as_core().replay_parked(name, options, &self.options).await
+    }
+
+    /// Removes events from a group's parked list without handling them. The events stay in their
+    /// streams.
+    ///
+    /// `name`: The group.
+    pub async fn discard_parked(
+        &self,
+        name: &str,
+        options: &DiscardParkedOptions,
+    ) -> Result<ParkedResult, Error> {
+        self.as_core().discard_parked(name, options, &self.options).await
+    }
+
+    /// Moves a named reader or worker group back, never forward. An open reader fails with
+    /// READER_TAKEN; workers continue from the new place.
+    ///
+    /// `name`: The reader or group.
+    pub async fn rewind_reader(
+        &self,
+        name: &str,
+        options: &RewindReaderOptions,
+    ) -> Result<RewindResult, Error> {
+        self.as_core().rewind_reader(name, options, &self.options).await
+    }
 }
 
 mod blocking {
@@ -344,6 +390,38 @@ mod blocking {
         /// See [`crate::Client::confirm_clock`].
         pub fn confirm_clock(&self, date: &str) -> Result<ClockConfirmation, Error> {
             block_on(self.to_async().confirm_clock(date))
+        }
+
+        /// See [`crate::Client::group_status`].
+        pub fn group_status(&self, name: &str) -> Result<GroupStatus, Error> {
+            block_on(self.to_async().group_status(name))
+        }
+
+        /// See [`crate::Client::replay_parked`].
+        pub fn replay_parked(
+            &self,
+            name: &str,
+            options: &ReplayParkedOptions,
+        ) -> Result<ParkedResult, Error> {
+            block_on(self.to_async().replay_parked(name, options))
+        }
+
+        /// See [`crate::Client::discard_parked`].
+        pub fn discard_parked(
+            &self,
+            name: &str,
+            options: &DiscardParkedOptions,
+        ) -> Result<ParkedResult, Error> {
+            block_on(self.to_async().discard_parked(name, options))
+        }
+
+        /// See [`crate::Client::rewind_reader`].
+        pub fn rewind_reader(
+            &self,
+            name: &str,
+            options: &RewindReaderOptions,
+        ) -> Result<RewindResult, Error> {
+            block_on(self.to_async().rewind_reader(name, options))
         }
     }
 }

@@ -34,6 +34,10 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"set_token", { "token" }},
     {"clock_status", {  }},
     {"confirm_clock", { "date" }},
+    {"group_status", { "name" }},
+    {"replay_parked", { "name", "stream", "offsets" }},
+    {"discard_parked", { "name", "stream", "offsets" }},
+    {"rewind_reader", { "name", "to_position" }},
 };
 
 inline Json fields_of(const std::string &text) {
@@ -225,6 +229,57 @@ inline Json fields_of(const kimberlite::ClockConfirmation &r) {
   return fields;
 }
 
+inline Json fields_of(const kimberlite::PartitionStatus &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.partition));
+  fields.push_back(r.worker);
+  fields.push_back(integer(r.position));
+  fields.push_back(integer(r.lag_ms));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::ParkedEvent &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.stream.value));
+  fields.push_back(integer(r.offset));
+  fields.push_back(integer(r.position));
+  fields.push_back(integer(r.partition));
+  fields.push_back(integer(r.attempts));
+  fields.push_back(r.error_type);
+  fields.push_back(integer(r.parked.time_since_epoch().count()));
+  fields.push_back(r.replaying);
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::GroupStatus &r) {
+  Json fields = Json::array();
+  fields.push_back(r.name);
+  fields.push_back(r.principal);
+  fields.push_back(integer(r.workers));
+  fields.push_back(r.removal_notices);
+  fields.push_back(integer(r.lag_events));
+  fields.push_back(integer(r.lag_ms));
+  fields.push_back(Json::array());
+  for (const auto &e : r.partitions) fields.back().push_back(fields_of(e));
+  fields.push_back(Json::array());
+  for (const auto &e : r.parked) fields.back().push_back(fields_of(e));
+  fields.push_back(integer(r.position));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::ParkedResult &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.events));
+  fields.push_back(integer(r.position));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::RewindResult &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.position));
+  return fields;
+}
+
 inline Json named(const Json &fields, std::initializer_list<const char *> names) {
   Json result = Json::object();
   for (const char *name : names) result.emplace(name, fields.at(result.size()));
@@ -374,6 +429,35 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     options.timeout = timeout;
     const auto result = client.confirm_clock(given.at("date").get<std::string>(), options);
     return named(fields_of(result), { "accepted_jump", "resumed" });
+  }
+  if (call == "group_status") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.group_status(given.at("name").get<std::string>(), options);
+    return named(fields_of(result), { "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position" });
+  }
+  if (call == "replay_parked") {
+    kimberlite::ReplayParkedOptions options;
+    options.timeout = timeout;
+    if (given.contains("stream")) options.stream = stream_of(given.at("stream"));
+    if (given.contains("offsets")) options.offsets = given.at("offsets").get<std::vector<kimberlite::Offset>>();
+    const auto result = client.replay_parked(given.at("name").get<std::string>(), options);
+    return named(fields_of(result), { "events", "position" });
+  }
+  if (call == "discard_parked") {
+    kimberlite::DiscardParkedOptions options;
+    options.timeout = timeout;
+    if (given.contains("stream")) options.stream = stream_of(given.at("stream"));
+    if (given.contains("offsets")) options.offsets = given.at("offsets").get<std::vector<kimberlite::Offset>>();
+    const auto result = client.discard_parked(given.at("name").get<std::string>(), options);
+    return named(fields_of(result), { "events", "position" });
+  }
+  if (call == "rewind_reader") {
+    kimberlite::RewindReaderOptions options;
+    options.timeout = timeout;
+    if (given.contains("to_position")) options.to_position = unsigned_of(given.at("to_position"));
+    const auto result = client.rewind_reader(given.at("name").get<std::string>(), options);
+    return named(fields_of(result), { "position" });
   }
   throw Mistake("there is no operation " + call);
 }

@@ -364,3 +364,66 @@ class AdminOperations(Operations):
             given["date"] = plain(date)
         result = await self.of(self.clients[client].confirm_clock(**given))
         return _named(result, "accepted_jump", "resumed")
+
+    async def op_group_status(
+        self,
+        name: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if name is not None:
+            given["name"] = plain(name)
+        result = await self.of(self.clients[client].group_status(**given))
+        return _named(result, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position")
+
+    async def op_replay_parked(
+        self,
+        name: Json,
+        stream: Json = None,
+        offsets: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if name is not None:
+            given["name"] = plain(name)
+        if stream is not None:
+            given["stream"] = self.stream(stream)
+        if offsets is not None:
+            given["offsets"] = plain(offsets)
+        result = await self.of(self.clients[client].replay_parked(**given))
+        return _named(result, "events", "position")
+
+    async def op_discard_parked(
+        self,
+        name: Json,
+        stream: Json = None,
+        offsets: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if name is not None:
+            given["name"] = plain(name)
+        if stream is not None:
+            given["stream"] = self.stream(stream)
+        if offsets is not None:
+            given["offsets"] = plain(offsets)
+        result = await self.of(self.clients[client].discard_parked(**given))
+        return _named(result, "events", "position")
+
+    async def op_rewind_reader(
+        self,
+        name: Json,
+        to_position: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if name is not None:
+            given["name"] = plain(name)
+        if to_position is not None:
+            given["to_position"] = plain(to_position)
+        result = await self.of(self.clients[client].rewind_reader(**given))
+        return _named(result, "position")

@@ -161,6 +161,40 @@ export interface RemovalStatusOptions extends CallOptions {
   compact?: boolean | undefined;
 }
 
+/** The options of {@link Client.replayParked}. */
+export interface ReplayParkedOptions extends CallOptions {
+  /**
+   * Replays only events of this stream. It may be omitted, but not `undefined`.
+   */
+  stream?: StreamId;
+  /**
+   * Replays only the events at these offsets of the stream. It may be omitted, but not `undefined`.
+   */
+  offsets?: readonly (number | bigint)[];
+}
+
+/** The options of {@link Client.discardParked}. */
+export interface DiscardParkedOptions extends CallOptions {
+  /**
+   * Discards only events of this stream. It may be omitted, but not `undefined`.
+   */
+  stream?: StreamId;
+  /**
+   * Discards only the events at these offsets of the stream. It may be omitted, but not
+   * `undefined`.
+   */
+  offsets?: readonly (number | bigint)[];
+}
+
+/** The options of {@link Client.rewindReader}. */
+export interface RewindReaderOptions extends CallOptions {
+  /**
+   * The first position to deliver again. The default is the start. It may be omitted, but not
+   * `undefined`.
+   */
+  toPosition?: number;
+}
+
 /**
  * The result of setting a retention policy.
  */
@@ -807,6 +841,183 @@ function readClockConfirmation(r: RecordReader): ClockConfirmation {
 }
 
 /**
+ * The state of one partition of a worker group.
+ */
+export interface PartitionStatus {
+  /**
+   * Its number, starting at 0.
+   */
+  readonly partition: number;
+  /**
+   * Its owner's random id; empty if it has no live owner.
+   */
+  readonly worker: string;
+  /**
+   * The position at which it resumes.
+   */
+  readonly position: Position;
+  /**
+   * The age of the oldest event of the group's streams that it has not passed; 0 if there is none.
+   */
+  readonly lagMs: number;
+}
+
+function readPartitionStatus(r: RecordReader): PartitionStatus {
+  return withJson({
+    partition: r.number(),
+    worker: r.text(),
+    position: r.number(),
+    lagMs: r.number(),
+  });
+}
+
+/**
+ * A reference to an event that a worker group failed to handle.
+ */
+export interface ParkedEvent {
+  /**
+   * The event's stream.
+   */
+  readonly stream: StreamId;
+  /**
+   * The event's offset.
+   */
+  readonly offset: Offset;
+  /**
+   * The event's position.
+   */
+  readonly position: Position;
+  /**
+   * The event's partition.
+   */
+  readonly partition: number;
+  /**
+   * The number of failed attempts, including those of replays.
+   */
+  readonly attempts: number;
+  /**
+   * The name of the last error's type. Messages are not stored, because they can contain personal
+   * data.
+   */
+  readonly errorType: string;
+  /**
+   * When it was last parked. In nanoseconds since the Unix epoch.
+   */
+  readonly parkedNs: bigint;
+  /**
+   * Whether a replay is pending.
+   */
+  readonly replaying: boolean;
+}
+
+function readParkedEvent(r: RecordReader): ParkedEvent {
+  return withJson({
+    stream: r.number() as StreamId,
+    offset: r.number(),
+    position: r.number(),
+    partition: r.number(),
+    attempts: r.number(),
+    errorType: r.text(),
+    parkedNs: r.big(),
+    replaying: r.number() === 1,
+  });
+}
+
+/**
+ * The state of a worker group or named reader.
+ */
+export interface GroupStatus {
+  /**
+   * The name.
+   */
+  readonly name: string;
+  /**
+   * The principal that it belongs to.
+   */
+  readonly principal: string;
+  /**
+   * The number of workers with an unexpired lease.
+   */
+  readonly workers: number;
+  /**
+   * Whether it receives removal notices.
+   */
+  readonly removalNotices: boolean;
+  /**
+   * The number of events of its streams, of any type, subject and partition, that its slowest
+   * partition has not passed.
+   */
+  readonly lagEvents: number;
+  /**
+   * The age of the oldest of those events; 0 if there are none.
+   */
+  readonly lagMs: number;
+  /**
+   * All partitions, in order; empty for a named reader.
+   */
+  readonly partitions: readonly PartitionStatus[];
+  /**
+   * The parked events, in commit order.
+   */
+  readonly parked: readonly ParkedEvent[];
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+}
+
+function readGroupStatus(r: RecordReader): GroupStatus {
+  return withJson({
+    name: r.text(),
+    principal: r.text(),
+    workers: r.number(),
+    removalNotices: r.number() === 1,
+    lagEvents: r.number(),
+    lagMs: r.number(),
+    partitions: r.nested().elements((r) => readPartitionStatus(r.nested())),
+    parked: r.nested().elements((r) => readParkedEvent(r.nested())),
+    position: r.number(),
+  });
+}
+
+/**
+ * The result of replaying or discarding parked events.
+ */
+export interface ParkedResult {
+  /**
+   * The number of parked events that matched.
+   */
+  readonly events: number;
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+}
+
+function readParkedResult(r: RecordReader): ParkedResult {
+  return withJson({
+    events: r.number(),
+    position: r.number(),
+  });
+}
+
+/**
+ * The result of rewinding a named reader or worker group.
+ */
+export interface RewindResult {
+  /**
+   * The position at which the change took effect.
+   */
+  readonly position: Position;
+}
+
+function readRewindResult(r: RecordReader): RewindResult {
+  return withJson({
+    position: r.number(),
+  });
+}
+
+/**
  * Verifies a proof without a database, and returns its event. With `@kimberlite/wasm`, connect or
  * `await loadModule()` first.
  * @param proof The text of the proof.
@@ -1229,5 +1440,84 @@ export abstract class AdminMethods extends CompatibilityMethods {
     call.text('date', date);
     const result = await this[INVOKE]('confirm_clock', call, options);
     return readClockConfirmation(result);
+  }
+
+  /**
+   * Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
+   * partitions.
+   * @param name The group or reader.
+   */
+  async groupStatus(
+    name: string,
+    options: CallOptions = {},
+  ): Promise<GroupStatus> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(41);
+    call.text('name', name);
+    const result = await this[INVOKE]('group_status', call, options);
+    return readGroupStatus(result);
+  }
+
+  /**
+   * Delivers a group's parked events again, out of order. Each stays parked until a worker has
+   * handled it.
+   * @param name The group.
+   */
+  async replayParked(
+    name: string,
+    options: ReplayParkedOptions = {},
+  ): Promise<ParkedResult> {
+    checkKnown(options, 'options', ['stream', 'offsets', ...OPTIONS.call]);
+    const call = new Invocation(42);
+    call.text('name', name);
+    if ('stream' in options) {
+      call.number('stream', options.stream);
+    }
+    if ('offsets' in options) {
+      call.numbers('offsets', options.offsets);
+    }
+    const result = await this[INVOKE]('replay_parked', call, options);
+    return readParkedResult(result);
+  }
+
+  /**
+   * Removes events from a group's parked list without handling them. The events stay in their
+   * streams.
+   * @param name The group.
+   */
+  async discardParked(
+    name: string,
+    options: DiscardParkedOptions = {},
+  ): Promise<ParkedResult> {
+    checkKnown(options, 'options', ['stream', 'offsets', ...OPTIONS.call]);
+    const call = new Invocation(43);
+    call.text('name', name);
+    if ('stream' in options) {
+      call.number('stream', options.stream);
+    }
+    if ('offsets' in options) {
+      call.numbers('offsets', options.offsets);
+    }
+    const result = await this[INVOKE]('discard_parked', call, options);
+    return readParkedResult(result);
+  }
+
+  /**
+   * Moves a named reader or worker group back, never forward. An open reader fails with
+   * READER_TAKEN; workers continue from the new place.
+   * @param name The reader or group.
+   */
+  async rewindReader(
+    name: string,
+    options: RewindReaderOptions = {},
+  ): Promise<RewindResult> {
+    checkKnown(options, 'options', ['toPosition', ...OPTIONS.call]);
+    const call = new Invocation(44);
+    call.text('name', name);
+    if ('toPosition' in options) {
+      call.number('to_position', options.toPosition, 'toPosition');
+    }
+    const result = await this[INVOKE]('rewind_reader', call, options);
+    return readRewindResult(result);
   }
 }

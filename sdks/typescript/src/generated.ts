@@ -790,8 +790,14 @@ export const Limit = {
   IDEMPOTENCY_WINDOW_EVENTS: 100000,
   /** Event types in one filter; also applies to subjects. */
   FILTER_VALUES: 256,
-  /** Named readers per tenant. */
+  /** Named readers and worker groups per tenant. */
   READERS_PER_TENANT: 1024,
+  /** Partitions per worker group. */
+  GROUP_PARTITIONS: 1024,
+  /** Live workers per worker group. */
+  GROUP_WORKERS: 1024,
+  /** Parked events per worker group. Further failing events are retried instead. */
+  PARKED_EVENTS: 1000,
   /** Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped. */
   READ_BYTES: 16777216,
   /** Body and payload of one request frame. */

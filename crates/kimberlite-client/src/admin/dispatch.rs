@@ -35,6 +35,10 @@ pub async fn invoke(
         12 => Box::pin(set_token(client, record, call)).await,
         13 => Box::pin(clock_status(client, record, call)).await,
         14 => Box::pin(confirm_clock(client, record, call)).await,
+        41 => Box::pin(group_status(client, record, call)).await,
+        42 => Box::pin(replay_parked(client, record, call)).await,
+        43 => Box::pin(discard_parked(client, record, call)).await,
+        44 => Box::pin(rewind_reader(client, record, call)).await,
         _ => invoke_offline(number, record),
     }
 }
@@ -45,7 +49,9 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
-        _ if [6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14].contains(&number) => {
+        _ if [6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14, 41, 42, 43, 44]
+            .contains(&number) =>
+        {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
         _ => {
@@ -295,6 +301,59 @@ async fn confirm_clock(
     result.to_record()
 }
 
+async fn group_status(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name"])?;
+    let name: String = given.required("name")?;
+    let result = client.group_status(&name, call).await?;
+    result.to_record()
+}
+
+async fn replay_parked(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name", "stream", "offsets"])?;
+    let name: String = given.required("name")?;
+    let options = ReplayParkedOptions {
+        stream: given.optional("stream")?,
+        offsets: given.optional("offsets")?,
+    };
+    let result = client.replay_parked(&name, &options, call).await?;
+    result.to_record()
+}
+
+async fn discard_parked(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name", "stream", "offsets"])?;
+    let name: String = given.required("name")?;
+    let options = DiscardParkedOptions {
+        stream: given.optional("stream")?,
+        offsets: given.optional("offsets")?,
+    };
+    let result = client.discard_parked(&name, &options, call).await?;
+    result.to_record()
+}
+
+async fn rewind_reader(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name", "to_position"])?;
+    let name: String = given.required("name")?;
+    let options = RewindReaderOptions { to_position: given.optional("to_position")? };
+    let result = client.rewind_reader(&name, &options, call).await?;
+    result.to_record()
+}
+
 impl ToRecord for SetPolicyResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[
@@ -486,5 +545,59 @@ impl ToRecord for ClockStatus {
 impl ToRecord for ClockConfirmation {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("accepted_jump", &self.accepted_jump), ("resumed", &self.resumed)])
+    }
+}
+
+impl ToRecord for PartitionStatus {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("partition", &self.partition),
+            ("worker", &self.worker),
+            ("position", &self.position),
+            ("lag_ms", &self.lag_ms),
+        ])
+    }
+}
+
+impl ToRecord for ParkedEvent {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("stream", &self.stream),
+            ("offset", &self.offset),
+            ("position", &self.position),
+            ("partition", &self.partition),
+            ("attempts", &self.attempts),
+            ("error_type", &self.error_type),
+            ("parked_ns", &self.parked_ns),
+            ("replaying", &self.replaying),
+        ])
+    }
+}
+
+impl ToRecord for GroupStatus {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("name", &self.name),
+            ("principal", &self.principal),
+            ("workers", &self.workers),
+            ("removal_notices", &self.removal_notices),
+            ("lag_events", &self.lag_events),
+            ("lag_ms", &self.lag_ms),
+            ("partitions", &self.partitions),
+            ("parked", &self.parked),
+            ("position", &self.position),
+        ])
+    }
+}
+
+impl ToRecord for ParkedResult {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("events", &self.events), ("position", &self.position)])
+    }
+}
+
+impl ToRecord for RewindResult {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("position", &self.position)])
     }
 }

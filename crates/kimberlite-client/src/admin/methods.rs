@@ -323,6 +323,69 @@ impl Client {
         date.check("date")?;
         super::clock::confirm_clock(self, date, call).await
     }
+
+    /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has
+    /// no partitions.
+    ///
+    /// `name`: The group or reader.
+    pub async fn group_status(&self, name: &str, call: &CallOptions) -> Result<GroupStatus, Error> {
+        name.check("name")?;
+        super::groups::group_status(self, name, call).await
+    }
+
+    /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
+    /// handled it.
+    ///
+    /// `name`: The group.
+    pub async fn replay_parked(
+        &self,
+        name: &str,
+        options: &ReplayParkedOptions,
+        call: &CallOptions,
+    ) -> Result<ParkedResult, Error> {
+        name.check("name")?;
+        if let Some(value) = &options.stream {
+            value.check("stream")?;
+        }
+        if let Some(value) = &options.offsets {
+            value.check("offsets")?;
+        }
+        super::groups::replay_parked(self, name, options, call).await
+    }
+
+    /// Removes events from a group's parked list without handling them. The events stay in their
+    /// streams.
+    ///
+    /// `name`: The group.
+    pub async fn discard_parked(
+        &self,
+        name: &str,
+        options: &DiscardParkedOptions,
+        call: &CallOptions,
+    ) -> Result<ParkedResult, Error> {
+        name.check("name")?;
+        if let Some(value) = &options.stream {
+            value.check("stream")?;
+        }
+        if let Some(value) = &options.offsets {
+            value.check("offsets")?;
+        }
+        super::groups::discard_parked(self, name, options, call).await
+    }
+
+    /// Moves a named reader or worker group back, never forward. An open reader fails with
+    /// READER_TAKEN; workers continue from the new place.
+    ///
+    /// `name`: The reader or group.
+    pub async fn rewind_reader(
+        &self,
+        name: &str,
+        options: &RewindReaderOptions,
+        call: &CallOptions,
+    ) -> Result<RewindResult, Error> {
+        name.check("name")?;
+        super::groups::rewind_reader(self, name, options, call).await
+    }
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -489,6 +552,41 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<ClockConfirmation, Error> {
             block_on(self.to_async().confirm_clock(date, call))
+        }
+
+        /// See [`crate::Client::group_status`].
+        pub fn group_status(&self, name: &str, call: &CallOptions) -> Result<GroupStatus, Error> {
+            block_on(self.to_async().group_status(name, call))
+        }
+
+        /// See [`crate::Client::replay_parked`].
+        pub fn replay_parked(
+            &self,
+            name: &str,
+            options: &ReplayParkedOptions,
+            call: &CallOptions,
+        ) -> Result<ParkedResult, Error> {
+            block_on(self.to_async().replay_parked(name, options, call))
+        }
+
+        /// See [`crate::Client::discard_parked`].
+        pub fn discard_parked(
+            &self,
+            name: &str,
+            options: &DiscardParkedOptions,
+            call: &CallOptions,
+        ) -> Result<ParkedResult, Error> {
+            block_on(self.to_async().discard_parked(name, options, call))
+        }
+
+        /// See [`crate::Client::rewind_reader`].
+        pub fn rewind_reader(
+            &self,
+            name: &str,
+            options: &RewindReaderOptions,
+            call: &CallOptions,
+        ) -> Result<RewindResult, Error> {
+            block_on(self.to_async().rewind_reader(name, options, call))
         }
     }
 }

@@ -4,6 +4,7 @@
 mod clock;
 pub(crate) mod dispatch;
 mod erase_scopes;
+mod groups;
 mod ledger;
 mod methods;
 mod notices;

@@ -327,6 +327,75 @@ impl RemovalStatusOptions {
     }
 }
 
+/// The options of [`Client::replay_parked`](crate::Client::replay_parked).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplayParkedOptions {
+    /// Replays only events of this stream.
+    pub stream: Option<crate::types::StreamId>,
+    /// Replays only the events at these offsets of the stream.
+    pub offsets: Option<Vec<u64>>,
+}
+
+impl ReplayParkedOptions {
+    /// Replays only events of this stream.
+    #[must_use]
+    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
+        self.stream = Some(stream);
+        self
+    }
+
+    /// Replays only the events at these offsets of the stream.
+    #[must_use]
+    pub fn offsets(mut self, offsets: impl Into<Vec<u64>>) -> Self {
+        self.offsets = Some(offsets.into());
+        self
+    }
+}
+
+/// The options of [`Client::discard_parked`](crate::Client::discard_parked).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiscardParkedOptions {
+    /// Discards only events of this stream.
+    pub stream: Option<crate::types::StreamId>,
+    /// Discards only the events at these offsets of the stream.
+    pub offsets: Option<Vec<u64>>,
+}
+
+impl DiscardParkedOptions {
+    /// Discards only events of this stream.
+    #[must_use]
+    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
+        self.stream = Some(stream);
+        self
+    }
+
+    /// Discards only the events at these offsets of the stream.
+    #[must_use]
+    pub fn offsets(mut self, offsets: impl Into<Vec<u64>>) -> Self {
+        self.offsets = Some(offsets.into());
+        self
+    }
+}
+
+/// The options of [`Client::rewind_reader`](crate::Client::rewind_reader).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RewindReaderOptions {
+    /// The first position to deliver again. The default is the start.
+    pub to_position: Option<u64>,
+}
+
+impl RewindReaderOptions {
+    /// The first position to deliver again. The default is the start.
+    #[must_use]
+    pub fn to_position(mut self, to_position: u64) -> Self {
+        self.to_position = Some(to_position);
+        self
+    }
+}
+
 /// The result of setting a retention policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -654,4 +723,85 @@ pub struct ClockConfirmation {
     pub accepted_jump: bool,
     /// Whether the call ended a suspension of expiry.
     pub resumed: bool,
+}
+
+/// The state of one partition of a worker group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionStatus {
+    /// Its number, starting at 0.
+    pub partition: u64,
+    /// Its owner's random id; empty if it has no live owner.
+    pub worker: String,
+    /// The position at which it resumes.
+    pub position: u64,
+    /// The age of the oldest event of the group's streams that it has not passed; 0 if there is
+    /// none.
+    pub lag_ms: u64,
+}
+
+/// A reference to an event that a worker group failed to handle.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParkedEvent {
+    /// The event's stream.
+    pub stream: crate::types::StreamId,
+    /// The event's offset.
+    pub offset: u64,
+    /// The event's position.
+    pub position: u64,
+    /// The event's partition.
+    pub partition: u64,
+    /// The number of failed attempts, including those of replays.
+    pub attempts: u64,
+    /// The name of the last error's type. Messages are not stored, because they can contain
+    /// personal data.
+    pub error_type: String,
+    /// When it was last parked. In nanoseconds since the Unix epoch.
+    pub parked_ns: u64,
+    /// Whether a replay is pending.
+    pub replaying: bool,
+}
+
+/// The state of a worker group or named reader.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    /// The name.
+    pub name: String,
+    /// The principal that it belongs to.
+    pub principal: String,
+    /// The number of workers with an unexpired lease.
+    pub workers: u64,
+    /// Whether it receives removal notices.
+    pub removal_notices: bool,
+    /// The number of events of its streams, of any type, subject and partition, that its slowest
+    /// partition has not passed.
+    pub lag_events: u64,
+    /// The age of the oldest of those events; 0 if there are none.
+    pub lag_ms: u64,
+    /// All partitions, in order; empty for a named reader.
+    pub partitions: Vec<PartitionStatus>,
+    /// The parked events, in commit order.
+    pub parked: Vec<ParkedEvent>,
+    /// The position that the result reflects.
+    pub position: u64,
+}
+
+/// The result of replaying or discarding parked events.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParkedResult {
+    /// The number of parked events that matched.
+    pub events: u64,
+    /// The position that the result reflects.
+    pub position: u64,
+}
+
+/// The result of rewinding a named reader or worker group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RewindResult {
+    /// The position at which the change took effect.
+    pub position: u64,
 }

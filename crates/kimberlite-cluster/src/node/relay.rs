@@ -148,8 +148,7 @@ impl RelayedCallers {
             Arc::new(caller.requiring_actor(requires_actor).allowing_removal(allows_removal))
         });
         // An entry that this member has yet to apply must not look like a rollback.
-        let is_behind = matches!(&request, ClientRequest::CommitChecked(commit)
-            if commit.seen_position > node.engine.position());
+        let is_behind = request.seen_position() > node.engine.position();
         let caller = actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor));
         let response: BoxFuture<'static, Result<EngineResponse, Error>> = match caller {
             Ok(caller) if is_behind => {

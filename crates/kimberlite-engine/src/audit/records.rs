@@ -53,6 +53,33 @@ pub(crate) fn reader_deleted(by: Origin<'_>, name: &str) -> Result<EventBatch, E
     encode_record(by, json!({ "event": "reader_deleted", "reader": name }))
 }
 
+/// The rewinding of a named reader or worker group.
+pub(crate) fn reader_rewound(
+    by: Origin<'_>,
+    name: &str,
+    from_position: u64,
+    to_position: u64,
+) -> Result<EventBatch, Error> {
+    let fields = json!({
+        "event": "reader_rewound",
+        "reader": name,
+        "from_position": from_position,
+        "to_position": to_position,
+    });
+    encode_record(by, fields)
+}
+
+/// The replay or discarding of parked events, each given by its stream id and offset.
+pub(crate) fn parked_resolved(
+    by: Origin<'_>,
+    name: &str,
+    is_discarded: bool,
+    events: &[[u64; 2]],
+) -> Result<EventBatch, Error> {
+    let event = if is_discarded { "parked_discarded" } else { "parked_replayed" };
+    encode_record(by, json!({ "event": event, "reader": name, "parked": events }))
+}
+
 /// What the recorder decides about a new start record.
 pub(super) struct StartTerms<'a> {
     /// The record covers no event with a later timestamp.

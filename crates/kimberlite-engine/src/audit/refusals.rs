@@ -46,6 +46,7 @@ impl Attempt {
             Request::Subscribe(request) => (request.stream_id, 0),
             Request::Follow(request) => (request.stream_id, 0),
             Request::FollowRetained(request) => (request.stream_id, 0),
+            Request::FollowWith(request) => (request.stream_id, 0),
             Request::Erase(request) => (request.stream_id, 0),
             Request::Expire(request) => (0, request.deleted_tenant),
             Request::Verify(request) => (request.stream_id, 0),

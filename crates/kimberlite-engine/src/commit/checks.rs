@@ -11,7 +11,7 @@ use kimberlite_wire::{
 };
 use serde_json::value::RawValue;
 
-use super::bodies;
+use super::{bodies, worker_groups};
 use crate::caller::Caller;
 use crate::permissions;
 use crate::queue::{AppendOperation, EventsRequest, ReaderChange, Transaction, WriteOperation};
@@ -173,11 +173,14 @@ pub(crate) fn change_reader(
     change: ReaderChange,
 ) -> Result<WriteOperation, Error> {
     let (operation, name, owner) = match &change {
-        ReaderChange::Claim(claim) => (Operation::ClaimReader, &claim.name, claim.owner),
+        ReaderChange::Claim(claim, operation) => (*operation, &claim.name, claim.owner),
+        ReaderChange::Heartbeat(beat) => (Operation::GroupHeartbeat, &beat.name, beat.worker),
+        ReaderChange::ResolveParked(request) => (Operation::ResolveParked, &request.name, 1),
+        ReaderChange::Rewind(request) => (Operation::RewindReader, &request.name, 1),
         ReaderChange::Commit(commit) => (Operation::CommitReader, &commit.name, commit.owner),
         ReaderChange::Delete { name } => (Operation::DeleteReader, name, 1),
-        ReaderChange::Look => {
-            check_caller(applied, caller, Operation::ListReaders)?;
+        ReaderChange::Look(operation) => {
+            check_caller(applied, caller, *operation)?;
             return Ok(WriteOperation::Reader { caller: caller.clone(), change });
         }
     };
@@ -186,8 +189,11 @@ pub(crate) fn change_reader(
     if owner == 0 {
         return Err(Error::invalid("owner is 0; draw a random number"));
     }
-    if let ReaderChange::Claim(claim) = &change {
-        claim.filter.check(false)?;
+    match &change {
+        ReaderChange::Claim(claim, _) => claim.filter.check(false)?,
+        ReaderChange::Heartbeat(heartbeat) => worker_groups::check_heartbeat(heartbeat)?,
+        ReaderChange::ResolveParked(request) => worker_groups::check_selection(request)?,
+        _ => {}
     }
     Ok(WriteOperation::Reader { caller: caller.clone(), change })
 }

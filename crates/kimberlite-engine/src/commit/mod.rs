@@ -16,6 +16,7 @@ pub(crate) mod forwarding;
 mod ledger;
 pub(crate) mod member;
 mod named_readers;
+mod partitions;
 mod removal;
 mod retention;
 mod salts;
@@ -25,6 +26,7 @@ mod staged_retention;
 mod staged_values;
 #[cfg(test)]
 mod tests;
+mod worker_groups;
 mod write_path;
 
 pub(crate) use self::committer::Committer;

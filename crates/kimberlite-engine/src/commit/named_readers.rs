@@ -2,8 +2,9 @@
 
 use kimberlite_wire::constant::{FROM_NOW, READER_LEASE_MS};
 use kimberlite_wire::{
-    ClaimReaderRequest, ClaimReaderResponse, CommitReaderRequest, CommitReaderResponse,
-    DeleteReaderResponse, Error, ErrorCode, EventFilter, Operation, Place, Response, limit,
+    ClaimReaderResponse, ClaimWithRequest, ClaimWithResponse, CommitReaderRequest,
+    CommitReaderResponse, DeleteReaderResponse, Error, ErrorCode, Operation, Place, Response,
+    RewindReaderRequest, RewindReaderResponse, limit,
 };
 
 use super::sequencer::CommitGroup;
@@ -11,50 +12,94 @@ use crate::audit::records;
 use crate::caller::Caller;
 use crate::permissions;
 use crate::queue::{CommitResult, ReaderChange};
-use crate::state::{Command, FilterDigests, ReaderRecord, check_position};
+use crate::state::{
+    Command, NamedReader, ReaderRecord, WorkerGroup, check_position, reader_not_found,
+};
+
+/// The owner of a reader that was rewound while open. The previous owner delivers events until it
+/// notices, so the next one must wait for a lease to expire.
+const REWOUND: u64 = u64::MAX;
+
+/// A copy of a reader, including the commit group's changes.
+pub(super) struct FoundReader {
+    pub(super) record: ReaderRecord,
+    pub(super) group: Option<WorkerGroup>,
+    /// Whether it has an owner with an unexpired lease.
+    is_active: bool,
+}
 
 impl CommitGroup<'_> {
     pub(super) fn change_reader(&mut self, caller: &Caller, change: &ReaderChange) -> CommitResult {
         self.check_tenant(caller.tenant_id())?;
         match change {
-            ReaderChange::Claim(request) => self.claim_reader(caller, request).map(Some),
+            ReaderChange::Claim(request, operation) => {
+                self.claim_reader(caller, request, *operation).map(Some)
+            }
+            ReaderChange::Heartbeat(request) => self.heartbeat(caller, request).map(Some),
+            ReaderChange::ResolveParked(request) => self.resolve_parked(caller, request).map(Some),
+            ReaderChange::Rewind(request) => self.rewind_reader(caller, request).map(Some),
             ReaderChange::Commit(request) => self.commit_reader(caller, request).map(Some),
             ReaderChange::Delete { name } => self.delete_reader(caller, name).map(Some),
-            ReaderChange::Look => Ok(None),
+            ReaderChange::Look(_) => Ok(None),
         }
     }
 
     fn claim_reader(
         &mut self,
         caller: &Caller,
-        request: &ClaimReaderRequest,
+        request: &ClaimWithRequest,
+        operation: Operation,
     ) -> Result<Response, Error> {
-        let ClaimReaderRequest { name, owner, from_position, filter } = request;
-        let found = self.reader(caller, Operation::ClaimReader, name)?;
-        let before = found.as_ref().map(|(record, _)| record.filters);
+        let ClaimWithRequest { name, owner, from_position, filter, removal_notices } = request;
+        let found = self.reader(caller, operation, name)?;
+        found.iter().try_for_each(|found| found.record.check_notices(name, *removal_notices))?;
+        let before = found.as_ref().map(|found| found.record.filters);
         let place = match found {
-            Some((record, true)) if record.owner != *owner => {
+            Some(FoundReader { group: Some(_), .. }) => {
+                let detail =
+                    format!("{name:?} is a worker group, not a named reader; use another name");
+                return Err(Error::invalid(detail));
+            }
+            Some(found) if found.is_active && found.record.owner != *owner => {
                 let detail = format!(
                     "reader {name:?} is open elsewhere; it is free once that closes it or is \
                      silent for {READER_LEASE_MS} ms"
                 );
                 return Err(Error::new(ErrorCode::ReaderTaken, detail));
             }
-            Some((record, _)) => record.place,
-            None if *from_position == FROM_NOW => Place::before(self.decided_position() + 1),
-            None => {
-                check_position("from_position", *from_position, self.decided_position())?;
-                Place::before(*from_position)
-            }
+            Some(found) => found.record.place,
+            None => self.first_place(*from_position)?,
         };
+        if *removal_notices {
+            self.check_format_3("named readers with removal notices")?;
+        }
         self.check_reader_count(caller.tenant_id(), name)?;
         self.check_space()?;
-        let streams = EventFilter { types: Vec::new(), subjects: Vec::new(), ..filter.clone() };
-        let principal = caller.principal().to_string();
-        let filters = FilterDigests::claimed(before, filter);
-        let record = ReaderRecord { principal, owner: *owner, place, streams, filters };
-        let position = self.set_reader(caller, name, Some(record));
-        Ok(Response::ClaimReader(ClaimReaderResponse { place, position }))
+        let record =
+            ReaderRecord::claimed(before, caller.principal(), place, filter, *removal_notices);
+        let position =
+            self.set_reader(caller, name, Some(ReaderRecord { owner: *owner, ..record }));
+        Ok(match operation {
+            Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse { place, position }),
+            _ => Response::ClaimReader(ClaimReaderResponse { place, position }),
+        })
+    }
+
+    /// Where a new reader starts.
+    pub(super) fn first_place(&self, from_position: u64) -> Result<Place, Error> {
+        if from_position == FROM_NOW {
+            return Ok(Place::before(self.decided_position() + 1));
+        }
+        check_position("from_position", from_position, self.decided_position())?;
+        Ok(Place::before(from_position))
+    }
+
+    pub(super) fn check_format_3(&self, features: &str) -> Result<(), Error> {
+        if self.allows_format_3 {
+            return Ok(());
+        }
+        let detail = format!("{features} can be used only after every cluster member is upgraded");
+        Err(Error::new(ErrorCode::VersionMismatch, detail))
     }
 
     fn commit_reader(
@@ -64,9 +109,15 @@ impl CommitGroup<'_> {
     ) -> Result<Response, Error> {
         let CommitReaderRequest { name, owner, place, release } = request;
         let found = self.reader(caller, Operation::CommitReader, name)?;
-        let Some((record, _)) = found.filter(|(record, _)| record.owner == *owner) else {
-            let detail =
-                format!("reader {name:?} was taken over or deleted; its place is unchanged");
+        let record = found.map(|found| found.record);
+        let is_rewound = record.as_ref().is_some_and(|record| record.owner == REWOUND);
+        let Some(record) = record.filter(|record| record.owner == *owner) else {
+            let detail = match is_rewound {
+                true => format!("reader {name:?} was rewound; reopen it"),
+                false => {
+                    format!("reader {name:?} was taken over or deleted; its place is unchanged")
+                }
+            };
             return Err(Error::new(ErrorCode::ReaderTaken, detail));
         };
         check_position("the place's position", place.position, self.decided_position())?;
@@ -90,28 +141,51 @@ impl CommitGroup<'_> {
         Ok(Response::DeleteReader(DeleteReaderResponse { position: self.decided_position() }))
     }
 
-    /// A reader that the caller may treat so, and whether it has an owner whose lease lasts.
-    fn reader(
+    fn rewind_reader(
+        &mut self,
+        caller: &Caller,
+        request: &RewindReaderRequest,
+    ) -> Result<Response, Error> {
+        let (name, to) = (&request.name, Place::before(request.to_position));
+        let found = self.reader(caller, Operation::RewindReader, name)?;
+        let FoundReader { record, group, is_active } =
+            found.ok_or_else(|| reader_not_found(name))?;
+        check_position("to_position", to.position, self.decided_position())?;
+        let audit =
+            records::reader_rewound(caller.origin(), name, record.place.position, to.position)?;
+        self.audit(caller.tenant_id(), &audit)?;
+        let position = if let Some(mut group) = group {
+            self.rewind_group(&mut group, to);
+            self.set_group(caller, name, record, group)?
+        } else {
+            let (owner, place) = (if is_active { REWOUND } else { 0 }, record.place.min(to));
+            self.set_reader(caller, name, Some(ReaderRecord { owner, place, ..record }))
+        };
+        Ok(Response::RewindReader(RewindReaderResponse { position }))
+    }
+
+    /// The reader, if it exists. Fails unless the caller may run the operation on it.
+    pub(super) fn reader(
         &self,
         caller: &Caller,
         operation: Operation,
         name: &str,
-    ) -> Result<Option<(ReaderRecord, bool)>, Error> {
-        let tenant_id = caller.tenant_id();
-        let found = match self.staged.readers.get(&(tenant_id, name.to_string())) {
-            Some(staged) => staged.as_ref().map(|record| (record, record.owner != 0)),
-            None => {
-                let reader = self.catalogue.tenant(tenant_id).and_then(|t| t.readers.get(name));
-                reader.map(|reader| (&reader.record, reader.is_active()))
-            }
-        };
-        let Some((record, is_active)) = found else { return Ok(None) };
-        permissions::check_reader(caller, operation, name, &record.principal)?;
-        Ok(Some((record.clone(), is_active)))
+    ) -> Result<Option<FoundReader>, Error> {
+        let Some(reader) = self.current_reader(caller.tenant_id(), name) else { return Ok(None) };
+        permissions::check_reader(caller, operation, name, &reader.record.principal)?;
+        let (record, group) = (reader.record.clone(), reader.group.clone());
+        Ok(Some(FoundReader { record, group, is_active: reader.is_active() }))
+    }
+
+    fn current_reader(&self, tenant_id: u64, name: &str) -> Option<&NamedReader> {
+        match self.staged.readers.get(&(tenant_id, name.to_string())) {
+            Some(staged) => staged.as_ref(),
+            None => self.catalogue.tenant(tenant_id)?.readers.get(name),
+        }
     }
 
     /// Whether the tenant may have this reader beside its others.
-    fn check_reader_count(&self, tenant_id: u64, name: &str) -> Result<(), Error> {
+    pub(super) fn check_reader_count(&self, tenant_id: u64, name: &str) -> Result<(), Error> {
         let applied = self.catalogue.tenant(tenant_id).map(|tenant| &tenant.readers);
         let is_applied = |name: &str| applied.is_some_and(|readers| readers.contains_key(name));
         let staged = self.staged.readers.keys();
@@ -126,7 +200,29 @@ impl CommitGroup<'_> {
 
     fn set_reader(&mut self, caller: &Caller, name: &str, record: Option<ReaderRecord>) -> u64 {
         let (tenant_id, name) = (caller.tenant_id(), name.to_string());
-        self.staged.readers.insert((tenant_id, name.clone()), record.clone());
+        let staged = record.clone().map(|record| NamedReader::new(record, None));
+        self.staged.readers.insert((tenant_id, name.clone()), staged);
         self.push_command(&Command::SetReader { tenant_id, name, record })
+    }
+
+    /// Logs what has changed, if anything has. Returns a position that includes it.
+    pub(super) fn set_group(
+        &mut self,
+        caller: &Caller,
+        name: &str,
+        mut record: ReaderRecord,
+        group: WorkerGroup,
+    ) -> Result<u64, Error> {
+        let (tenant_id, empty) = (caller.tenant_id(), WorkerGroup::default());
+        record.place = group.place();
+        let before = self.current_reader(tenant_id, name);
+        let changes = group.changes_since(before.and_then(|r| r.group.as_ref()).unwrap_or(&empty));
+        if changes.is_empty() && before.is_some_and(|reader| reader.record == record) {
+            return Ok(self.decided_position());
+        }
+        self.check_space()?;
+        let (name, staged) = (name.to_string(), NamedReader::new(record.clone(), Some(group)));
+        self.staged.readers.insert((tenant_id, name.clone()), Some(staged));
+        Ok(self.push_command(&Command::SetGroup { tenant_id, name, record, changes }))
     }
 }

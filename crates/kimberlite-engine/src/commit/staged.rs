@@ -10,7 +10,7 @@ use super::staged_retention::StagedRetention;
 use super::staged_values::StagedValues;
 use super::{bodies, salts};
 use crate::queue::{BlockBodies, BlockBody};
-use crate::state::{AppendOutcome, ReaderRecord};
+use crate::state::{AppendOutcome, NamedReader};
 
 /// The end of a stream, as the group has left it so far.
 #[derive(Debug)]
@@ -237,7 +237,7 @@ pub(super) struct StagedChanges {
     /// The principals that the group numbers, in order.
     pub(super) principals: Vec<String>,
     /// By tenant and name; `None` for one that the group deletes.
-    pub(super) readers: HashMap<(u64, String), Option<ReaderRecord>>,
+    pub(super) readers: HashMap<(u64, String), Option<NamedReader>>,
     pub(super) retention: HashMap<u64, StagedRetention>,
     /// The tenants for which the group adds removal records.
     pub(super) removing: HashSet<u64>,

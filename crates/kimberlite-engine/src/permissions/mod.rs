@@ -44,6 +44,8 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
         || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
         || matches!(operation, Operation::Prove | Operation::FollowRetained | Operation::Erase)
         || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader)
+        || matches!(operation, Operation::FollowWith | Operation::ClaimWith)
+        || operation == Operation::GroupHeartbeat
         || matches!(operation, Operation::SettleErasure | Operation::ReadStored);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
@@ -56,7 +58,7 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
-/// Whether the caller may use or delete a named reader of this principal. Whoever moves its place
+/// Whether the caller may use, change or delete a named reader of this principal. Whoever moves its place
 /// decides which events its program never sees.
 pub(crate) fn check_reader(
     caller: &Caller,
@@ -68,8 +70,11 @@ pub(crate) fn check_reader(
         let detail = format!("reader {name:?} belongs to another principal; use another name");
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }
-    let is_admins_deletion = operation == Operation::DeleteReader && caller.role() == Role::Admin;
-    if principal == caller.principal() || is_admins_deletion {
+    let is_administrative = matches!(
+        operation,
+        Operation::DeleteReader | Operation::RewindReader | Operation::ResolveParked
+    );
+    if principal == caller.principal() || (is_administrative && caller.role() == Role::Admin) {
         return Ok(());
     }
     let detail = format!(
@@ -261,7 +266,10 @@ pub(crate) fn check_role(
     // change anything or to read events.
     let is_covered = match role {
         Role::Auditor => {
-            let lists = matches!(operation, Operation::ListStreams | Operation::ListReaders);
+            let lists = matches!(
+                operation,
+                Operation::ListStreams | Operation::ListReaders | Operation::DescribeGroup
+            );
             lists || can_concern_audit(operation) || least == Role::None
         }
         role => role >= least,

@@ -18,7 +18,8 @@ pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(
         | Transact | DescribePermissions => return Ok(()),
         Read | ReadStored | ReadFiltered | ReadBackwards | Subscribe | Follow | FollowRetained
         | Query | Verify | Prove | ClaimReader | CommitReader | CommitChecked | CheckReader
-        | CheckHistory | ListReaders | DeleteReader => (grants.read_anything(), "a read grant"),
+        | CheckHistory | ListReaders | DeleteReader | FollowWith | ClaimWith | GroupHeartbeat
+        | DescribeGroup | ResolveParked | RewindReader => (grants.read_anything(), "a read grant"),
         // The ledger has records of all streams.
         SignLedger | ReadLedger => {
             (may_read_audit(caller.role(), Some(grants)), "the grant read:_audit")

@@ -7,8 +7,9 @@ use std::time::Instant;
 use kimberlite_proof::{Head, LedgerRecord};
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
-    AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
-    PlaceHoldRequest, ReleaseHoldRequest, Response, SetPolicyRequest, StreamOffset,
+    AppendKey, ClaimWithRequest, CommitReaderRequest, DataClass, Error, EventBatch,
+    GroupHeartbeatRequest, Operation, PlaceHoldRequest, ReleaseHoldRequest, ResolveParkedRequest,
+    Response, RewindReaderRequest, SetPolicyRequest, StreamOffset,
 };
 use tokio::sync::watch;
 
@@ -145,16 +146,31 @@ pub(crate) struct RemovalBatch {
     pub(crate) audit: EventBatch,
 }
 
-/// What is asked about a named reader.
+/// What is asked about a named reader or worker group.
 #[derive(Debug)]
 pub(crate) enum ReaderChange {
-    Claim(ClaimReaderRequest),
+    /// The operation selects the type of the response.
+    Claim(ClaimWithRequest, Operation),
+    Heartbeat(Box<GroupHeartbeatRequest>),
+    ResolveParked(ResolveParkedRequest),
+    Rewind(RewindReaderRequest),
     Commit(CommitReaderRequest),
     Delete {
         name: String,
     },
     /// Nothing: the caller only needs this member to lead, with the leases that it knows.
-    Look,
+    Look(Operation),
+}
+
+impl ReaderChange {
+    /// An estimate of what it adds to the log beyond a reader's record.
+    fn bytes(&self) -> usize {
+        match self {
+            ReaderChange::Heartbeat(beat) => 56 * beat.commits.len() + 384 * beat.outcomes.len(),
+            ReaderChange::ResolveParked(_) | ReaderChange::Rewind(_) => 64 << 10,
+            _ => 0,
+        }
+    }
 }
 
 /// A request with events: who sent it, and what tells it from others and from its repeats.
@@ -310,7 +326,7 @@ impl CommitJob {
                 change: RemovalChange::Begin | RemovalChange::Notes(_),
                 ..
             }
-            | WriteOperation::Reader { change: ReaderChange::Look, .. }
+            | WriteOperation::Reader { change: ReaderChange::Look(_), .. }
             | WriteOperation::CreateTenant { caller: None, .. }
             | WriteOperation::OwnAudit { .. }
             | WriteOperation::Audit { spares_reserve: true, .. }
@@ -331,6 +347,7 @@ impl CommitJob {
                 WriteOperation::Audit { events, .. } | WriteOperation::OwnAudit { events, .. } => {
                     events.payload().len()
                 }
+                WriteOperation::Reader { change, .. } => change.bytes(),
                 // The change and its audit record both contain its names.
                 WriteOperation::Retention { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {

@@ -85,6 +85,16 @@ pub(crate) fn check_commit(
     reads.check(caller, Operation::CommitChecked)?;
     let CommitCheckedRequest { name, owner, place, release, seen_position, seen_timestamp_ns } =
         request;
+    check_seen(reads, seen_position, seen_timestamp_ns)?;
+    Ok(CommitReaderRequest { name, owner, place, release })
+}
+
+/// Fails unless the entry at a position has this commit time, or the time is 0.
+pub(crate) fn check_seen(
+    reads: &ReadPath,
+    seen_position: u64,
+    seen_timestamp_ns: u64,
+) -> Result<(), Error> {
     if let Some(earlier_ns) = seen_timestamp_ns.checked_sub(1) {
         let position_at = |time| reads.applied.position_at(reads.loader.index(), time);
         match position_at(earlier_ns)
@@ -98,7 +108,7 @@ pub(crate) fn check_commit(
             _ => {}
         }
     }
-    Ok(CommitReaderRequest { name, owner, place, release })
+    Ok(())
 }
 
 /// Converts the response to `commit_reader` into that to `commit_checked`.

@@ -1,10 +1,11 @@
-//! Reports on named readers: their lag, and whether an owner has changed the filter.
+//! Reports on named readers and worker groups: their lag, and whether an owner has changed the filter.
 
 use std::sync::Arc;
 
+use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
-    CheckReaderRequest, CheckReaderResponse, Error, EventFilter, ListReadersResponse, Operation,
-    ReaderInfo, Response,
+    CheckReaderRequest, CheckReaderResponse, DescribeGroupResponse, Error, EventFilter,
+    ListReadersResponse, Operation, PartitionProgress, ReaderInfo, Response,
 };
 
 use super::read_path::ReadPath;
@@ -15,7 +16,7 @@ use crate::permissions;
 use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult};
-use crate::state::{Stream, StreamChanges};
+use crate::state::{NamedReader, Stream, StreamChanges, reader_not_found};
 
 /// A list counts lags in this many streams. Each reader gets an equal share of what those before it
 /// have left, so that many readers far behind in many streams are still listed in time.
@@ -40,24 +41,80 @@ pub(crate) async fn list_readers(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     now_ns: u64,
-    mut deadline: Deadline,
+    deadline: Deadline,
 ) -> OperationResult {
     let position = reads.applied.position();
-    let (changes, readers): (_, Vec<(ReaderInfo, EventFilter)>) = {
+    let readers = {
         let catalogue = reads.applied.catalogue();
-        let tenant = catalogue.live(caller.tenant_id())?;
-        let visible = tenant
-            .readers
-            .iter()
-            .filter(|(_, reader)| permissions::sees_readers_of(&caller, &reader.record.principal));
-        let readers = visible.map(|(name, reader)| {
-            let (name, principal) = (name.clone(), reader.record.principal.clone());
-            let (place, is_active) = (reader.record.place, reader.is_active());
-            let info = ReaderInfo { name, principal, place, is_active, lag_events: 0, lag_ms: 0 };
-            (info, reader.record.streams.clone())
-        });
-        (tenant.changes.clone(), readers.collect())
+        let all = catalogue.live(caller.tenant_id())?.readers.iter();
+        let visible = all.filter(|(_, reader)| is_visible(&caller, reader));
+        visible.map(|(name, reader)| without_lag(name, reader)).collect()
     };
+    let readers = measure_lags(reads, caller, readers, (position, now_ns), deadline).await?;
+    Ok(EngineResponse::new(Response::ListReaders(ListReadersResponse { readers, position })))
+}
+
+/// Like [`list_readers`], for one reader with its partitions and parked events.
+pub(crate) async fn describe_group(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    name: String,
+    now_ns: u64,
+    deadline: Deadline,
+) -> OperationResult {
+    check_name("the reader's name", &name)?;
+    let position = reads.applied.position();
+    let ((info, streams), removal_notices, group) = {
+        let catalogue = reads.applied.catalogue();
+        let reader = catalogue.live(caller.tenant_id())?.readers.get(&name);
+        let reader = reader.filter(|reader| is_visible(&caller, reader));
+        let reader = reader.ok_or_else(|| reader_not_found(&name))?;
+        let group = reader.group.clone().unwrap_or_default();
+        (without_lag(&name, reader), reader.record.removal_notices, group)
+    };
+    let mut places = vec![(info.clone(), streams.clone())];
+    for partition in &group.partitions {
+        if places.iter().all(|(known, _)| known.place != partition.place) {
+            places.push((ReaderInfo { place: partition.place, ..info.clone() }, streams.clone()));
+        }
+    }
+    let live = group.live_workers();
+    let lags = measure_lags(reads, caller, places, (position, now_ns), deadline).await?;
+    let partitions = group.partitions.iter().map(|partition| PartitionProgress {
+        worker: if live.contains(&partition.worker) { partition.worker } else { 0 },
+        place: partition.place,
+        lag_ms: lags.iter().find(|lag| lag.place == partition.place).map_or(0, |lag| lag.lag_ms),
+    });
+    Ok(EngineResponse::new(Response::DescribeGroup(DescribeGroupResponse {
+        reader: lags[0].clone(),
+        removal_notices,
+        workers: (live.len() as u32).max(info.is_active.into()),
+        partitions: partitions.collect(),
+        parked: group.parked.values().cloned().collect(),
+        position,
+    })))
+}
+
+fn is_visible(caller: &Caller, reader: &NamedReader) -> bool {
+    permissions::sees_readers_of(caller, &reader.record.principal)
+}
+
+/// A reader's description, and the streams in which to measure its lag.
+fn without_lag(name: &str, reader: &NamedReader) -> (ReaderInfo, EventFilter) {
+    let (name, principal) = (name.to_string(), reader.record.principal.clone());
+    let (place, is_active) = (reader.record.place, reader.is_active());
+    let info = ReaderInfo { name, principal, place, is_active, lag_events: 0, lag_ms: 0 };
+    (info, reader.record.streams.clone())
+}
+
+async fn measure_lags(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    readers: Vec<(ReaderInfo, EventFilter)>,
+    (position, now_ns): (u64, u64),
+    mut deadline: Deadline,
+) -> Result<Vec<ReaderInfo>, Error> {
+    let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
     let moment = LagMoment { reads: reads.clone(), changes, position, now_ns };
     let grants = caller.grants().cloned();
     let measured = reads.on_pool(&caller, move |work| {
@@ -71,8 +128,7 @@ pub(crate) async fn list_readers(
         };
         readers.into_iter().enumerate().map(with_lag).collect()
     });
-    let readers = deadline.bound("counting how far the readers lag", measured).await?;
-    Ok(EngineResponse::new(Response::ListReaders(ListReadersResponse { readers, position })))
+    deadline.bound("counting how far the readers lag", measured).await
 }
 
 /// What lags are measured against.

@@ -140,12 +140,10 @@ impl RemovalPath {
     }
 
     pub(crate) fn note_request(&self, operation: Operation) {
-        use Operation::{
-            Follow, FollowRetained, Query, Read, ReadBackwards, ReadFiltered, Subscribe,
-        };
-        let reads = [Read, ReadFiltered, ReadBackwards, Query, Subscribe, Follow, FollowRetained];
+        use Operation::{Query, Read, ReadBackwards, ReadFiltered};
+        let reads = [Read, ReadFiltered, ReadBackwards, Query];
         if !self.is_used.load(Ordering::Relaxed)
-            && (operation.has_events() || reads.contains(&operation))
+            && (operation.has_events() || operation.is_endless() || reads.contains(&operation))
         {
             self.is_used.store(true, Ordering::Relaxed);
         }

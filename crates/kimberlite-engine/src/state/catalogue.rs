@@ -15,6 +15,7 @@ use super::stream_changes::StreamChanges;
 use super::stream_names::{self, AUDIT_STREAM};
 use super::time_gaps::TimeGaps;
 use super::time_stalls::TimeStalls;
+use super::worker_group::GroupChanges;
 
 /// All tenants and streams at the applied position.
 #[derive(Debug, Default)]
@@ -28,6 +29,8 @@ pub(crate) struct Catalogue {
     pub(super) stalls: TimeStalls,
     pub(crate) principals: Principals,
     pub(crate) removals: RemovalState,
+    /// Whether the log has ever had a worker group, or a reader with removal notices.
+    pub(crate) has_format_3_readers: bool,
 }
 
 /// The state of a tenant's number that was used.
@@ -277,10 +280,29 @@ impl Catalogue {
         let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
             return false;
         };
+        self.has_format_3_readers |= record.as_ref().is_some_and(|record| record.removal_notices);
         match record {
-            Some(record) => tenant.readers.insert(name, NamedReader::new(record)),
+            Some(record) => tenant.readers.insert(name, NamedReader::new(record, None)),
             None => tenant.readers.remove(&name),
         };
+        true
+    }
+
+    /// Creates or changes a worker group; `false` if its tenant does not exist.
+    pub(super) fn set_group(
+        &mut self,
+        tenant_id: u64,
+        name: String,
+        record: ReaderRecord,
+        changes: GroupChanges,
+    ) -> bool {
+        let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
+            return false;
+        };
+        let mut group = tenant.readers.remove(&name).and_then(|r| r.group).unwrap_or_default();
+        group.apply(changes);
+        tenant.readers.insert(name, NamedReader::new(record, Some(group)));
+        self.has_format_3_readers = true;
         true
     }
 

@@ -5,6 +5,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 use super::catalogue::Catalogue;
 use super::time_doubts;
+use super::worker_group::WorkerGroup;
 
 struct Section {
     tag: u8,
@@ -20,6 +21,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 5, encode: encode_notes, decode: decode_notes },
     Section { tag: 6, encode: encode_backups, decode: decode_backups },
     Section { tag: 9, encode: time_doubts::encode, decode: time_doubts::decode },
+    Section { tag: 10, encode: encode_groups, decode: decode_groups },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -50,6 +52,31 @@ pub(super) fn decode(
     }
     if catalogue.ledgers().any(|ledger| ledger.state().tree.size() != ledger.stream.head().0) {
         return Err(DecodeError::new("has a ledger that does not match its tree"));
+    }
+    Ok(())
+}
+
+fn encode_groups(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_format_3_readers {
+        true.put(out);
+    }
+    for (tenant_id, name, reader) in catalogue.readers() {
+        if let Some(group) = &reader.group {
+            tenant_id.put(out);
+            name.put(out);
+            reader.record.put(out);
+            group.changes_since(&WorkerGroup::default()).put(out);
+        }
+    }
+}
+
+fn decode_groups(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    catalogue.has_format_3_readers = bool::take(reader)?;
+    while !reader.is_empty() {
+        let (tenant_id, name) = (u64::take(reader)?, String::take(reader)?);
+        if !catalogue.set_group(tenant_id, name, Field::take(reader)?, Field::take(reader)?) {
+            return Err(DecodeError::new("has a worker group of an unknown tenant"));
+        }
     }
     Ok(())
 }

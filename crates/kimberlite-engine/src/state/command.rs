@@ -10,6 +10,7 @@ use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 use super::erasure_notes::ErasureNote;
 use super::named_reader::ReaderRecord;
 use super::retention::Hold;
+use super::worker_group::GroupChanges;
 
 const VERSION: u8 = 1;
 const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
@@ -40,6 +41,8 @@ pub(crate) enum Command {
     NumberPrincipal { principal: String },
     /// Creates or changes a named reader; without a record, deletes it.
     SetReader { tenant_id: u64, name: String, record: Option<ReaderRecord> },
+    /// Creates or changes a worker group. It needs member format 3.
+    SetGroup { tenant_id: u64, name: String, record: ReaderRecord, changes: GroupChanges },
     /// Records the progress of an erasure. It needs member format 3.
     NoteErasure { tenant_id: u64, note: ErasureNote },
     /// Replaces what is known about a backup. It needs member format 3.
@@ -101,10 +104,23 @@ impl Command {
                 principal.put(out_ref);
             }
             Command::SetReader { tenant_id, name, record } => {
-                if record.is_some() { 7u8 } else { 8u8 }.put(out_ref);
+                let number: u8 = match record {
+                    // Older releases would drop the flag, so they must reject the command.
+                    Some(record) if record.removal_notices => 17,
+                    Some(_) => 7,
+                    None => 8,
+                };
+                number.put(out_ref);
                 tenant_id.put(out_ref);
                 name.put(out_ref);
                 record.iter().for_each(|record| record.put(out_ref));
+            }
+            Command::SetGroup { tenant_id, name, record, changes } => {
+                16u8.put(out_ref);
+                tenant_id.put(out_ref);
+                name.put(out_ref);
+                record.put(out_ref);
+                changes.put(out_ref);
             }
             Command::NoteErasure { tenant_id, note } => {
                 NOTE_ERASURE.put(out_ref);
@@ -166,10 +182,10 @@ impl Command {
             },
             5 => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
             6 => Command::NumberPrincipal { principal: String::take(reader)? },
-            7 | 8 => Command::SetReader {
+            7 | 8 | 17 => Command::SetReader {
                 tenant_id: u64::take(reader)?,
                 name: String::take(reader)?,
-                record: (number == 7).then(|| ReaderRecord::take(reader)).transpose()?,
+                record: (number != 8).then(|| ReaderRecord::take(reader)).transpose()?,
             },
             9 => Command::CreateLedger {
                 tenant_id: u64::take(reader)?,
@@ -189,6 +205,12 @@ impl Command {
                 tenant_id: u64::take(reader)?,
                 clock_ns: u64::take(reader)?,
             },
+            16 => Command::SetGroup {
+                tenant_id: u64::take(reader)?,
+                name: String::take(reader)?,
+                record: Field::take(reader)?,
+                changes: Field::take(reader)?,
+            },
             _ => return Ok(None),
         }))
     }
@@ -197,8 +219,11 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::WorkerGroup;
 
     fn examples() -> Vec<Command> {
+        let record = ReaderRecord::claimed(None, "ann", 5.into(), &Default::default(), true);
+        let changes = WorkerGroup::new(4, 8, record.place).changes_since(&WorkerGroup::default());
         vec![
             Command::CreateTenant { tenant_id: 7, audit_stream_id: 1 },
             Command::DeleteTenant { tenant_id: u64::MAX },
@@ -212,6 +237,8 @@ mod tests {
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
+            Command::SetReader { tenant_id: 7, name: "a".into(), record: Some(record.clone()) },
+            Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes },
         ]
     }
 

@@ -262,6 +262,12 @@ impl EngineStateMachine {
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
+            Command::SetGroup { tenant_id, name, record, changes } => {
+                if !catalogue.set_group(tenant_id, name, record, changes) {
+                    let detail = format!("entry {index} has a worker group of no tenant");
+                    return Err(Error::new(ErrorCode::Corruption, detail));
+                }
+            }
             Command::SetReader { tenant_id, name, record } => {
                 if !catalogue.set_reader(tenant_id, name, record) {
                     let detail = format!("entry {index} has a reader of no tenant");

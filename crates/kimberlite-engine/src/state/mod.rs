@@ -40,6 +40,7 @@ mod time_doubts;
 mod time_gaps;
 mod time_stalls;
 mod value_window;
+mod worker_group;
 
 pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::backups::Backups;
@@ -59,7 +60,7 @@ pub(crate) use self::erasure_notes::{
 pub(crate) use self::ledger::{Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
-pub(crate) use self::named_reader::{FilterDigests, ReaderRecord};
+pub(crate) use self::named_reader::{NamedReader, ReaderRecord, reader_not_found};
 pub(crate) use self::offset_set::OffsetSet;
 pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]
@@ -71,3 +72,4 @@ pub(crate) use self::stream_changes::StreamChanges;
 pub(crate) use self::subscribers::{Subscriber, Timer};
 pub(crate) use self::tail_cache::{TailCache, parse_block};
 pub(crate) use self::value_window::{ValueHash, ValueWindow, column_values};
+pub(crate) use self::worker_group::{Partition, WorkerGroup};

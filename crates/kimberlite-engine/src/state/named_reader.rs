@@ -1,24 +1,56 @@
 //! A named reader: its place, which the log keeps, and its owner's lease, which only memory does.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_nested};
-use kimberlite_wire::constant::READER_LEASE_MS;
-use kimberlite_wire::{EventFilter, Place};
+use kimberlite_wire::{Error, EventFilter, Place};
 
+use super::worker_group::{LEASE, WorkerGroup};
 use crate::sync::{Mutex, lock};
+
+pub(crate) fn reader_not_found(name: &str) -> Error {
+    Error::invalid(format!("there is no named reader or worker group {name:?}"))
+}
 
 /// What the log says of a named reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReaderRecord {
     pub(crate) principal: String,
-    /// The number of the last claim; 0 after a release.
+    /// The number of the last claim; 0 after a release, and for a worker group.
     pub(crate) owner: u64,
+    /// For a worker group, the earliest place of its partitions.
     pub(crate) place: Place,
     /// The streams that it follows, without types and subjects.
     pub(crate) streams: EventFilter,
     pub(crate) filters: FilterDigests,
+    /// Whether any claim has asked for removal notices. It needs member format 3.
+    pub(crate) removal_notices: bool,
+}
+
+impl ReaderRecord {
+    /// An owner without removal notices would commit past them, and so unblock their erasures.
+    pub(crate) fn check_notices(&self, name: &str, removal_notices: bool) -> Result<(), Error> {
+        if removal_notices || !self.removal_notices {
+            return Ok(());
+        }
+        let detail =
+            format!("reader {name:?} receives removal notices; set removal_notices, or delete it");
+        Err(Error::invalid(detail))
+    }
+
+    /// The record after a claim, without its owner. `before` is `None` for a new reader.
+    pub(crate) fn claimed(
+        before: Option<FilterDigests>,
+        principal: &str,
+        place: Place,
+        filter: &EventFilter,
+        removal_notices: bool,
+    ) -> ReaderRecord {
+        let streams = EventFilter { types: Vec::new(), subjects: Vec::new(), ..filter.clone() };
+        let (principal, filters) = (principal.to_string(), FilterDigests::claimed(before, filter));
+        ReaderRecord { principal, owner: 0, place, streams, filters, removal_notices }
+    }
 }
 
 /// Digests keep records small and subjects out of them. Zero means unknown.
@@ -32,7 +64,7 @@ pub(crate) struct FilterDigests {
 
 impl FilterDigests {
     /// The digests after a claim. `before` is `None` for a new reader.
-    pub(crate) fn claimed(before: Option<FilterDigests>, filter: &EventFilter) -> FilterDigests {
+    fn claimed(before: Option<FilterDigests>, filter: &EventFilter) -> FilterDigests {
         let (mut filter, mut bytes) = (filter.clone(), Vec::new());
         filter.stream_prefix.make_ascii_lowercase();
         for values in [&mut filter.types, &mut filter.subjects] {
@@ -65,6 +97,9 @@ impl Field for ReaderRecord {
             if self.filters != FilterDigests::default() {
                 self.filters.claimed.put(out);
                 self.filters.committed.put(out);
+                if self.removal_notices {
+                    true.put(out);
+                }
             }
         });
     }
@@ -83,7 +118,8 @@ impl Field for ReaderRecord {
             claimed: nested.field("claimed")?,
             committed: nested.field("committed")?,
         };
-        Ok(ReaderRecord { principal, owner, place, streams, filters })
+        let removal_notices = nested.field("removal_notices")?;
+        Ok(ReaderRecord { principal, owner, place, streams, filters, removal_notices })
     }
 }
 
@@ -92,27 +128,37 @@ impl Field for ReaderRecord {
 #[derive(Debug)]
 pub(crate) struct NamedReader {
     pub(crate) record: ReaderRecord,
+    pub(crate) group: Option<WorkerGroup>,
     lease_ends: Mutex<Instant>,
 }
 
 impl NamedReader {
-    pub(super) fn new(record: ReaderRecord) -> NamedReader {
-        let reader = NamedReader { record, lease_ends: Mutex::new(Instant::now()) };
-        reader.renew_lease();
-        reader
+    pub(crate) fn new(record: ReaderRecord, group: Option<WorkerGroup>) -> NamedReader {
+        NamedReader { record, group, lease_ends: Mutex::new(Instant::now() + LEASE) }
     }
 
+    /// Grants a whole lease to the owner, or to the owner of each partition.
     pub(crate) fn renew_lease(&self) {
-        *lock(&self.lease_ends) = Instant::now() + Duration::from_millis(READER_LEASE_MS);
+        self.set_lease(Instant::now() + LEASE);
     }
 
-    /// For an owner that is known to be gone.
+    /// For owners that are known to be gone.
     pub(crate) fn end_lease(&self) {
-        *lock(&self.lease_ends) = Instant::now();
+        self.set_lease(Instant::now());
     }
 
-    /// Whether it has an owner whose lease lasts.
+    fn set_lease(&self, end: Instant) {
+        match &self.group {
+            Some(group) => group.reset_leases(end),
+            None => *lock(&self.lease_ends) = end,
+        }
+    }
+
+    /// Whether it has an owner or worker with an unexpired lease.
     pub(crate) fn is_active(&self) -> bool {
-        self.record.owner != 0 && Instant::now() < *lock(&self.lease_ends)
+        match &self.group {
+            Some(group) => !group.live_workers().is_empty(),
+            None => self.record.owner != 0 && Instant::now() < *lock(&self.lease_ends),
+        }
     }
 }

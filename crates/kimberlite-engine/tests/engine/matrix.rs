@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 39] = [
+const OPERATIONS: [(Operation, Role); 45] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -55,6 +55,12 @@ const OPERATIONS: [(Operation, Role); 39] = [
     (Operation::CommitChecked, Role::Reader),
     (Operation::ListReaders, Role::Reader),
     (Operation::DeleteReader, Role::Reader),
+    (Operation::FollowWith, Role::Reader),
+    (Operation::ClaimWith, Role::Reader),
+    (Operation::GroupHeartbeat, Role::Reader),
+    (Operation::DescribeGroup, Role::Reader),
+    (Operation::ResolveParked, Role::Reader),
+    (Operation::RewindReader, Role::Reader),
     (Operation::SetPolicy, Role::Admin),
     (Operation::PlaceHold, Role::Admin),
     (Operation::ReleaseHold, Role::Admin),
@@ -240,6 +246,22 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         }
         Operation::ListReaders => Request::ListReaders(ListReadersRequest {}),
         Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest { name }),
+        Operation::FollowWith => {
+            Request::FollowWith(FollowWithRequest { stream_id, ..Default::default() })
+        }
+        Operation::ClaimWith => {
+            Request::ClaimWith(ClaimWithRequest { name, owner: 1, ..Default::default() })
+        }
+        Operation::GroupHeartbeat => {
+            Request::GroupHeartbeat(GroupHeartbeatRequest { name, worker: 1, ..Default::default() })
+        }
+        Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest { name }),
+        Operation::ResolveParked => {
+            Request::ResolveParked(ResolveParkedRequest { name, ..Default::default() })
+        }
+        Operation::RewindReader => {
+            Request::RewindReader(RewindReaderRequest { name, to_position: 0 })
+        }
         Operation::FollowRetained => {
             Request::FollowRetained(FollowRetainedRequest { stream_id, ..Default::default() })
         }
@@ -266,7 +288,9 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
     let missing = matches!(target, Target::Missing | Target::Deleted);
     let role = match (role, operation, target) {
         (Role::Auditor, Query | Verify | StreamInfo, Target::Audit) => return Ok,
-        (Role::Auditor, Verify | StreamInfo | ListStreams | ListReaders, _) => Role::Reader,
+        (Role::Auditor, Verify | StreamInfo | ListStreams | ListReaders | DescribeGroup, _) => {
+            Role::Reader
+        }
         (
             Role::Admin | Role::Auditor,
             SignLedger | ReadLedger | RemovalStatus | ClockStatus | DescribePermissions,
@@ -304,6 +328,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Verify | StreamInfo if target == Target::Audit => PermissionDenied,
         Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
         AppendIf | Transact | ReadFiltered | ReadBackwards | Follow | FollowRetained
+        | FollowWith
             if target != Target::Own =>
         {
             StreamNotFound
@@ -312,6 +337,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Prove | CheckHistory | ReadStored if target != Target::Own => StreamNotFound,
         // Nobody has claimed it.
         CommitReader | CommitChecked => ReaderTaken,
+        DescribeGroup | ResolveParked | RewindReader => InvalidArgument,
         Query if target == Target::Others => QuerySyntax,
         Query if target == Target::Audit && role < Role::Admin => PermissionDenied,
         _ => Ok,
@@ -325,7 +351,7 @@ fn outcome(client: &Client, request: Request) -> ErrorCode {
         _ => Bytes::new(),
     };
     let streams = matches!(request, Request::Subscribe(_));
-    let follows = matches!(request, Request::Follow(_) | Request::FollowRetained(_));
+    let follows = request.operation().is_endless() && !streams;
     match block_on(client.start(request, payload)) {
         Err(error) => error.code,
         Ok(EngineResponse { payload: Some(mut payload), .. }) if follows => {
@@ -462,7 +488,10 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let reads = matches!(
                         operation,
                         Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify
-                    ) || matches!(operation, Prove | FollowRetained | ReadStored);
+                    ) || matches!(
+                        operation,
+                        Prove | FollowRetained | FollowWith | ReadStored
+                    );
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);
                     let case = format!("{operation:?} {target:?} {role:?} {class:?}");

@@ -181,6 +181,55 @@ static cJSON *json_of_ClockConfirmation(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_PartitionStatus(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "partition", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "worker", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "lag_ms", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_ParkedEvent(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "stream", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "offset", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "partition", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "attempts", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "error_type", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "parked_ns", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "replaying", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_GroupStatus(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "name", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "principal", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "workers", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "removal_notices", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "lag_events", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "lag_ms", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_PartitionStatus, field_of(record, "partitions", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_ParkedEvent, field_of(record, "parked", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_ParkedResult(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "events", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_RewindResult(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  return fields;
+}
+
 static KmbError op_set_policy(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"stream", true},
@@ -415,6 +464,51 @@ static KmbError op_confirm_clock(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_group_status(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"name", false},
+      {NULL, false}};
+  static const char *const names[] = { "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position" };
+  const AdminCall call = {KMB_INVOKE_GROUP_STATUS, false, parameters, names,
+                          json_of_GroupStatus};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_replay_parked(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"name", false},
+      {"stream", true},
+      {"offsets", false},
+      {NULL, false}};
+  static const char *const names[] = { "events", "position" };
+  const AdminCall call = {KMB_INVOKE_REPLAY_PARKED, false, parameters, names,
+                          json_of_ParkedResult};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_discard_parked(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"name", false},
+      {"stream", true},
+      {"offsets", false},
+      {NULL, false}};
+  static const char *const names[] = { "events", "position" };
+  const AdminCall call = {KMB_INVOKE_DISCARD_PARKED, false, parameters, names,
+                          json_of_ParkedResult};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_rewind_reader(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"name", false},
+      {"to_position", false},
+      {NULL, false}};
+  static const char *const names[] = { "position" };
+  const AdminCall call = {KMB_INVOKE_REWIND_READER, false, parameters, names,
+                          json_of_RewindResult};
+  return run_admin(&call, a, result);
+}
+
 #define ADMIN_OPERATIONS \
   {"set_policy", op_set_policy, " stream prefix keep_for_ms locked dry_run expire_after_ms whole_stream pack_blocks replace "}, \
   {"place_hold", op_place_hold, " name stream subject "}, \
@@ -435,6 +529,10 @@ static KmbError op_confirm_clock(const cJSON *a, cJSON *result) {
   {"parse_removal_notice", op_parse_removal_notice, " json "}, \
   {"set_token", op_set_token, " token "}, \
   {"clock_status", op_clock_status, "  "}, \
-  {"confirm_clock", op_confirm_clock, " date "}
+  {"confirm_clock", op_confirm_clock, " date "}, \
+  {"group_status", op_group_status, " name "}, \
+  {"replay_parked", op_replay_parked, " name stream offsets "}, \
+  {"discard_parked", op_discard_parked, " name stream offsets "}, \
+  {"rewind_reader", op_rewind_reader, " name to_position "}
 
 #endif

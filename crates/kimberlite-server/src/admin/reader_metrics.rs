@@ -1,10 +1,10 @@
-//! The metrics of named readers.
+//! The metrics of named readers and worker groups.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_cluster::Role as MemberRole;
-use kimberlite_engine::LOCAL_PRINCIPAL;
+use kimberlite_engine::{LOCAL_PRINCIPAL, WorkerGroupStats};
 use kimberlite_wire::{Error, ErrorCode, ListReadersRequest, ReaderInfo, Request, Response, Role};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -24,6 +24,7 @@ pub(crate) struct ReaderLister(Mutex<()>);
 pub(super) struct ListedReaders {
     /// Each with its tenant.
     readers: Vec<(String, ReaderInfo)>,
+    groups: Vec<WorkerGroupStats>,
     /// The tenants whose readers are missing.
     unlisted_tenants: usize,
 }
@@ -36,7 +37,11 @@ impl ReaderLister {
             return ListedReaders::default();
         }
         let tenant_ids = shared.engine.tenants_with_readers();
-        let mut listed = ListedReaders { readers: Vec::new(), unlisted_tenants: tenant_ids.len() };
+        let mut listed = ListedReaders {
+            readers: Vec::new(),
+            groups: shared.engine.worker_groups(),
+            unlisted_tenants: tenant_ids.len(),
+        };
         let list_all = async {
             let _turn = self.0.lock().await;
             for tenant_id in tenant_ids {
@@ -75,6 +80,16 @@ pub(super) fn render(page: &mut MetricsPage, listed: &ListedReaders) {
     gauge("kimberlite_reader_lag_seconds", help, |reader| reader.lag_ms as f64 / 1e3);
     let help = "1 while a program has the named reader open, else 0.";
     gauge("kimberlite_reader_active", help, |reader| u8::from(reader.is_active).into());
+    let mut gauge = |name, help, value: fn(&WorkerGroupStats) -> usize| {
+        page.metric(name, MetricKind::Gauge, help);
+        for group in &listed.groups {
+            let tenant = group.tenant_id.to_string();
+            page.value(&[("tenant", &tenant), ("reader", &group.name)], value(group));
+        }
+    };
+    gauge("kimberlite_reader_workers", "Live workers of a worker group.", |group| group.workers);
+    let help = "Events that a worker group has parked.";
+    gauge("kimberlite_reader_parked_events", help, |group| group.parked_events);
     let help = "Tenants whose named readers could not be listed in time.";
     page.gauge("kimberlite_reader_unlisted_tenants", help, listed.unlisted_tenants);
 }

@@ -232,7 +232,10 @@ impl Connection {
         // These responses are large and built as a whole, so flow control cannot slow them down.
         let lists = matches!(
             operation,
-            Operation::ListStreams | Operation::ListTenants | Operation::ListReaders
+            Operation::ListStreams
+                | Operation::ListTenants
+                | Operation::ListReaders
+                | Operation::DescribeGroup
         );
         if lists && self.shared.buffers.is_full() {
             let total = self.shared.buffers.total();

@@ -198,8 +198,10 @@ const fn timeout_detail(operation: Operation) -> &'static str {
         Operation::Append | Operation::AppendIf => {
             "the request's deadline passed on the server; the append may still take effect"
         }
-        _ if matches!(operation, Operation::Hello | Operation::ListReaders)
-            || matches!(operation.sent_twice(), kimberlite_wire::SentTwice::Read) =>
+        _ if matches!(
+            operation,
+            Operation::Hello | Operation::ListReaders | Operation::DescribeGroup
+        ) || matches!(operation.sent_twice(), kimberlite_wire::SentTwice::Read) =>
         {
             "the request's deadline passed on the server"
         }

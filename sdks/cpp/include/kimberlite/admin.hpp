@@ -130,6 +130,34 @@ struct RemovalStatusOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `replay_parked`. Set them by name, because later versions may add more.
+struct ReplayParkedOptions {
+  /// Replays only events of this stream.
+  std::optional<StreamId> stream = std::nullopt;
+  /// Replays only the events at these offsets of the stream.
+  std::optional<std::vector<Offset>> offsets = std::nullopt;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `discard_parked`. Set them by name, because later versions may add more.
+struct DiscardParkedOptions {
+  /// Discards only events of this stream.
+  std::optional<StreamId> stream = std::nullopt;
+  /// Discards only the events at these offsets of the stream.
+  std::optional<std::vector<Offset>> offsets = std::nullopt;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `rewind_reader`. Set them by name, because later versions may add more.
+struct RewindReaderOptions {
+  /// The first position to deliver again. The default is the start.
+  std::optional<std::uint64_t> to_position = std::nullopt;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The result of setting a retention policy.
 struct SetPolicyResult {
   /// The number of existing streams that the policy applies to.
@@ -386,6 +414,76 @@ struct ClockConfirmation {
   bool resumed{};
 };
 
+/// The state of one partition of a worker group.
+struct PartitionStatus {
+  /// Its number, starting at 0.
+  std::uint64_t partition{};
+  /// Its owner's random id; empty if it has no live owner.
+  std::string worker{};
+  /// The position at which it resumes.
+  Position position{};
+  /// The age of the oldest event of the group's streams that it has not passed; 0 if there is none.
+  std::uint64_t lag_ms{};
+};
+
+/// A reference to an event that a worker group failed to handle.
+struct ParkedEvent {
+  /// The event's stream.
+  StreamId stream{};
+  /// The event's offset.
+  Offset offset{};
+  /// The event's position.
+  Position position{};
+  /// The event's partition.
+  std::uint64_t partition{};
+  /// The number of failed attempts, including those of replays.
+  std::uint64_t attempts{};
+  /// The name of the last error's type. Messages are not stored, because they can contain personal
+  /// data.
+  std::string error_type{};
+  /// When it was last parked.
+  Timestamp parked{};
+  /// Whether a replay is pending.
+  bool replaying{};
+};
+
+/// The state of a worker group or named reader.
+struct GroupStatus {
+  /// The name.
+  std::string name{};
+  /// The principal that it belongs to.
+  std::string principal{};
+  /// The number of workers with an unexpired lease.
+  std::uint64_t workers{};
+  /// Whether it receives removal notices.
+  bool removal_notices{};
+  /// The number of events of its streams, of any type, subject and partition, that its slowest
+  /// partition has not passed.
+  std::uint64_t lag_events{};
+  /// The age of the oldest of those events; 0 if there are none.
+  std::uint64_t lag_ms{};
+  /// All partitions, in order; empty for a named reader.
+  std::vector<PartitionStatus> partitions{};
+  /// The parked events, in commit order.
+  std::vector<ParkedEvent> parked{};
+  /// The position that the result reflects.
+  Position position{};
+};
+
+/// The result of replaying or discarding parked events.
+struct ParkedResult {
+  /// The number of parked events that matched.
+  std::uint64_t events{};
+  /// The position that the result reflects.
+  Position position{};
+};
+
+/// The result of rewinding a named reader or worker group.
+struct RewindResult {
+  /// The position at which the change took effect.
+  Position position{};
+};
+
 namespace internal {
 
 inline SetPolicyResult read_set_policy_result(RecordReader r) {
@@ -560,6 +658,55 @@ inline ClockConfirmation read_clock_confirmation(RecordReader r) {
   ClockConfirmation result;
   result.accepted_jump = r.number() != 0;
   result.resumed = r.number() != 0;
+  return result;
+}
+
+inline PartitionStatus read_partition_status(RecordReader r) {
+  PartitionStatus result;
+  result.partition = r.number();
+  result.worker = std::string(r.data());
+  result.position = r.number();
+  result.lag_ms = r.number();
+  return result;
+}
+
+inline ParkedEvent read_parked_event(RecordReader r) {
+  ParkedEvent result;
+  result.stream = StreamId{r.number()};
+  result.offset = r.number();
+  result.position = r.number();
+  result.partition = r.number();
+  result.attempts = r.number();
+  result.error_type = std::string(r.data());
+  result.parked = time_of(r.number());
+  result.replaying = r.number() != 0;
+  return result;
+}
+
+inline GroupStatus read_group_status(RecordReader r) {
+  GroupStatus result;
+  result.name = std::string(r.data());
+  result.principal = std::string(r.data());
+  result.workers = r.number();
+  result.removal_notices = r.number() != 0;
+  result.lag_events = r.number();
+  result.lag_ms = r.number();
+  result.partitions = r.nested().elements([](RecordReader &e) { return read_partition_status(e.nested()); });
+  result.parked = r.nested().elements([](RecordReader &e) { return read_parked_event(e.nested()); });
+  result.position = r.number();
+  return result;
+}
+
+inline ParkedResult read_parked_result(RecordReader r) {
+  ParkedResult result;
+  result.events = r.number();
+  result.position = r.number();
+  return result;
+}
+
+inline RewindResult read_rewind_result(RecordReader r) {
+  RewindResult result;
+  result.position = r.number();
   return result;
 }
 
@@ -853,6 +1000,59 @@ class AdminCalls {
     arguments.add("date", date);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_CONFIRM_CLOCK, arguments, options.timeout, internal::read_clock_confirmation);
+  }
+
+  /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has
+  /// no partitions.
+  /// @param name The group or reader.
+  /// @param options The options.
+  /// @return GroupStatus
+  auto group_status(std::string_view name, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_GROUP_STATUS, arguments, options.timeout, internal::read_group_status);
+  }
+
+  /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
+  /// handled it.
+  /// @param name The group.
+  /// @param options The options.
+  /// @return ParkedResult
+  auto replay_parked(std::string_view name, const ReplayParkedOptions &options) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    if (options.stream) arguments.add("stream", *options.stream);
+    if (options.offsets) arguments.add("offsets", *options.offsets);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_REPLAY_PARKED, arguments, options.timeout, internal::read_parked_result);
+  }
+
+  /// Removes events from a group's parked list without handling them. The events stay in their
+  /// streams.
+  /// @param name The group.
+  /// @param options The options.
+  /// @return ParkedResult
+  auto discard_parked(std::string_view name, const DiscardParkedOptions &options) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    if (options.stream) arguments.add("stream", *options.stream);
+    if (options.offsets) arguments.add("offsets", *options.offsets);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_DISCARD_PARKED, arguments, options.timeout, internal::read_parked_result);
+  }
+
+  /// Moves a named reader or worker group back, never forward. An open reader fails with
+  /// READER_TAKEN; workers continue from the new place.
+  /// @param name The reader or group.
+  /// @param options The options.
+  /// @return RewindResult
+  auto rewind_reader(std::string_view name, const RewindReaderOptions &options) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    if (options.to_position) arguments.add("to_position", *options.to_position);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_REWIND_READER, arguments, options.timeout, internal::read_rewind_result);
   }
 };
 

@@ -255,8 +255,14 @@ inline constexpr std::uint64_t subject_conditions = 256;
 inline constexpr std::uint64_t idempotency_window_events = 100000;
 /// Event types in one filter; also applies to subjects.
 inline constexpr std::uint64_t filter_values = 256;
-/// Named readers per tenant.
+/// Named readers and worker groups per tenant.
 inline constexpr std::uint64_t readers_per_tenant = 1024;
+/// Partitions per worker group.
+inline constexpr std::uint64_t group_partitions = 1024;
+/// Live workers per worker group.
+inline constexpr std::uint64_t group_workers = 1024;
+/// Parked events per worker group. Further failing events are retried instead.
+inline constexpr std::uint64_t parked_events = 1000;
 /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger
 /// requests are capped.
 inline constexpr std::uint64_t read_bytes = 16777216;

@@ -364,6 +364,87 @@ namespace Kimberlite.Client
                 },
                 ClockConfirmation.Read,
                 cancellationToken);
+
+        /// <summary>Reports the workers, partitions, lag and parked events of a worker group. A
+        /// named reader has no partitions.</summary>
+        /// <param name="name">The group or reader.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<GroupStatus> GroupStatusAsync(
+            string name,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                "group_status",
+                41,
+                call =>
+                {
+                    call.Add("name", name);
+                },
+                GroupStatus.Read,
+                cancellationToken);
+
+        /// <summary>Delivers a group's parked events again, out of order. Each stays parked until a
+        /// worker has handled it.</summary>
+        /// <param name="name">The group.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ParkedResult> ReplayParkedAsync(
+            string name,
+            ReplayParkedOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                "replay_parked",
+                42,
+                call =>
+                {
+                    call.Add("name", name);
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                ParkedResult.Read,
+                cancellationToken);
+
+        /// <summary>Removes events from a group's parked list without handling them. The events
+        /// stay in their streams.</summary>
+        /// <param name="name">The group.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ParkedResult> DiscardParkedAsync(
+            string name,
+            DiscardParkedOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                "discard_parked",
+                43,
+                call =>
+                {
+                    call.Add("name", name);
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                ParkedResult.Read,
+                cancellationToken);
+
+        /// <summary>Moves a named reader or worker group back, never forward. An open reader fails
+        /// with READER_TAKEN; workers continue from the new place.</summary>
+        /// <param name="name">The reader or group.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<RewindResult> RewindReaderAsync(
+            string name,
+            RewindReaderOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                "rewind_reader",
+                44,
+                call =>
+                {
+                    call.Add("name", name);
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                RewindResult.Read,
+                cancellationToken);
     }
 
     /// <summary>Functions for proofs that need no client.</summary>
@@ -779,6 +860,105 @@ namespace Kimberlite.Client
             if (Compact)
             {
                 call.Add("compact", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.ReplayParkedAsync"/>.</summary>
+    public sealed class ReplayParkedOptions
+    {
+        private StreamId? stream;
+
+        /// <summary>Replays only events of this stream. It may be left unset, but not set to
+        /// null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public StreamId? Stream
+        {
+            get => stream;
+            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
+        }
+
+        private IReadOnlyList<long>? offsets;
+
+        /// <summary>Replays only the events at these offsets of the stream. It may be left unset,
+        /// but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public IReadOnlyList<long>? Offsets
+        {
+            get => offsets;
+            set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
+        }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Stream is { } givenStream)
+            {
+                call.Add("stream", givenStream);
+            }
+            if (Offsets is { } givenOffsets)
+            {
+                call.Add("offsets", givenOffsets);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.DiscardParkedAsync"/>.</summary>
+    public sealed class DiscardParkedOptions
+    {
+        private StreamId? stream;
+
+        /// <summary>Discards only events of this stream. It may be left unset, but not set to
+        /// null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public StreamId? Stream
+        {
+            get => stream;
+            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
+        }
+
+        private IReadOnlyList<long>? offsets;
+
+        /// <summary>Discards only the events at these offsets of the stream. It may be left unset,
+        /// but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public IReadOnlyList<long>? Offsets
+        {
+            get => offsets;
+            set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
+        }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Stream is { } givenStream)
+            {
+                call.Add("stream", givenStream);
+            }
+            if (Offsets is { } givenOffsets)
+            {
+                call.Add("offsets", givenOffsets);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.RewindReaderAsync"/>.</summary>
+    public sealed class RewindReaderOptions
+    {
+        private long? toPosition;
+
+        /// <summary>The first position to deliver again. The default is the start. It may be left
+        /// unset, but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public long? ToPosition
+        {
+            get => toPosition;
+            set => toPosition = value ?? throw new InvalidArgumentException("ToPosition is null");
+        }
+
+        internal void AddTo(Invocation call)
+        {
+            if (ToPosition is { } givenToPosition)
+            {
+                call.Add("to_position", givenToPosition);
             }
         }
     }
@@ -1319,6 +1499,148 @@ namespace Kimberlite.Client
         {
             AcceptedJump = r.Number() != 0,
             Resumed = r.Number() != 0,
+        };
+    }
+
+    /// <summary>The state of one partition of a worker group.</summary>
+    public sealed class PartitionStatus
+    {
+        /// <summary>Its number, starting at 0.</summary>
+        public long Partition { get; init; }
+
+        /// <summary>Its owner's random id; empty if it has no live owner.</summary>
+        public string Worker { get; init; } = "";
+
+        /// <summary>The position at which it resumes.</summary>
+        public long Position { get; init; }
+
+        /// <summary>The age of the oldest event of the group's streams that it has not passed; 0 if
+        /// there is none.</summary>
+        public long LagMs { get; init; }
+
+        internal static PartitionStatus Read(RecordReader r) => new PartitionStatus
+        {
+            Partition = r.Number(),
+            Worker = r.Text(),
+            Position = r.Number(),
+            LagMs = r.Number(),
+        };
+    }
+
+    /// <summary>A reference to an event that a worker group failed to handle.</summary>
+    public sealed class ParkedEvent
+    {
+        /// <summary>The event's stream.</summary>
+        public StreamId Stream { get; init; }
+
+        /// <summary>The event's offset.</summary>
+        public long Offset { get; init; }
+
+        /// <summary>The event's position.</summary>
+        public long Position { get; init; }
+
+        /// <summary>The event's partition.</summary>
+        public long Partition { get; init; }
+
+        /// <summary>The number of failed attempts, including those of replays.</summary>
+        public long Attempts { get; init; }
+
+        /// <summary>The name of the last error's type. Messages are not stored, because they can
+        /// contain personal data.</summary>
+        public string ErrorType { get; init; } = "";
+
+        /// <summary>When it was last parked. In nanoseconds since the Unix epoch.</summary>
+        public long ParkedNs { get; init; }
+
+        /// <summary>When it was last parked.</summary>
+        public DateTimeOffset Parked => Times.Of(ParkedNs);
+
+        /// <summary>Whether a replay is pending.</summary>
+        public bool Replaying { get; init; }
+
+        internal static ParkedEvent Read(RecordReader r) => new ParkedEvent
+        {
+            Stream = new StreamId(r.Number()),
+            Offset = r.Number(),
+            Position = r.Number(),
+            Partition = r.Number(),
+            Attempts = r.Number(),
+            ErrorType = r.Text(),
+            ParkedNs = r.Number(),
+            Replaying = r.Number() != 0,
+        };
+    }
+
+    /// <summary>The state of a worker group or named reader.</summary>
+    public sealed class GroupStatus
+    {
+        /// <summary>The name.</summary>
+        public string Name { get; init; } = "";
+
+        /// <summary>The principal that it belongs to.</summary>
+        public string Principal { get; init; } = "";
+
+        /// <summary>The number of workers with an unexpired lease.</summary>
+        public long Workers { get; init; }
+
+        /// <summary>Whether it receives removal notices.</summary>
+        public bool RemovalNotices { get; init; }
+
+        /// <summary>The number of events of its streams, of any type, subject and partition, that
+        /// its slowest partition has not passed.</summary>
+        public long LagEvents { get; init; }
+
+        /// <summary>The age of the oldest of those events; 0 if there are none.</summary>
+        public long LagMs { get; init; }
+
+        /// <summary>All partitions, in order; empty for a named reader.</summary>
+        public IReadOnlyList<PartitionStatus> Partitions { get; init; } = Array.Empty<PartitionStatus>();
+
+        /// <summary>The parked events, in commit order.</summary>
+        public IReadOnlyList<ParkedEvent> Parked { get; init; } = Array.Empty<ParkedEvent>();
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        internal static GroupStatus Read(RecordReader r) => new GroupStatus
+        {
+            Name = r.Text(),
+            Principal = r.Text(),
+            Workers = r.Number(),
+            RemovalNotices = r.Number() != 0,
+            LagEvents = r.Number(),
+            LagMs = r.Number(),
+            Partitions = r.Nested().Elements(r => PartitionStatus.Read(r.Nested())),
+            Parked = r.Nested().Elements(r => ParkedEvent.Read(r.Nested())),
+            Position = r.Number(),
+        };
+    }
+
+    /// <summary>The result of replaying or discarding parked events.</summary>
+    public sealed class ParkedResult
+    {
+        /// <summary>The number of parked events that matched.</summary>
+        public long Events { get; init; }
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        internal static ParkedResult Read(RecordReader r) => new ParkedResult
+        {
+            Events = r.Number(),
+            Position = r.Number(),
+        };
+    }
+
+    /// <summary>The result of rewinding a named reader or worker group.</summary>
+    public sealed class RewindResult
+    {
+        /// <summary>The position at which the change took effect.</summary>
+        public long Position { get; init; }
+
+        internal static RewindResult Read(RecordReader r) => new RewindResult
+        {
+            Position = r.Number(),
         };
     }
 }

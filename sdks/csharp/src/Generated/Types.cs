@@ -91,8 +91,18 @@ namespace Kimberlite.Client
         /// <summary>Event types in one filter; also applies to subjects.</summary>
         public const int FilterValues = 256;
 
-        /// <summary>Named readers per tenant.</summary>
+        /// <summary>Named readers and worker groups per tenant.</summary>
         public const int ReadersPerTenant = 1024;
+
+        /// <summary>Partitions per worker group.</summary>
+        public const int GroupPartitions = 1024;
+
+        /// <summary>Live workers per worker group.</summary>
+        public const int GroupWorkers = 1024;
+
+        /// <summary>Parked events per worker group. Further failing events are retried
+        /// instead.</summary>
+        public const int ParkedEvents = 1000;
 
         /// <summary>Bytes of event data and attributes in one read result, unless a single event is
         /// larger. Larger requests are capped.</summary>

@@ -32,6 +32,10 @@ namespace Kimberlite.Client.Tests.Scenarios
             "SetTokenAsync",
             "ClockStatusAsync",
             "ConfirmClockAsync",
+            "GroupStatusAsync",
+            "ReplayParkedAsync",
+            "DiscardParkedAsync",
+            "RewindReaderAsync",
         };
 
         private async Task<Result> AdminAsync(string call, ScenarioArguments given)
@@ -221,6 +225,42 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.ConfirmClockAsync(date);
                 return NamedFields(result, "accepted_jump", "resumed");
             }
+            if (call == "group_status")
+            {
+                var name = given.Text("name");
+                given.Done();
+                var result = await client.GroupStatusAsync(name);
+                return NamedFields(result, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position");
+            }
+            if (call == "replay_parked")
+            {
+                var name = given.Text("name");
+                var options = new ReplayParkedOptions();
+                if (given.Has("stream")) options.Stream = StreamOf(given.Need("stream"));
+                if (given.Has("offsets")) options.Offsets = given.List("offsets").Select(n => ScenarioArguments.Number(n, "offsets")).ToList();
+                given.Done();
+                var result = await client.ReplayParkedAsync(name, options);
+                return NamedFields(result, "events", "position");
+            }
+            if (call == "discard_parked")
+            {
+                var name = given.Text("name");
+                var options = new DiscardParkedOptions();
+                if (given.Has("stream")) options.Stream = StreamOf(given.Need("stream"));
+                if (given.Has("offsets")) options.Offsets = given.List("offsets").Select(n => ScenarioArguments.Number(n, "offsets")).ToList();
+                given.Done();
+                var result = await client.DiscardParkedAsync(name, options);
+                return NamedFields(result, "events", "position");
+            }
+            if (call == "rewind_reader")
+            {
+                var name = given.Text("name");
+                var options = new RewindReaderOptions();
+                if (given.Has("to_position")) options.ToPosition = given.Number("to_position");
+                given.Done();
+                var result = await client.RewindReaderAsync(name, options);
+                return NamedFields(result, "position");
+            }
             throw new ScenarioException($"unknown operation {call}");
         }
 
@@ -251,6 +291,11 @@ namespace Kimberlite.Client.Tests.Scenarios
             TokenIdentity r => FieldValue(new object[] { r.Principal, r.Role }),
             ClockStatus r => FieldValue(new object[] { r.ClockNs, r.LogNs, r.Warning, r.Suspension }),
             ClockConfirmation r => FieldValue(new object[] { r.AcceptedJump, r.Resumed }),
+            PartitionStatus r => FieldValue(new object[] { r.Partition, r.Worker, r.Position, r.LagMs }),
+            ParkedEvent r => FieldValue(new object[] { r.Stream, r.Offset, r.Position, r.Partition, r.Attempts, r.ErrorType, r.ParkedNs, r.Replaying }),
+            GroupStatus r => FieldValue(new object[] { r.Name, r.Principal, r.Workers, r.RemovalNotices, r.LagEvents, r.LagMs, r.Partitions, r.Parked, r.Position }),
+            ParkedResult r => FieldValue(new object[] { r.Events, r.Position }),
+            RewindResult r => FieldValue(new object[] { r.Position }),
             _ => ScenarioValues.Cell(value),
         };
     }

@@ -33,6 +33,10 @@ func init() {
 	operations["set_token"] = operation{"token! ", callSetToken}
 	operations["clock_status"] = operation{"", callClockStatus}
 	operations["confirm_clock"] = operation{"date! ", callConfirmClock}
+	operations["group_status"] = operation{"name! ", callGroupStatus}
+	operations["replay_parked"] = operation{"name! stream offsets", callReplayParked}
+	operations["discard_parked"] = operation{"name! stream offsets", callDiscardParked}
+	operations["rewind_reader"] = operation{"name! to_position", callRewindReader}
 }
 
 func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -321,6 +325,65 @@ func callConfirmClock(r *run, ctx context.Context, client *kimberlite.Client, ar
 		args.text("date", ""),
 	)
 	return namedFields(found, "accepted_jump", "resumed"), err
+}
+
+func callGroupStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := client.GroupStatus(ctx,
+		args.text("name", ""),
+	)
+	return namedFields(found, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"), err
+}
+
+func callReplayParked(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var mistake error
+	streamID := func(key string) (id kimberlite.StreamID) {
+		id, mistake = r.streamOf(args[key])
+		return id
+	}
+	var options kimberlite.ReplayParkedOptions
+	if args["stream"] != nil {
+		options.Stream = kimberlite.Ptr(streamID("stream"))
+	}
+	if args["offsets"] != nil {
+		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
+	}
+	found, err := client.ReplayParked(ctx,
+		args.text("name", ""),
+		options,
+	)
+	return namedFields(found, "events", "position"), cmp.Or(mistake, err)
+}
+
+func callDiscardParked(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var mistake error
+	streamID := func(key string) (id kimberlite.StreamID) {
+		id, mistake = r.streamOf(args[key])
+		return id
+	}
+	var options kimberlite.DiscardParkedOptions
+	if args["stream"] != nil {
+		options.Stream = kimberlite.Ptr(streamID("stream"))
+	}
+	if args["offsets"] != nil {
+		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
+	}
+	found, err := client.DiscardParked(ctx,
+		args.text("name", ""),
+		options,
+	)
+	return namedFields(found, "events", "position"), cmp.Or(mistake, err)
+}
+
+func callRewindReader(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var options kimberlite.RewindReaderOptions
+	if args["to_position"] != nil {
+		options.ToPosition = kimberlite.Ptr(args.number("to_position", 0))
+	}
+	found, err := client.RewindReader(ctx,
+		args.text("name", ""),
+		options,
+	)
+	return namedFields(found, "position"), err
 }
 
 func offsetList(list []any) []kimberlite.Offset {

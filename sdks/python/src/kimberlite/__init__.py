@@ -93,14 +93,19 @@ if TYPE_CHECKING:
         ErasureSettlement,
         EventRange,
         ExpireResult,
+        GroupStatus,
         HistoryReport,
         IssuedProof,
         MemberRemoval,
+        ParkedEvent,
+        ParkedResult,
+        PartitionStatus,
         PlaceHoldResult,
         ProvenEvent,
         ReleaseHoldResult,
         RemovalNotice,
         RemovalStatus,
+        RewindResult,
         SetPolicyResult,
         TokenIdentity,
         VerifiedCheckpoint,
@@ -125,8 +130,9 @@ else:
         "_transfers": "Transferred",
         "admin": """
             ClockConfirmation ClockStatus ErasureReceipt ErasureSettlement EventRange ExpireResult
-            HistoryReport IssuedProof MemberRemoval PlaceHoldResult ProvenEvent ReleaseHoldResult
-            RemovalNotice RemovalStatus SetPolicyResult TokenIdentity VerifiedCheckpoint
+            GroupStatus HistoryReport IssuedProof MemberRemoval ParkedEvent ParkedResult
+            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            RemovalStatus RewindResult SetPolicyResult TokenIdentity VerifiedCheckpoint
             parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
@@ -184,6 +190,7 @@ __all__ = [
     "ExpireResult",
     "Follower",
     "ForkedError",
+    "GroupStatus",
     "HistoryReport",
     "InternalError",
     "InvalidArgumentError",
@@ -206,6 +213,9 @@ __all__ = [
     "PanicError",
     "Param",
     "Params",
+    "ParkedEvent",
+    "ParkedResult",
+    "PartitionStatus",
     "PermissionDeniedError",
     "Place",
     "PlaceHoldResult",
@@ -225,6 +235,7 @@ __all__ = [
     "RemovalStatus",
     "RemovedError",
     "RetainedError",
+    "RewindResult",
     "Role",
     "Row",
     "SetPolicyResult",

@@ -16,11 +16,14 @@ if TYPE_CHECKING:
         ErasureReceipt,
         ErasureSettlement,
         ExpireResult,
+        GroupStatus,
         HistoryReport,
         IssuedProof,
+        ParkedResult,
         PlaceHoldResult,
         ReleaseHoldResult,
         RemovalStatus,
+        RewindResult,
         SetPolicyResult,
         TokenIdentity,
     )
@@ -518,3 +521,108 @@ class AdminMethods:
         call.text("date", date)
         operation = call.operation("confirm_clock", self._handle, timeout_ms)
         return read_clock_confirmation(self._queue.run(operation))
+
+    def group_status(
+        self: Any,
+        name: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> GroupStatus:
+        """Reports the workers, partitions, lag and parked events of a worker group. A named reader
+        has no partitions.
+
+        :param name:
+            The group or reader.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_group_status
+
+        call = Invocation(41)
+        call.text("name", name)
+        operation = call.operation("group_status", self._handle, timeout_ms)
+        return read_group_status(self._queue.run(operation))
+
+    def replay_parked(
+        self: Any,
+        name: str,
+        *,
+        stream: StreamId = _OMITTED,
+        offsets: Iterable[int] = _OMITTED,
+        timeout_ms: int | None = None,
+    ) -> ParkedResult:
+        """Delivers a group's parked events again, out of order. Each stays parked until a worker
+        has handled it.
+
+        :param name:
+            The group.
+        :param stream:
+            Replays only events of this stream.
+        :param offsets:
+            Replays only the events at these offsets of the stream.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_parked_result
+
+        call = Invocation(42)
+        call.text("name", name)
+        if stream is not _OMITTED:
+            call.number("stream", stream)
+        if offsets is not _OMITTED:
+            call.numbers("offsets", offsets)
+        operation = call.operation("replay_parked", self._handle, timeout_ms)
+        return read_parked_result(self._queue.run(operation))
+
+    def discard_parked(
+        self: Any,
+        name: str,
+        *,
+        stream: StreamId = _OMITTED,
+        offsets: Iterable[int] = _OMITTED,
+        timeout_ms: int | None = None,
+    ) -> ParkedResult:
+        """Removes events from a group's parked list without handling them. The events stay in their
+        streams.
+
+        :param name:
+            The group.
+        :param stream:
+            Discards only events of this stream.
+        :param offsets:
+            Discards only the events at these offsets of the stream.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_parked_result
+
+        call = Invocation(43)
+        call.text("name", name)
+        if stream is not _OMITTED:
+            call.number("stream", stream)
+        if offsets is not _OMITTED:
+            call.numbers("offsets", offsets)
+        operation = call.operation("discard_parked", self._handle, timeout_ms)
+        return read_parked_result(self._queue.run(operation))
+
+    def rewind_reader(
+        self: Any,
+        name: str,
+        *,
+        to_position: int = _OMITTED,
+        timeout_ms: int | None = None,
+    ) -> RewindResult:
+        """Moves a named reader or worker group back, never forward. An open reader fails with
+        READER_TAKEN; workers continue from the new place.
+
+        :param name:
+            The reader or group.
+        :param to_position:
+            The first position to deliver again. The default is the start.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_rewind_result
+
+        call = Invocation(44)
+        call.text("name", name)
+        if to_position is not _OMITTED:
+            call.number("to_position", to_position)
+        operation = call.operation("rewind_reader", self._handle, timeout_ms)
+        return read_rewind_result(self._queue.run(operation))

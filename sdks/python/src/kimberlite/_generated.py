@@ -751,7 +751,16 @@ class Limit:
     """Event types in one filter; also applies to subjects."""
 
     READERS_PER_TENANT: Final = 1024
-    """Named readers per tenant."""
+    """Named readers and worker groups per tenant."""
+
+    GROUP_PARTITIONS: Final = 1024
+    """Partitions per worker group."""
+
+    GROUP_WORKERS: Final = 1024
+    """Live workers per worker group."""
+
+    PARKED_EVENTS: Final = 1000
+    """Parked events per worker group. Further failing events are retried instead."""
 
     READ_BYTES: Final = 16777216
     """Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped."""

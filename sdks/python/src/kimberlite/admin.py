@@ -493,6 +493,141 @@ def read_clock_confirmation(r: Reader) -> ClockConfirmation:
     )
 
 
+@dataclasses.dataclass(frozen=True)
+class PartitionStatus:
+    """The state of one partition of a worker group."""
+
+    partition: int
+    """Its number, starting at 0."""
+    worker: str
+    """Its owner's random id; empty if it has no live owner."""
+    position: Position
+    """The position at which it resumes."""
+    lag_ms: int
+    """The age of the oldest event of the group's streams that it has not passed; 0 if there is
+    none."""
+
+
+def read_partition_status(r: Reader) -> PartitionStatus:
+    return PartitionStatus(
+        partition=r.number(),
+        worker=r.text(),
+        position=Position(r.number()),
+        lag_ms=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class ParkedEvent:
+    """A reference to an event that a worker group failed to handle."""
+
+    stream: StreamId
+    """The event's stream."""
+    offset: Offset
+    """The event's offset."""
+    position: Position
+    """The event's position."""
+    partition: int
+    """The event's partition."""
+    attempts: int
+    """The number of failed attempts, including those of replays."""
+    error_type: str
+    """The name of the last error's type. Messages are not stored, because they can contain personal
+    data."""
+    parked_ns: int
+    """When it was last parked. In nanoseconds since the Unix epoch."""
+    replaying: bool
+    """Whether a replay is pending."""
+
+    @property
+    def parked(self) -> datetime.datetime:
+        """When it was last parked. In UTC."""
+        return utc(self.parked_ns)
+
+
+def read_parked_event(r: Reader) -> ParkedEvent:
+    return ParkedEvent(
+        stream=StreamId(r.number()),
+        offset=Offset(r.number()),
+        position=Position(r.number()),
+        partition=r.number(),
+        attempts=r.number(),
+        error_type=r.text(),
+        parked_ns=r.number(),
+        replaying=bool(r.number()),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class GroupStatus:
+    """The state of a worker group or named reader."""
+
+    name: str
+    """The name."""
+    principal: str
+    """The principal that it belongs to."""
+    workers: int
+    """The number of workers with an unexpired lease."""
+    removal_notices: bool
+    """Whether it receives removal notices."""
+    lag_events: int
+    """The number of events of its streams, of any type, subject and partition, that its slowest
+    partition has not passed."""
+    lag_ms: int
+    """The age of the oldest of those events; 0 if there are none."""
+    partitions: tuple[PartitionStatus, ...]
+    """All partitions, in order; empty for a named reader."""
+    parked: tuple[ParkedEvent, ...]
+    """The parked events, in commit order."""
+    position: Position
+    """The position that the result reflects."""
+
+
+def read_group_status(r: Reader) -> GroupStatus:
+    return GroupStatus(
+        name=r.text(),
+        principal=r.text(),
+        workers=r.number(),
+        removal_notices=bool(r.number()),
+        lag_events=r.number(),
+        lag_ms=r.number(),
+        partitions=r.nested().elements(lambda r: read_partition_status(r.nested())),
+        parked=r.nested().elements(lambda r: read_parked_event(r.nested())),
+        position=Position(r.number()),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class ParkedResult:
+    """The result of replaying or discarding parked events."""
+
+    events: int
+    """The number of parked events that matched."""
+    position: Position
+    """The position that the result reflects."""
+
+
+def read_parked_result(r: Reader) -> ParkedResult:
+    return ParkedResult(
+        events=r.number(),
+        position=Position(r.number()),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class RewindResult:
+    """The result of rewinding a named reader or worker group."""
+
+    position: Position
+    """The position at which the change took effect."""
+
+
+def read_rewind_result(r: Reader) -> RewindResult:
+    return RewindResult(
+        position=Position(r.number()),
+    )
+
+
 def verify_proof(
     proof: str,
     public_key: str,
@@ -557,14 +692,19 @@ __all__ = [
     "ErasureSettlement",
     "EventRange",
     "ExpireResult",
+    "GroupStatus",
     "HistoryReport",
     "IssuedProof",
     "MemberRemoval",
+    "ParkedEvent",
+    "ParkedResult",
+    "PartitionStatus",
     "PlaceHoldResult",
     "ProvenEvent",
     "ReleaseHoldResult",
     "RemovalNotice",
     "RemovalStatus",
+    "RewindResult",
     "SetPolicyResult",
     "TokenIdentity",
     "VerifiedCheckpoint",

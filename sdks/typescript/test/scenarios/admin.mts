@@ -305,4 +305,61 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
       return named(await Promise.resolve(result), ["accepted_jump", "resumed"]);
     },
   },
+  group_status: {
+    required: ["name"],
+    optional: [],
+    async run(given) {
+      const result = this.client(given).groupStatus(
+        given.text("name", ''),
+        {
+          ...given.call,
+        },
+      );
+      return named(await Promise.resolve(result), ["name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"]);
+    },
+  },
+  replay_parked: {
+    required: ["name"],
+    optional: ["stream", "offsets"],
+    async run(given) {
+      const result = this.client(given).replayParked(
+        given.text("name", ''),
+        {
+          ...given.call,
+          ...(given.has('stream') && { stream: this.streamOf(given.json("stream")) }),
+          ...(given.has('offsets') && { offsets: given.list("offsets").map(Number) }),
+        },
+      );
+      return named(await Promise.resolve(result), ["events", "position"]);
+    },
+  },
+  discard_parked: {
+    required: ["name"],
+    optional: ["stream", "offsets"],
+    async run(given) {
+      const result = this.client(given).discardParked(
+        given.text("name", ''),
+        {
+          ...given.call,
+          ...(given.has('stream') && { stream: this.streamOf(given.json("stream")) }),
+          ...(given.has('offsets') && { offsets: given.list("offsets").map(Number) }),
+        },
+      );
+      return named(await Promise.resolve(result), ["events", "position"]);
+    },
+  },
+  rewind_reader: {
+    required: ["name"],
+    optional: ["to_position"],
+    async run(given) {
+      const result = this.client(given).rewindReader(
+        given.text("name", ''),
+        {
+          ...given.call,
+          ...(given.has('to_position') && { toPosition: Number(given.number("to_position")) }),
+        },
+      );
+      return named(await Promise.resolve(result), ["position"]);
+    },
+  },
 };

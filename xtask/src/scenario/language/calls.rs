@@ -263,4 +263,38 @@ pub const CALLS: &[Shape] = &[
         arguments: &[("date", Text)],
         results: &[("accepted_jump", Bool), ("resumed", Bool)],
     },
+    Shape {
+        name: "group_status",
+        shows: "",
+        arguments: &[("name", Text)],
+        results: &[
+            ("name", Text),
+            ("principal", Text),
+            ("workers", Number),
+            ("removal_notices", Bool),
+            ("lag_events", Number),
+            ("lag_ms", Number),
+            ("partitions", List(&Record)),
+            ("parked", List(&Record)),
+            ("position", Number),
+        ],
+    },
+    Shape {
+        name: "replay_parked",
+        shows: "",
+        arguments: &[("name", Text), ("stream", Stream), ("offsets", List(&Number))],
+        results: &[("events", Number), ("position", Number)],
+    },
+    Shape {
+        name: "discard_parked",
+        shows: "",
+        arguments: &[("name", Text), ("stream", Stream), ("offsets", List(&Number))],
+        results: &[("events", Number), ("position", Number)],
+    },
+    Shape {
+        name: "rewind_reader",
+        shows: "",
+        arguments: &[("name", Text), ("to_position", Number)],
+        results: &[("position", Number)],
+    },
 ];

@@ -7,6 +7,7 @@
 mod density;
 mod excerpts;
 mod merge;
+mod partition_set;
 mod payload;
 mod runs;
 mod scan;
@@ -15,12 +16,13 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, FollowRequest, FollowResponse, FollowRetainedResponse, Operation, Place,
-    ReadBackwardsRequest, ReadBackwardsResponse, ReadFilteredRequest, ReadFilteredResponse,
-    Response,
+    Error, FollowResponse, FollowRetainedResponse, FollowWithRequest, FollowWithResponse,
+    Operation, Place, ReadBackwardsRequest, ReadBackwardsResponse, ReadFilteredRequest,
+    ReadFilteredResponse, Response,
 };
 
 use self::merge::{BlockMerge, Followed};
+use self::partition_set::PartitionSet;
 use self::payload::RunsPayload;
 use self::runs::{RunBounds, RunWriter};
 use super::events::{check_offset, read_bytes};
@@ -90,12 +92,13 @@ fn bounds(max_events: u64, max_bytes: u64) -> Result<RunBounds, Error> {
 pub(crate) fn follow(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
-    request: FollowRequest,
+    request: FollowWithRequest,
     operation: Operation,
     timer: Timer,
 ) -> OperationResult {
     reads.check(&caller, operation)?;
     request.filter.check(request.stream_id != 0)?;
+    let partitions = PartitionSet::new(request.partition_count, &request.partitions)?;
     let position = reads.applied.position();
     let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
     let subscriber = changes.subscribers.add(request.stream_id, &request.filter, timer);
@@ -107,7 +110,7 @@ pub(crate) fn follow(
     } else {
         one_stream(&reads, &caller, request.stream_id, request.from.offset, position)?
     };
-    let skips_expired = operation == Operation::FollowRetained;
+    let skips_expired = request.skip_expired;
     if !skips_expired {
         followed.check_retained(from)?;
     }
@@ -116,9 +119,13 @@ pub(crate) fn follow(
     let mut writer =
         RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
     writer.may_batch = caller.speaks_version_4();
-    let body = match skips_expired {
-        true => Response::FollowRetained(FollowRetainedResponse { next_offset, position }),
-        false => Response::Follow(FollowResponse { next_offset, position }),
+    writer.partitions = partitions;
+    let body = match operation {
+        Operation::FollowWith => Response::FollowWith(FollowWithResponse { next_offset, position }),
+        Operation::FollowRetained => {
+            Response::FollowRetained(FollowRetainedResponse { next_offset, position })
+        }
+        _ => Response::Follow(FollowResponse { next_offset, position }),
     };
     Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
 }

@@ -9,6 +9,7 @@ use kimberlite_wire::run_batch::RunBatchWriter;
 use kimberlite_wire::runs::{RunSource, write_run};
 use kimberlite_wire::{Attribute, DataClass, Error, ErrorCode, EventFilter, Origin};
 
+use super::partition_set::PartitionSet;
 use crate::blocks::BlockBatch;
 use crate::read::read_path::ReadPath;
 use crate::state::Stream;
@@ -94,6 +95,7 @@ pub(super) struct RunWriter {
     pub(super) filter: EventFilter,
     /// For types and for subjects, if the filter has any: those that pass.
     wanted: Vec<(Attribute, WantedValues)>,
+    pub(super) partitions: Option<PartitionSet>,
     bounds: RunBounds,
     /// The exclusive upper bound of a backward read, which prefers the newest events of a block.
     pub(super) before_offset: Option<u64>,
@@ -115,6 +117,7 @@ impl RunWriter {
         RunWriter {
             filter,
             wanted,
+            partitions: None,
             bounds,
             before_offset: None,
             skips_expired: false,
@@ -139,7 +142,7 @@ impl RunWriter {
 
     /// The memory to reserve for the runs of so many stored bytes.
     pub(super) fn estimate_bytes(&self, stored_bytes: usize) -> usize {
-        if self.wanted.is_empty() { stored_bytes } else { 0 }
+        if self.wanted.is_empty() && self.partitions.is_none() { stored_bytes } else { 0 }
     }
 
     /// Takes blocks from the front, at least one, and writes their runs. Those before an error are
@@ -266,6 +269,9 @@ impl RunWriter {
     /// Whether all events evidently pass: there is no filter, or the only event matches.
     #[inline]
     fn wants_whole(&self, view: &BlockView<'_>) -> bool {
+        if self.partitions.is_some() {
+            return false;
+        }
         self.wanted.iter().all(|(attribute, wanted)| {
             view.header.count == 1
                 && view.erased().is_none()
@@ -291,6 +297,9 @@ impl RunWriter {
             });
             column.by_ref().for_each(drop);
             column.is_complete().then_some(())?;
+        }
+        if let Some(partitions) = &self.partitions {
+            partitions.retain(view, &mut indexes)?;
         }
         if let Some(before) = self.before_offset {
             indexes.retain(|index| view.header.first_offset + u64::from(*index) < before);

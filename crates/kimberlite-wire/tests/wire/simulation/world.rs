@@ -38,7 +38,7 @@ enum Event {
     Advance(ConnectionId, u64),
     Say(ConnectionId, Bytes),
     Cut(ConnectionId),
-    Start(Call),
+    Start(Box<Call>),
     Cancel(CallId),
 }
 
@@ -130,7 +130,7 @@ impl World {
     /// A call that starts after a while.
     pub fn start_at(&mut self, at_ms: u64, call: Call) {
         self.to_start += 1;
-        self.schedule(at_ms, Event::Start(call));
+        self.schedule(at_ms, Event::Start(Box::new(call)));
     }
 
     pub fn start(&mut self, call: Call) -> CallId {
@@ -219,7 +219,7 @@ impl World {
             Event::Start(mut call) => {
                 self.to_start -= 1;
                 self.expect(&mut call);
-                let id = self.start(call);
+                let id = self.start(*call);
                 if self.random.chance(self.faults.cancel) {
                     let pause_ms = self.random.below(60);
                     self.schedule(now_ms + pause_ms, Event::Cancel(id));

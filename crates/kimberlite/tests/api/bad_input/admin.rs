@@ -314,6 +314,96 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::set_token", "token", blocking.set_token(""));
     rejects(t, "Client::confirm_clock", "date", block_on(client.confirm_clock("")));
     rejects(t, "blocking::Client::confirm_clock", "date", blocking.confirm_clock(""));
+    rejects(t, "Client::group_status", "name", block_on(client.group_status("")));
+    rejects(t, "blocking::Client::group_status", "name", blocking.group_status(""));
+    rejects(
+        t,
+        "Client::replay_parked",
+        "name",
+        block_on(client.replay_parked("", &ReplayParkedOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "name",
+        blocking.replay_parked("", &ReplayParkedOptions::default()),
+    );
+    rejects(
+        t,
+        "Client::replay_parked",
+        "stream",
+        block_on(client.replay_parked("x", &ReplayParkedOptions::default().stream(StreamId(0)))),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "stream",
+        blocking.replay_parked("x", &ReplayParkedOptions::default().stream(StreamId(0))),
+    );
+    rejects(
+        t,
+        "Client::replay_parked",
+        "offsets",
+        block_on(
+            client.replay_parked("x", &ReplayParkedOptions::default().offsets([0; 0].as_slice())),
+        ),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "offsets",
+        blocking.replay_parked("x", &ReplayParkedOptions::default().offsets([0; 0].as_slice())),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "name",
+        block_on(client.discard_parked("", &DiscardParkedOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "name",
+        blocking.discard_parked("", &DiscardParkedOptions::default()),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "stream",
+        block_on(client.discard_parked("x", &DiscardParkedOptions::default().stream(StreamId(0)))),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "stream",
+        blocking.discard_parked("x", &DiscardParkedOptions::default().stream(StreamId(0))),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "offsets",
+        block_on(
+            client.discard_parked("x", &DiscardParkedOptions::default().offsets([0; 0].as_slice())),
+        ),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "offsets",
+        blocking.discard_parked("x", &DiscardParkedOptions::default().offsets([0; 0].as_slice())),
+    );
+    rejects(
+        t,
+        "Client::rewind_reader",
+        "name",
+        block_on(client.rewind_reader("", &RewindReaderOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::rewind_reader",
+        "name",
+        blocking.rewind_reader("", &RewindReaderOptions::default()),
+    );
 }
 
 pub fn of_client(t: &mut Table) {
@@ -680,6 +770,116 @@ pub fn of_client(t: &mut Table) {
     rejects(t, "blocking::Client::set_token", "token", blocking.set_token("", &call));
     rejects(t, "Client::confirm_clock", "date", block_on(client.confirm_clock("", &call)));
     rejects(t, "blocking::Client::confirm_clock", "date", blocking.confirm_clock("", &call));
+    rejects(t, "Client::group_status", "name", block_on(client.group_status("", &call)));
+    rejects(t, "blocking::Client::group_status", "name", blocking.group_status("", &call));
+    rejects(
+        t,
+        "Client::replay_parked",
+        "name",
+        block_on(client.replay_parked("", &ReplayParkedOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "name",
+        blocking.replay_parked("", &ReplayParkedOptions::default(), &call),
+    );
+    rejects(
+        t,
+        "Client::replay_parked",
+        "stream",
+        block_on(client.replay_parked(
+            "x",
+            &ReplayParkedOptions::default().stream(StreamId(0)),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "stream",
+        blocking.replay_parked("x", &ReplayParkedOptions::default().stream(StreamId(0)), &call),
+    );
+    rejects(
+        t,
+        "Client::replay_parked",
+        "offsets",
+        block_on(client.replay_parked(
+            "x",
+            &ReplayParkedOptions::default().offsets([0; 0].as_slice()),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "offsets",
+        blocking.replay_parked(
+            "x",
+            &ReplayParkedOptions::default().offsets([0; 0].as_slice()),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "name",
+        block_on(client.discard_parked("", &DiscardParkedOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "name",
+        blocking.discard_parked("", &DiscardParkedOptions::default(), &call),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "stream",
+        block_on(client.discard_parked(
+            "x",
+            &DiscardParkedOptions::default().stream(StreamId(0)),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "stream",
+        blocking.discard_parked("x", &DiscardParkedOptions::default().stream(StreamId(0)), &call),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "offsets",
+        block_on(client.discard_parked(
+            "x",
+            &DiscardParkedOptions::default().offsets([0; 0].as_slice()),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "offsets",
+        blocking.discard_parked(
+            "x",
+            &DiscardParkedOptions::default().offsets([0; 0].as_slice()),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::rewind_reader",
+        "name",
+        block_on(client.rewind_reader("", &RewindReaderOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::rewind_reader",
+        "name",
+        blocking.rewind_reader("", &RewindReaderOptions::default(), &call),
+    );
 
     rejects(t, "verify_proof", "proof", verify_proof("", "x", "x"));
     rejects(t, "verify_proof", "public_key", verify_proof("x", "", "x"));
@@ -773,6 +973,21 @@ fn builders(t: &mut Table) {
     t.holds("RemovalStatusOptions::compact", "any value", || {
         RemovalStatusOptions::default().compact(true).compact
     });
+    t.holds("ReplayParkedOptions::stream", "any value", || {
+        ReplayParkedOptions::default().stream(StreamId(0)).stream.is_some()
+    });
+    t.holds("ReplayParkedOptions::offsets", "any value", || {
+        ReplayParkedOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
+    });
+    t.holds("DiscardParkedOptions::stream", "any value", || {
+        DiscardParkedOptions::default().stream(StreamId(0)).stream.is_some()
+    });
+    t.holds("DiscardParkedOptions::offsets", "any value", || {
+        DiscardParkedOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
+    });
+    t.holds("RewindReaderOptions::to_position", "any value", || {
+        RewindReaderOptions::default().to_position(1).to_position.is_some()
+    });
 }
 
 fn records(t: &mut Table, client: &Client) {
@@ -786,7 +1001,9 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 40, 12, 13, 14] {
+    for number in
+        [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 40, 12, 13, 14, 41, 42, 43, 44]
+    {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

@@ -41,6 +41,7 @@ fn wire() {
     let exempt = [
         ("session::Session::set_token", "takes every string; the server validates it"),
         ("session::Session::try_token", "takes every string; the server validates it"),
+        ("partition::partition_of", "takes every subject, stream and count"),
         ("Attributes::stored", "takes every attribute"),
         ("EventBatch::join", "takes batches, which were checked"),
         ("NewEvent::event_id", judged),
@@ -138,6 +139,22 @@ fn messages(table: &mut Table) {
         ReadStoredResponse: [1; 7], "next_offset";
         CommitCheckedRequest: [1; 7], "name";
         CommitCheckedResponse: [1; 7], "position";
+        FollowWithRequest: [1; 7], "stream_id";
+        FollowWithResponse: [1; 7], "next_offset";
+        ClaimWithRequest: [1; 7], "name";
+        ClaimWithResponse: [1; 7], "place";
+        GroupHeartbeatRequest: [1; 7], "name";
+        GroupHeartbeatResponse: [1; 7], "group_id";
+        DescribeGroupRequest: [1; 7], "name";
+        DescribeGroupResponse: [1; 7], "reader";
+        ResolveParkedRequest: [1; 7], "name";
+        ResolveParkedResponse: [1; 7], "events";
+        RewindReaderRequest: [1; 7], "name";
+        RewindReaderResponse: [1; 7], "position";
+        PartitionLease: [1; 7], "epoch";
+        EventOutcome: [1; 7], "epoch";
+        ParkedEntry: [1; 7], "event";
+        PartitionProgress: [1; 7], "worker";
         CheckHistoryRequest: [1; 7], "place";
         CheckHistoryResponse: [1; 7], "timestamp_ns";
         CheckReaderRequest: [1; 7], "name";

@@ -310,4 +310,62 @@ abstract class AdminMethods extends LegacyClient {
         call.add("date", date);
         return Waiting.run(call.operation("confirm_clock", operations(), ClockConfirmation::read));
     }
+
+    /**
+     * Reports the workers, partitions, lag and parked events of a worker group. A named reader has
+     * no partitions.
+     *
+     * @param name The group or reader.
+     * @return the result
+     */
+    public GroupStatus groupStatus(String name) {
+        Invocation call = new Invocation(41);
+        call.add("name", name);
+        return Waiting.run(call.operation("group_status", operations(), GroupStatus::read));
+    }
+
+    /**
+     * Delivers a group's parked events again, out of order. Each stays parked until a worker has
+     * handled it.
+     *
+     * @param name The group.
+     * @param options the options
+     * @return the result
+     */
+    public ParkedResult replayParked(String name, ReplayParkedOptions options) {
+        Invocation call = new Invocation(42);
+        call.add("name", name);
+        options.addTo(call);
+        return Waiting.run(call.operation("replay_parked", operations(), ParkedResult::read));
+    }
+
+    /**
+     * Removes events from a group's parked list without handling them. The events stay in their
+     * streams.
+     *
+     * @param name The group.
+     * @param options the options
+     * @return the result
+     */
+    public ParkedResult discardParked(String name, DiscardParkedOptions options) {
+        Invocation call = new Invocation(43);
+        call.add("name", name);
+        options.addTo(call);
+        return Waiting.run(call.operation("discard_parked", operations(), ParkedResult::read));
+    }
+
+    /**
+     * Moves a named reader or worker group back, never forward. An open reader fails with
+     * READER_TAKEN; workers continue from the new place.
+     *
+     * @param name The reader or group.
+     * @param options the options
+     * @return the result
+     */
+    public RewindResult rewindReader(String name, RewindReaderOptions options) {
+        Invocation call = new Invocation(44);
+        call.add("name", name);
+        options.addTo(call);
+        return Waiting.run(call.operation("rewind_reader", operations(), RewindResult::read));
+    }
 }

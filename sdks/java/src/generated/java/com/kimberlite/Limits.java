@@ -53,9 +53,24 @@ public final class Limits {
     public static final int FILTER_VALUES = 256;
 
     /**
-     * Named readers per tenant.
+     * Named readers and worker groups per tenant.
      */
     public static final int READERS_PER_TENANT = 1024;
+
+    /**
+     * Partitions per worker group.
+     */
+    public static final int GROUP_PARTITIONS = 1024;
+
+    /**
+     * Live workers per worker group.
+     */
+    public static final int GROUP_WORKERS = 1024;
+
+    /**
+     * Parked events per worker group. Further failing events are retried instead.
+     */
+    public static final int PARKED_EVENTS = 1000;
 
     /**
      * Bytes of event data and attributes in one read result, unless a single event is larger.

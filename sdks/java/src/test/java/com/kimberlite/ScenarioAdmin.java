@@ -241,6 +241,51 @@ final class ScenarioAdmin {
                 var result = scenario.of(client, c -> c.confirmClock(date), c -> c.confirmClock(date));
                 return named(result, "accepted_jump", "resumed");
             }
+            case "group_status" -> {
+                var name = given.text("name");
+                given.done();
+                var result = scenario.of(client, c -> c.groupStatus(name), c -> c.groupStatus(name));
+                return named(result, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position");
+            }
+            case "replay_parked" -> {
+                var name = given.text("name");
+                var chosen = ReplayParkedOptions.DEFAULT;
+                if (given.has("stream")) {
+                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                }
+                if (given.has("offsets")) {
+                    chosen = chosen.withOffsets(given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList());
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.replayParked(name, options), c -> c.replayParked(name, options));
+                return named(result, "events", "position");
+            }
+            case "discard_parked" -> {
+                var name = given.text("name");
+                var chosen = DiscardParkedOptions.DEFAULT;
+                if (given.has("stream")) {
+                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                }
+                if (given.has("offsets")) {
+                    chosen = chosen.withOffsets(given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList());
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.discardParked(name, options), c -> c.discardParked(name, options));
+                return named(result, "events", "position");
+            }
+            case "rewind_reader" -> {
+                var name = given.text("name");
+                var chosen = RewindReaderOptions.DEFAULT;
+                if (given.has("to_position")) {
+                    chosen = chosen.withToPosition(given.number("to_position"));
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.rewindReader(name, options), c -> c.rewindReader(name, options));
+                return named(result, "position");
+            }
             default -> throw new ScenarioValues.ScenarioException("unknown operation " + call);
         }
     }
@@ -311,6 +356,21 @@ final class ScenarioAdmin {
         }
         if (field instanceof ClockConfirmation r) {
             return value(List.<Object>of(r.acceptedJump(), r.resumed()));
+        }
+        if (field instanceof PartitionStatus r) {
+            return value(List.<Object>of(r.partition(), r.worker(), r.position(), r.lagMs()));
+        }
+        if (field instanceof ParkedEvent r) {
+            return value(List.<Object>of(r.stream(), r.offset(), r.position(), r.partition(), r.attempts(), r.errorType(), r.parkedNs(), r.replaying()));
+        }
+        if (field instanceof GroupStatus r) {
+            return value(List.<Object>of(r.name(), r.principal(), r.workers(), r.removalNotices(), r.lagEvents(), r.lagMs(), r.partitions(), r.parked(), r.position()));
+        }
+        if (field instanceof ParkedResult r) {
+            return value(List.<Object>of(r.events(), r.position()));
+        }
+        if (field instanceof RewindResult r) {
+            return value(List.<Object>of(r.position()));
         }
         return field instanceof StreamId id ? value(id.value()) : ScenarioValues.cell(field);
     }
