@@ -1,11 +1,16 @@
 //! The administrative calls of the contract, and their result types.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 const ARGUMENT_TYPES: [&str; 7] =
     ["bool", "u64", "offset", "stream", "string", "duration", "list<offset>"];
 const FIELD_TYPES: [&str; 8] =
     ["bool", "u64", "offset", "position", "stream", "string", "bytes", "time"];
+const BASIC_RESULTS: [&str; 6] =
+    ["nothing", "bool", "u64", "ReaderInfo", "StreamInfo", "Verification"];
+const LANGUAGES: [&str; 5] = ["cpp", "go", "java", "python", "typescript"];
 
 /// A `[[call]]` table.
 #[derive(Deserialize, Serialize)]
@@ -14,7 +19,14 @@ pub struct Call {
     pub name: String,
     pub number: u32,
     /// The module of `kimberlite_client::admin` that implements it.
+    #[serde(default)]
     pub module: String,
+    /// Whether Rust and C have hand-written functions for it, instead of a module.
+    #[serde(default)]
+    pub basic: bool,
+    /// The method's name in the languages where it differs.
+    #[serde(default)]
+    pub names: BTreeMap<String, String>,
     #[serde(default)]
     pub offline: bool,
     /// The wire operations that it sends.
@@ -29,6 +41,22 @@ pub struct Call {
     #[serde(default)]
     pub options: Vec<CallField>,
     pub returns: String,
+    #[serde(default)]
+    pub returns_list: bool,
+    #[serde(default)]
+    pub observed: Vec<Observation>,
+}
+
+/// A part of a basic call's result that scenarios can compare.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Observation {
+    pub name: String,
+    /// A field of the result or of each element, `length`, or empty for the result itself.
+    #[serde(default)]
+    pub field: String,
+    /// A `Kind` of the scenario language.
+    pub kind: String,
 }
 
 /// A `[[result]]` table.
@@ -54,6 +82,8 @@ pub struct CallField {
     pub added: bool,
     /// The name in encoded records, where a duration is a number of milliseconds.
     pub key: String,
+    /// The name of an argument in scenarios.
+    pub step_key: String,
     /// The name in a scenario's expectations, where `expected_offset` is taken.
     pub expectation: String,
     /// The element type of a list, otherwise the type itself.
@@ -72,15 +102,17 @@ struct FieldTable {
     scope: bool,
     #[serde(default)]
     added: bool,
+    step_key: Option<String>,
 }
 
 impl From<FieldTable> for CallField {
-    fn from(FieldTable { name, kind, doc, scope, added }: FieldTable) -> CallField {
+    fn from(FieldTable { name, kind, doc, scope, added, step_key }: FieldTable) -> CallField {
         let element = kind.strip_prefix("list<").and_then(|rest| rest.strip_suffix('>'));
         let (item, is_list) = (element.unwrap_or(&kind).to_string(), element.is_some());
         let key = if kind == "duration" { format!("{name}_ms") } else { name.clone() };
         let expectation = if name == "offset" { "event_offset".into() } else { name.clone() };
-        CallField { name, kind, doc, scope, added, key, expectation, item, is_list }
+        let step_key = step_key.unwrap_or_else(|| key.clone());
+        CallField { name, kind, doc, scope, added, key, step_key, expectation, item, is_list }
     }
 }
 
@@ -94,7 +126,21 @@ impl Call {
         if let Some(name) = self.operations.iter().find(|o| !operations.contains(&o.as_str())) {
             return Err(format!("unknown operation {name:?}"));
         }
-        if self.returns != "string" && !results.iter().any(|result| result.name == self.returns) {
+        if let Some(name) = self.names.keys().find(|name| !LANGUAGES.contains(&name.as_str())) {
+            return Err(format!("names has {name:?}, which is not one of {LANGUAGES:?}"));
+        }
+        if self.basic != self.module.is_empty() {
+            return Err("a call must either be basic or name its module".into());
+        }
+        if !self.basic && (self.returns_list || !self.observed.is_empty()) {
+            return Err("only a basic call has returns_list and observed".into());
+        }
+        let is_known = if self.basic {
+            BASIC_RESULTS.contains(&self.returns.as_str())
+        } else {
+            self.returns == "string" || results.iter().any(|result| result.name == self.returns)
+        };
+        if !is_known {
             return Err(format!("unknown result {:?}", self.returns));
         }
         if self.offline && !(self.options.is_empty() && self.operations.is_empty()) {
@@ -108,8 +154,13 @@ impl CallResult {
     /// Rejects what the templates cannot generate. C++ needs a type's definition before its use.
     pub fn check(&self, earlier: &[CallResult]) -> Result<(), String> {
         let mut trailing = self.fields.iter().skip_while(|field| !field.added);
-        if let Some(field) = trailing.find(|field| !field.added || field.kind != "u64") {
-            return Err(format!("{}: added fields must come last, and be u64", field.name));
+        if let Some(field) =
+            trailing.find(|field| !field.added || (field.kind != "u64" && !field.is_list))
+        {
+            return Err(format!(
+                "{}: added fields must come last, and be u64 or lists",
+                field.name
+            ));
         }
         for CallField { name, item, is_list, .. } in &self.fields {
             if !FIELD_TYPES.contains(&item.as_str()) && !earlier.iter().any(|r| r.name == *item) {

@@ -20,6 +20,8 @@ mod cloud_events;
 mod config;
 mod connect_options;
 mod flow_control;
+#[cfg(not(target_family = "wasm"))]
+mod generated_blocking;
 #[cfg(target_family = "wasm")]
 pub mod host;
 mod log_subscriber;

@@ -40,6 +40,7 @@
 mod admin;
 pub mod blocking;
 mod client;
+mod generated_blocking;
 mod params;
 #[cfg(feature = "embedded")]
 pub mod testing;

@@ -29,7 +29,9 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
         let options = (!c.options.is_empty()).then(|| "options".to_string());
         let parameters = Vec::from_iter(arguments.chain(options)).join(", ");
         let kind = if c.offline { "offline " } else { "" };
-        fact(format!("call {}", c.number), format!("{kind}{}({parameters}) {}", c.name, c.returns));
+        let result =
+            if c.returns_list { format!("list<{}>", c.returns) } else { c.returns.clone() };
+        fact(format!("call {}", c.number), format!("{kind}{}({parameters}) {result}", c.name));
     }
     let options = contract.calls.iter().map(|c| (format!("{}.options", c.name), &c.options));
     let results = contract.results.iter().map(|r| (format!("{}.result", r.name), &r.fields));

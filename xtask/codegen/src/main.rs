@@ -5,6 +5,7 @@
 //! Each generated file has a template in xtask/templates and a row in [`FILES`], [`calls`] or
 //! [`options`].
 
+mod blocking;
 mod c_abi;
 mod calls;
 mod frozen;
@@ -116,6 +117,7 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
         let text = templates.render("java/Exception.java", context! { e, class })?;
         outputs.push((format!("{JAVA}/{class}.java"), text));
     }
+    outputs.extend(blocking::outputs(root, &templates)?);
     outputs.extend(calls::outputs(contract, &templates, JAVA)?);
     outputs.extend(options::outputs(&templates)?);
     let paths = Vec::from_iter(outputs.iter().map(|(path, _)| path));
