@@ -12,7 +12,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 const VERSION: u16 = 1;
 /// The newest kinds of entries and messages that this release understands. Format 2 adds the
 /// ledger and legal holds, which a leader writes only when every member has announced it.
-/// Format 3 adds erasure notes and backup reports.
+/// Format 3 adds erasure notes, backup reports, worker groups and readers with removal notices.
 pub(crate) const FORMAT: u16 = 3;
 
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;

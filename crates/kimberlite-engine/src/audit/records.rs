@@ -153,6 +153,8 @@ pub(crate) struct RecordedFilter {
     types: Vec<String>,
     /// Whether the filter omits events that the offsets and `subjects` cover.
     is_partial: bool,
+    /// For each partition, `1` if it is read and otherwise `0`; empty if all are read.
+    pub(crate) partitions: String,
 }
 
 impl RecordedFilter {
@@ -160,7 +162,8 @@ impl RecordedFilter {
         let subjects = recorded(&filter.subjects).to_vec();
         let lacks_subjects = subjects.len() < filter.subjects.len();
         let types = if lacks_subjects { Vec::new() } else { recorded(&filter.types).to_vec() };
-        RecordedFilter { subjects, types, is_partial: lacks_subjects || !filter.types.is_empty() }
+        let is_partial = lacks_subjects || !filter.types.is_empty();
+        RecordedFilter { subjects, types, is_partial, partitions: String::new() }
     }
 }
 
@@ -188,6 +191,8 @@ struct AccessStarted<'a> {
     operation: &'a str,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     partial: bool,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    partitions: &'a str,
     principal: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     purpose: &'a str,
@@ -222,6 +227,7 @@ pub(super) fn access_started(
         from_offset: requested.start,
         operation: access.operation,
         partial: access.filter.is_some_and(|filter| filter.is_partial),
+        partitions: access.filter.map_or("", |filter| &filter.partitions),
         principal: by.written_by,
         purpose: by.purpose,
         sent_end: (!is_open).then_some(sent.end),

@@ -13,6 +13,8 @@ mod decider;
 mod deduplication;
 mod failures;
 pub(crate) mod forwarding;
+#[cfg(test)]
+mod group_tests;
 mod ledger;
 pub(crate) mod member;
 mod named_readers;

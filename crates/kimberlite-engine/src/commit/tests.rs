@@ -17,13 +17,13 @@ use crate::queue::{AppendOperation, CommitResult, EventsRequest, RetentionChange
 use crate::state::{AppliedState, EngineStateMachine, IDLE_EXPIRY, SETTLING_TIME};
 
 /// A state machine whose log stores every group at once.
-struct TestLog {
-    machine: EngineStateMachine,
+pub(super) struct TestLog {
+    pub(super) machine: EngineStateMachine,
     next_entry: NextEntry,
 }
 
 impl TestLog {
-    fn new() -> TestLog {
+    pub(super) fn new() -> TestLog {
         let machine = EngineStateMachine::new(Arc::new(AppliedState::new()));
         let next_entry = NextEntry {
             index: 1,
@@ -39,7 +39,7 @@ impl TestLog {
     }
 
     /// Commits the operations as one group, and returns their results.
-    fn commit(&mut self, operations: Vec<WriteOperation>) -> Vec<CommitResult> {
+    pub(super) fn commit(&mut self, operations: Vec<WriteOperation>) -> Vec<CommitResult> {
         let first = self.next_entry.index;
         let mut group = CommitGroup::new(&self.machine, self.next_entry, Vec::new());
         let results = operations.iter().map(|operation| group.add(operation)).collect();
@@ -65,11 +65,11 @@ impl TestLog {
     }
 }
 
-fn caller() -> Arc<Caller> {
+pub(super) fn caller() -> Arc<Caller> {
     Arc::new(Caller::new("ann", 1, Role::Writer, false))
 }
 
-fn append(producer_id: u64, sequence: u64) -> WriteOperation {
+pub(super) fn append(producer_id: u64, sequence: u64) -> WriteOperation {
     append_to(2, caller(), producer_id, sequence)
 }
 
@@ -94,7 +94,7 @@ fn append_to(
     WriteOperation::Append(AppendOperation { request, append })
 }
 
-fn create_stream() -> WriteOperation {
+pub(super) fn create_stream() -> WriteOperation {
     let name = "events".to_string();
     WriteOperation::CreateStream { caller: caller(), name, data_class: DataClass::NonPhi }
 }

@@ -329,6 +329,7 @@ mod tests {
                     | Operation::RemovalStatus
                     | Operation::ClockStatus
                     | Operation::DescribePermissions
+                    | Operation::DescribeGroup
             );
             let expected = if may { ErrorCode::Ok } else { ErrorCode::PermissionDenied };
             assert_eq!(code(check(&catalogue, &auditor, operation)), expected, "{operation:?}");

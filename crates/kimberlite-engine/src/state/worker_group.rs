@@ -50,6 +50,12 @@ impl WorkerGroup {
         lease_ends.keys().copied().collect()
     }
 
+    /// The workers whose leases have not been found expired.
+    #[cfg(test)]
+    pub(crate) fn members(&self) -> Vec<u64> {
+        lock(&self.lease_ends).keys().copied().collect()
+    }
+
     pub(crate) fn renew_lease(&self, worker: u64) {
         lock(&self.lease_ends).insert(worker, Instant::now() + LEASE);
     }

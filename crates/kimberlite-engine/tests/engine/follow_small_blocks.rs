@@ -69,7 +69,11 @@ pub fn runs_in(mut chunk: &[u8]) -> Vec<RawRun<'_>> {
 }
 
 /// Also checks that versions 3 and 4 of the protocol get the same runs, and only 4 gets batches.
-fn receive(client: &Client, request: Request, upto: u64) -> (Vec<ModelEvent>, Option<ErrorCode>) {
+pub fn receive(
+    client: &Client,
+    request: Request,
+    upto: u64,
+) -> (Vec<ModelEvent>, Option<ErrorCode>) {
     let [old, new] = [3, 4].map(|version| {
         let client = Client { caller: client.caller.speaking(version).into(), ..client.clone() };
         let mut payload = client.call(request.clone()).unwrap().payload.unwrap();

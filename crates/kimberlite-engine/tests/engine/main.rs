@@ -64,3 +64,4 @@ mod sql_times;
 mod state;
 mod subscribe;
 mod support;
+mod worker_groups;

@@ -81,6 +81,23 @@ fn readers_have_metrics() {
     assert_eq!(metrics(), (0.0, false, 0.0));
 }
 
+/// A worker group reports its parked events, even after its last worker has left.
+#[test]
+fn groups_have_metrics() {
+    use kimberlite_wire::{EventOutcome, GroupHeartbeatRequest, Response};
+    let server = ServerProcess::start("tenants = [1, 2]\n");
+    let mut raw = RawClient::open(server.address, 2, TOKEN);
+    let join = GroupHeartbeatRequest { name: "g".into(), worker: 1, ..Default::default() };
+    let (joined, _) = raw.call(&Request::GroupHeartbeat(join.clone())).unwrap();
+    let Response::GroupHeartbeat(joined) = joined else { panic!("{joined:?}") };
+    let outcomes = vec![EventOutcome { epoch: joined.owned[0].epoch, ..Default::default() }];
+    let leave = GroupHeartbeatRequest { outcomes, leave: true, ..join };
+    raw.call(&Request::GroupHeartbeat(leave)).unwrap();
+    let metrics = server.metrics();
+    let of = |name| metrics[&format!(r#"kimberlite_reader_{name}{{tenant="2",reader="g"}}"#)];
+    assert_eq!((of("workers"), of("parked_events")), (0.0, 1.0));
+}
+
 /// Every metric and label in the alert rules exists. The only certificate is that for members.
 #[test]
 fn alerts_name_metrics_that_exist() {

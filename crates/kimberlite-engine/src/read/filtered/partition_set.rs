@@ -24,6 +24,11 @@ impl PartitionSet {
         Ok(wanted.contains(&false).then_some(PartitionSet(wanted)))
     }
 
+    /// The set as audit records state it.
+    pub(super) fn digits(&self) -> impl Iterator<Item = char> {
+        self.0.iter().map(|is_sent| if *is_sent { '1' } else { '0' })
+    }
+
     /// Keeps the ascending indexes whose events are in the set. `None` if the block is malformed.
     pub(super) fn retain(&self, view: &BlockView<'_>, indexes: &mut Vec<u32>) -> Option<()> {
         let (mut subjects, mut next) = (view.attributes().column(Attribute::Subject), 0);

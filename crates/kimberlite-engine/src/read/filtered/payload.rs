@@ -241,7 +241,8 @@ impl RunsPayload {
         }
         if !unrecorded.is_empty() {
             let (reads, caller) = (self.reads.clone(), self.caller.clone());
-            let filter = RecordedFilter::new(&self.writer.filter);
+            let mut filter = RecordedFilter::new(&self.writer.filter);
+            filter.partitions.extend(self.writer.partitions.iter().flat_map(|set| set.digits()));
             self.recording = Some(Box::pin(record(
                 reads,
                 caller,

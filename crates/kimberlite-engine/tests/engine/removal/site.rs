@@ -25,7 +25,7 @@ macro_rules! call {
         })
     };
 }
-pub(super) use call;
+pub(crate) use call;
 
 /// Offsets with their data, which is empty for erased events.
 pub type Found = Vec<(u64, String)>;

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Operation};
 use serde::Deserialize;
 
@@ -61,6 +62,8 @@ pub(super) struct AuditRecord<'a> {
     pub(super) subjects: Vec<String>,
     pub(super) types: Vec<String>,
     partial: bool,
+    #[serde(borrow)]
+    partitions: Cow<'a, str>,
     from_offset: u64,
     pub(super) end_offset: Option<u64>,
     pub(super) sent_from: Option<u64>,
@@ -125,6 +128,13 @@ impl<'a> AuditRecord<'a> {
     pub(super) fn sent(&self) -> Range<u64> {
         let Range { start, end } = self.requested();
         self.sent_from.unwrap_or(start)..self.sent_end.unwrap_or(end)
+    }
+
+    /// False if a worker made the access, and the subject is not in its partitions.
+    pub(super) fn reads_partition_of(&self, subject: &str) -> bool {
+        let digits = self.partitions.as_bytes();
+        let partition = || partition_of(Some(subject.as_bytes()), 0, digits.len() as u32);
+        digits.is_empty() || digits[partition() as usize] != b'0'
     }
 
     /// Whether the access had a filter that the record does not state.

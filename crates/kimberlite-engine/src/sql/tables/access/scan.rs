@@ -243,6 +243,7 @@ impl AccessScan {
             };
             subjects.sort_unstable();
             subjects.dedup();
+            subjects.retain(|subject| record.reads_partition_of(&events.subjects[*subject]));
             for subject in subjects {
                 if let Some(disclosure) = coverage.of_subject(in_stream, subject) {
                     self.memory.push(&mut self.rows, AccessRow { subject, stream, disclosure })?;
