@@ -1128,7 +1128,9 @@ scenarios:
       - append: {stream: s, events: [a, b]}
       - append: {stream: s, events: [c]}
       - verify: {stream: s, expected_valid: true, expected_count: 3, save_head: head}
-      - stream_info: {stream: s, expected_head: $head}
+      - stream_info: {stream: s, expected_head: $head, save_data_bytes: bytes}
+      - verify_locally: {stream: s, expected_valid: true, expected_count: 3, expected_head: $head}
+      - list_streams: {expected_next_offsets: [3], expected_data_bytes: [$bytes], expected_heads: [$head]}
 
   # --- Tenants --------------------------------------------------------------------------------------
   - name: tenants_see_nothing_of_each_other
@@ -1157,8 +1159,8 @@ scenarios:
 
   - name: create_and_list_tenants
     steps:
-      - create_tenant: {tenant: 5}
-      - create_tenant: {tenant: 5}
+      - create_tenant: {tenant: 5, expected_created: true}
+      - create_tenant: {tenant: 5, expected_created: false}
       - list_tenants: {expected_tenants_contains: 5}
       - connect: {client: five, tenant: 5}
       - create_stream: {client: five, name: s, data_class: NonPHI}

@@ -632,25 +632,75 @@ struct ArrowArrayStream {
  * Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
  * partitions.
  */
-#define KMB_INVOKE_GROUP_STATUS 41
+#define KMB_INVOKE_GROUP_STATUS 32
 
 /**
  * Delivers a group's parked events again, out of order. Each stays parked until a worker has
  * handled it.
  */
-#define KMB_INVOKE_REPLAY_PARKED 42
+#define KMB_INVOKE_REPLAY_PARKED 33
 
 /**
  * Removes events from a group's parked list without handling them. The events stay in their
  * streams.
  */
-#define KMB_INVOKE_DISCARD_PARKED 43
+#define KMB_INVOKE_DISCARD_PARKED 34
 
 /**
  * Moves a named reader or worker group back, never forward. An open reader fails with
  * READER_TAKEN; workers continue from the new place.
  */
-#define KMB_INVOKE_REWIND_READER 44
+#define KMB_INVOKE_REWIND_READER 35
+
+/**
+ * Creates a tenant; requires the admin role. Returns whether this call created it.
+ */
+#define KMB_INVOKE_CREATE_TENANT 50
+
+/**
+ * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached, and
+ * its number cannot be used again.
+ */
+#define KMB_INVOKE_DELETE_TENANT 51
+
+/**
+ * Lists the tenants on which the caller is an admin, in order.
+ */
+#define KMB_INVOKE_LIST_TENANTS 52
+
+/**
+ * Lists the tenant's streams, ordered by id.
+ */
+#define KMB_INVOKE_LIST_STREAMS 53
+
+/**
+ * Lists the tenant's named readers by name, with how far each is behind.
+ */
+#define KMB_INVOKE_LIST_READERS 54
+
+/**
+ * Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+ */
+#define KMB_INVOKE_DELETE_READER 55
+
+/**
+ * Verifies a stream's hash chain on the server. Damage is reported in the result.
+ */
+#define KMB_INVOKE_VERIFY 56
+
+/**
+ * Reads a stream up to its current end and verifies its hash chain in this process. It trusts the
+ * server only for the stream's name, class and head: the result is invalid if events are withheld
+ * or if the chain ends with another head. The timeout applies to each read.
+ */
+#define KMB_INVOKE_VERIFY_LOCALLY 57
+
+/**
+ * Opens a producer for creating your own append keys, and returns its id. The caller numbers the
+ * producer's appends from 1. Number n may be sent once the outcome of number n - 1024 is known,
+ * which the database then forgets.
+ */
+#define KMB_INVOKE_OPEN_PRODUCER 58
 
 /**
  * Bytes in one event.

@@ -65,7 +65,8 @@ func (c *Client) SetPolicy(
 	if options.Replace {
 		args.putFlag("replace", options.Replace)
 	}
-	r, err := c.invoke(ctx, "set_policy", 6, args)
+	traced := TracedCall{Operation: "set_policy"}
+	r, err := c.invoke(ctx, traced, 6, args, true)
 	if err != nil {
 		return SetPolicyResult{}, err
 	}
@@ -98,7 +99,8 @@ func (c *Client) PlaceHold(
 	if options.Subject != nil {
 		args.putText("subject", *options.Subject)
 	}
-	r, err := c.invoke(ctx, "place_hold", 7, args)
+	traced := TracedCall{Operation: "place_hold"}
+	r, err := c.invoke(ctx, traced, 7, args, true)
 	if err != nil {
 		return PlaceHoldResult{}, err
 	}
@@ -114,7 +116,8 @@ func (c *Client) ReleaseHold(
 ) (ReleaseHoldResult, error) {
 	var args record
 	args.putText("name", name)
-	r, err := c.invoke(ctx, "release_hold", 8, args)
+	traced := TracedCall{Operation: "release_hold"}
+	r, err := c.invoke(ctx, traced, 8, args, true)
 	if err != nil {
 		return ReleaseHoldResult{}, err
 	}
@@ -138,7 +141,8 @@ func (c *Client) SignedCheckpoint(
 	if options.Since != nil {
 		args.putText("since", *options.Since)
 	}
-	r, err := c.invoke(ctx, "signed_checkpoint", 1, args)
+	traced := TracedCall{Operation: "signed_checkpoint"}
+	r, err := c.invoke(ctx, traced, 1, args, true)
 	if err != nil {
 		return "", err
 	}
@@ -159,7 +163,8 @@ func (c *Client) Prove(
 	var args record
 	args.putNumber("stream", uint64(stream))
 	args.putNumber("offset", uint64(offset))
-	r, err := c.invoke(ctx, "prove", 2, args)
+	traced := TracedCall{Operation: "prove"}
+	r, err := c.invoke(ctx, traced, 2, args, true)
 	if err != nil {
 		return "", err
 	}
@@ -191,7 +196,8 @@ func (c *Client) IssueProof(
 	if options.SingleSubject {
 		args.putFlag("single_subject", options.SingleSubject)
 	}
-	r, err := c.invoke(ctx, "issue_proof", 15, args)
+	traced := TracedCall{Operation: "issue_proof"}
+	r, err := c.invoke(ctx, traced, 15, args, true)
 	if err != nil {
 		return IssuedProof{}, err
 	}
@@ -213,7 +219,8 @@ func (c *Client) VerifyHistory(
 	var args record
 	args.putText("checkpoint", checkpoint)
 	args.putText("public_key", publicKey)
-	r, err := c.invoke(ctx, "verify_history", 3, args)
+	traced := TracedCall{Operation: "verify_history"}
+	r, err := c.invoke(ctx, traced, 3, args, true)
 	if err != nil {
 		return HistoryReport{}, err
 	}
@@ -318,7 +325,8 @@ func (c *Client) Erase(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
-	r, err := c.invoke(ctx, "erase", 9, args)
+	traced := TracedCall{Operation: "erase"}
+	r, err := c.invoke(ctx, traced, 9, args, true)
 	if err != nil {
 		return ErasureReceipt{}, err
 	}
@@ -361,7 +369,8 @@ func (c *Client) EraseSubject(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
-	r, err := c.invoke(ctx, "erase_subject", 16, args)
+	traced := TracedCall{Operation: "erase_subject"}
+	r, err := c.invoke(ctx, traced, 16, args, true)
 	if err != nil {
 		return ErasureReceipt{}, err
 	}
@@ -402,7 +411,8 @@ func (c *Client) EraseOffsets(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
-	r, err := c.invoke(ctx, "erase_offsets", 17, args)
+	traced := TracedCall{Operation: "erase_offsets"}
+	r, err := c.invoke(ctx, traced, 17, args, true)
 	if err != nil {
 		return ErasureReceipt{}, err
 	}
@@ -435,7 +445,8 @@ func (c *Client) EraseStream(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
-	r, err := c.invoke(ctx, "erase_stream", 18, args)
+	traced := TracedCall{Operation: "erase_stream"}
+	r, err := c.invoke(ctx, traced, 18, args, true)
 	if err != nil {
 		return ErasureReceipt{}, err
 	}
@@ -464,7 +475,8 @@ func (c *Client) Expire(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
-	r, err := c.invoke(ctx, "expire", 10, args)
+	traced := TracedCall{Operation: "expire"}
+	r, err := c.invoke(ctx, traced, 10, args, true)
 	if err != nil {
 		return ExpireResult{}, err
 	}
@@ -492,7 +504,8 @@ func (c *Client) RemovalStatus(
 	if options.Compact {
 		args.putFlag("compact", options.Compact)
 	}
-	r, err := c.invoke(ctx, "removal_status", 11, args)
+	traced := TracedCall{Operation: "removal_status"}
+	r, err := c.invoke(ctx, traced, 11, args, true)
 	if err != nil {
 		return RemovalStatus{}, err
 	}
@@ -514,7 +527,8 @@ func (c *Client) SettleErasure(
 	var args record
 	args.putText("reference", reference)
 	args.putText("reason", reason)
-	r, err := c.invoke(ctx, "settle_erasure", 19, args)
+	traced := TracedCall{Operation: "settle_erasure"}
+	r, err := c.invoke(ctx, traced, 19, args, true)
 	if err != nil {
 		return ErasureSettlement{}, err
 	}
@@ -546,7 +560,8 @@ func (c *Client) SetToken(
 ) (TokenIdentity, error) {
 	var args record
 	args.putText("token", token)
-	r, err := c.invoke(ctx, "set_token", 12, args)
+	traced := TracedCall{Operation: "set_token"}
+	r, err := c.invoke(ctx, traced, 12, args, true)
 	if err != nil {
 		return TokenIdentity{}, err
 	}
@@ -558,7 +573,8 @@ func (c *Client) ClockStatus(
 	ctx context.Context,
 ) (ClockStatus, error) {
 	var args record
-	r, err := c.invoke(ctx, "clock_status", 13, args)
+	traced := TracedCall{Operation: "clock_status"}
+	r, err := c.invoke(ctx, traced, 13, args, true)
 	if err != nil {
 		return ClockStatus{}, err
 	}
@@ -575,7 +591,8 @@ func (c *Client) ConfirmClock(
 ) (ClockConfirmation, error) {
 	var args record
 	args.putText("date", date)
-	r, err := c.invoke(ctx, "confirm_clock", 14, args)
+	traced := TracedCall{Operation: "confirm_clock"}
+	r, err := c.invoke(ctx, traced, 14, args, true)
 	if err != nil {
 		return ClockConfirmation{}, err
 	}
@@ -592,7 +609,8 @@ func (c *Client) GroupStatus(
 ) (GroupStatus, error) {
 	var args record
 	args.putText("name", name)
-	r, err := c.invoke(ctx, "group_status", 41, args)
+	traced := TracedCall{Operation: "group_status"}
+	r, err := c.invoke(ctx, traced, 32, args, true)
 	if err != nil {
 		return GroupStatus{}, err
 	}
@@ -629,7 +647,8 @@ func (c *Client) ReplayParked(
 		}
 		args.putText("offsets", string(offsetsList))
 	}
-	r, err := c.invoke(ctx, "replay_parked", 42, args)
+	traced := TracedCall{Operation: "replay_parked"}
+	r, err := c.invoke(ctx, traced, 33, args, true)
 	if err != nil {
 		return ParkedResult{}, err
 	}
@@ -666,7 +685,8 @@ func (c *Client) DiscardParked(
 		}
 		args.putText("offsets", string(offsetsList))
 	}
-	r, err := c.invoke(ctx, "discard_parked", 43, args)
+	traced := TracedCall{Operation: "discard_parked"}
+	r, err := c.invoke(ctx, traced, 34, args, true)
 	if err != nil {
 		return ParkedResult{}, err
 	}
@@ -694,11 +714,148 @@ func (c *Client) RewindReader(
 	if options.ToPosition != nil {
 		args.putNumber("to_position", uint64(*options.ToPosition))
 	}
-	r, err := c.invoke(ctx, "rewind_reader", 44, args)
+	traced := TracedCall{Operation: "rewind_reader"}
+	r, err := c.invoke(ctx, traced, 35, args, true)
 	if err != nil {
 		return RewindResult{}, err
 	}
 	return readRewindResult(r), nil
+}
+
+// CreateTenant creates a tenant; requires the admin role. Returns whether this call created it.
+//
+// tenant: the tenant.
+func (c *Client) CreateTenant(
+	ctx context.Context,
+	tenant uint64,
+) (bool, error) {
+	var args record
+	args.putNumber("tenant_id", uint64(tenant))
+	traced := TracedCall{Operation: "create_tenant"}
+	r, err := c.invoke(ctx, traced, 50, args, false)
+	if err != nil {
+		return false, err
+	}
+	return r.number() != 0, nil
+}
+
+// DeleteTenant deletes a tenant permanently; requires the admin role. Its streams can no longer be
+// reached, and its number cannot be used again.
+//
+// tenant: the tenant.
+func (c *Client) DeleteTenant(
+	ctx context.Context,
+	tenant uint64,
+) error {
+	var args record
+	args.putNumber("tenant_id", uint64(tenant))
+	traced := TracedCall{Operation: "delete_tenant"}
+	_, err := c.invoke(ctx, traced, 51, args, false)
+	return err
+}
+
+// Tenants lists the tenants on which the caller is an admin, in order.
+func (c *Client) Tenants(
+	ctx context.Context,
+) ([]uint64, error) {
+	var args record
+	traced := TracedCall{Operation: "list_tenants"}
+	r, err := c.invoke(ctx, traced, 52, args, false)
+	if err != nil {
+		return nil, err
+	}
+	return readList(r, func(r *record) uint64 { return r.number() }), nil
+}
+
+// Streams lists the tenant's streams, ordered by id.
+func (c *Client) Streams(
+	ctx context.Context,
+) ([]StreamInfo, error) {
+	var args record
+	traced := TracedCall{Operation: "list_streams"}
+	r, err := c.invoke(ctx, traced, 53, args, false)
+	if err != nil {
+		return nil, err
+	}
+	return readList(r, func(r *record) StreamInfo { return readStreamInfo(r.data()) }), nil
+}
+
+// ListReaders lists the tenant's named readers by name, with how far each is behind.
+func (c *Client) ListReaders(
+	ctx context.Context,
+) ([]ReaderInfo, error) {
+	var args record
+	traced := TracedCall{Operation: "list_readers"}
+	r, err := c.invoke(ctx, traced, 54, args, false)
+	if err != nil {
+		return nil, err
+	}
+	return readList(r, func(r *record) ReaderInfo { return readReaderInfo(r.data()) }), nil
+}
+
+// DeleteReader deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+//
+// name: the reader's name.
+func (c *Client) DeleteReader(
+	ctx context.Context,
+	name string,
+) error {
+	var args record
+	args.putText("name", name)
+	traced := TracedCall{Operation: "delete_reader"}
+	_, err := c.invoke(ctx, traced, 55, args, false)
+	return err
+}
+
+// Verify verifies a stream's hash chain on the server. Damage is reported in the result.
+//
+// stream: the stream.
+func (c *Client) Verify(
+	ctx context.Context,
+	stream StreamID,
+) (Verification, error) {
+	var args record
+	args.putNumber("stream_id", uint64(stream))
+	traced := TracedCall{Operation: "verify", Stream: stream}
+	r, err := c.invoke(ctx, traced, 56, args, false)
+	if err != nil {
+		return Verification{}, err
+	}
+	return readVerification(r), nil
+}
+
+// VerifyLocally reads a stream up to its current end and verifies its hash chain in this process.
+// It trusts the server only for the stream's name, class and head: the result is invalid if events
+// are withheld or if the chain ends with another head. The timeout applies to each read.
+//
+// stream: the stream.
+func (c *Client) VerifyLocally(
+	ctx context.Context,
+	stream StreamID,
+) (Verification, error) {
+	var args record
+	args.putNumber("stream_id", uint64(stream))
+	traced := TracedCall{Operation: "verify_locally", Stream: stream}
+	r, err := c.invoke(ctx, traced, 57, args, true)
+	if err != nil {
+		return Verification{}, err
+	}
+	return readVerification(r), nil
+}
+
+// OpenProducer opens a producer for creating your own append keys, and returns its id. The caller
+// numbers the producer's appends from 1. Number n may be sent once the outcome of number n - 1024
+// is known, which the database then forgets.
+func (c *Client) OpenProducer(
+	ctx context.Context,
+) (uint64, error) {
+	var args record
+	traced := TracedCall{Operation: "open_producer"}
+	r, err := c.invoke(ctx, traced, 58, args, false)
+	if err != nil {
+		return 0, err
+	}
+	return r.number(), nil
 }
 
 // SetPolicyResult is the result of setting a retention policy.

@@ -54,19 +54,6 @@ func (c *Client) AppendEvents(
 	return c.append(ctx, byID(stream), packed, options)
 }
 
-// OpenProducer opens a producer for the option [Key]. The caller numbers the producer's
-// appends from 1.
-func (c *Client) OpenProducer(ctx context.Context) (uint64, error) {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "open_producer"})
-	if err != nil {
-		return 0, err
-	}
-	defer call.Release()
-	err = c.finish(ctx, call, native.SubmitOpenProducer(c.handle, call.Queue(),
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	return call.Completion.Values[0], err
-}
-
 // append appends a batch, which the caller must not use afterwards.
 func (c *Client) append(
 	ctx context.Context, stream streamArgument, events *batch, options []AppendOption,

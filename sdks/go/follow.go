@@ -3,7 +3,6 @@ package kimberlite
 import (
 	"context"
 	"time"
-	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -91,41 +90,14 @@ type ReaderInfo struct {
 	Active bool
 }
 
-// ListReaders lists the tenant's named readers by name, with how far each is behind.
-func (c *Client) ListReaders(ctx context.Context) ([]ReaderInfo, error) {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "list_readers"})
-	if err != nil {
-		return nil, err
+func readReaderInfo(r record) ReaderInfo {
+	name, principal, at := r.data(), r.data(), r.data()
+	return ReaderInfo{
+		Name:      string(name),
+		Principal: string(principal),
+		Place:     Place{Position(at.number()), StreamID(at.number()), Offset(at.number())},
+		Active:    r.number() != 0,
+		LagEvents: r.number(),
+		Lag:       time.Duration(r.number()) * time.Millisecond,
 	}
-	defer call.Release()
-	err = c.finish(ctx, call, native.SubmitListReaders(c.handle, call.Queue(),
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	if err != nil {
-		return nil, err
-	}
-	list := native.At[native.ReaderList](call.Completion.Result)
-	readers := make([]ReaderInfo, 0, list.Count)
-	for _, info := range native.Slice[native.ReaderInfo](list.Readers, list.Count) {
-		readers = append(readers, ReaderInfo{
-			Name:      native.Text(info.Name, info.NameLen),
-			Principal: native.Text(info.Principal, info.PrincipalLen),
-			Place:     Place{Position(info.Position), StreamID(info.StreamID), Offset(info.Offset)},
-			LagEvents: info.LagEvents,
-			Lag:       time.Duration(info.LagMS) * time.Millisecond,
-			Active:    info.IsActive != 0,
-		})
-	}
-	return readers, nil
-}
-
-// DeleteReader forgets a named reader, if there is one. Its owner gets [ErrReaderTaken].
-func (c *Client) DeleteReader(ctx context.Context, name string) error {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "delete_reader"})
-	if err != nil {
-		return err
-	}
-	defer call.Release()
-	return c.finish(ctx, call, native.SubmitDeleteReader(c.handle, call.Queue(),
-		unsafe.StringData(name), uintptr(len(name)),
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
 }

@@ -52,17 +52,17 @@ func (r *record) number() uint64 {
 	return binary.LittleEndian.Uint64(value)
 }
 
-// invoke runs an administrative call.
+// invoke runs a generated call. A stepwise one may send several requests, which the context's
+// deadline limits together.
 func (c *Client) invoke(
-	ctx context.Context, name string, number uint32, args record,
+	ctx context.Context, traced TracedCall, number uint32, args record, stepwise bool,
 ) (record, error) {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: name})
+	call, err := c.beginTraced(ctx, traced)
 	if err != nil {
 		return nil, err
 	}
 	defer call.Release()
-	// A call may send several requests, and the context's deadline limits them together.
-	call.Stepwise = true
+	call.Stepwise = stepwise
 	err = c.finish(ctx, call, native.SubmitInvoke(c.handle, call.Queue(), number,
 		unsafe.SliceData(args), uintptr(len(args)),
 		&call.Options, call.Tag, &call.Operation, &call.Detail))

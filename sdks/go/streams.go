@@ -2,7 +2,6 @@ package kimberlite
 
 import (
 	"context"
-	"slices"
 	"time"
 	"unsafe"
 
@@ -63,18 +62,6 @@ func (c *Client) CreateStreamWith(
 	return StreamID(call.Completion.Values[0]), err
 }
 
-// Streams lists the tenant's streams, ordered by id.
-func (c *Client) Streams(ctx context.Context) ([]StreamInfo, error) {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "list_streams"})
-	if err != nil {
-		return nil, err
-	}
-	defer call.Release()
-	err = c.finish(ctx, call, native.SubmitListStreams(c.handle, call.Queue(),
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	return streamInfos(call), err
-}
-
 // StreamInfo returns information about a stream, given its id.
 func (c *Client) StreamInfo(ctx context.Context, stream StreamID) (StreamInfo, error) {
 	call, err := c.beginTraced(ctx, TracedCall{Operation: "stream_info", Stream: stream})
@@ -84,7 +71,7 @@ func (c *Client) StreamInfo(ctx context.Context, stream StreamID) (StreamInfo, e
 	defer call.Release()
 	err = c.finish(ctx, call, native.SubmitStreamInfo(c.handle, call.Queue(), uint64(stream),
 		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	return first(streamInfos(call)), err
+	return copyStreamInfo(call), err
 }
 
 // StreamByName returns information about a stream, given its name, which is not case-sensitive.
@@ -97,75 +84,36 @@ func (c *Client) StreamByName(ctx context.Context, name string) (StreamInfo, err
 	err = c.finish(ctx, call, native.SubmitStreamByName(c.handle, call.Queue(),
 		unsafe.StringData(name), uintptr(len(name)),
 		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	return first(streamInfos(call)), err
+	return copyStreamInfo(call), err
 }
 
-// streamInfos copies a call's list of streams; it is empty if the call failed.
-func streamInfos(call *native.Call) []StreamInfo {
+// copyStreamInfo returns a call's stream; it is empty if the call failed.
+func copyStreamInfo(call *native.Call) StreamInfo {
 	if call.Completion.Result == 0 {
-		return nil
+		return StreamInfo{}
 	}
-	list := native.At[native.StreamList](call.Completion.Result)
-	streams := make([]StreamInfo, 0, list.Count)
-	for _, info := range native.Slice[native.StreamInfo](list.Streams, list.Count) {
-		streams = append(streams, StreamInfo{
-			ID:         StreamID(info.StreamID),
-			Name:       native.Text(info.Name, info.NameLen),
-			DataClass:  DataClass(info.DataClass),
-			NextOffset: Offset(info.NextOffset),
-			DataBytes:  info.DataBytes,
-			Created:    moment(info.CreatedNS),
-			LastAppend: moment(info.LastTimestampNS),
-			Head:       info.Head,
-		})
+	info := native.At[native.StreamInfo](native.At[native.StreamList](call.Completion.Result).Streams)
+	return StreamInfo{
+		ID:         StreamID(info.StreamID),
+		Name:       native.Text(info.Name, info.NameLen),
+		DataClass:  DataClass(info.DataClass),
+		NextOffset: Offset(info.NextOffset),
+		DataBytes:  info.DataBytes,
+		Created:    moment(info.CreatedNS),
+		LastAppend: moment(info.LastTimestampNS),
+		Head:       info.Head,
 	}
-	return streams
 }
 
-// first returns the first element of a list, or the zero value if the list is empty.
-func first[T any](list []T) (one T) {
-	if len(list) > 0 {
-		one = list[0]
+func readStreamInfo(r record) StreamInfo {
+	return StreamInfo{
+		ID:         StreamID(r.number()),
+		Name:       string(r.data()),
+		DataClass:  DataClass(r.number()),
+		NextOffset: Offset(r.number()),
+		Created:    moment(r.number()),
+		LastAppend: moment(r.number()),
+		DataBytes:  r.number(),
+		Head:       Hash(r.data()),
 	}
-	return one
-}
-
-// CreateTenant creates a tenant; it requires the admin role. It returns whether this call created
-// it.
-func (c *Client) CreateTenant(ctx context.Context, tenant uint64) (created bool, err error) {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "create_tenant"})
-	if err != nil {
-		return false, err
-	}
-	defer call.Release()
-	err = c.finish(ctx, call, native.SubmitCreateTenant(c.handle, call.Queue(), tenant,
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	return call.Completion.Values[0] != 0, err
-}
-
-// DeleteTenant deletes a tenant; it requires the admin role. Its streams can no longer be reached.
-func (c *Client) DeleteTenant(ctx context.Context, tenant uint64) error {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "delete_tenant"})
-	if err != nil {
-		return err
-	}
-	defer call.Release()
-	return c.finish(ctx, call, native.SubmitDeleteTenant(c.handle, call.Queue(), tenant,
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-}
-
-// Tenants lists the tenants on which the caller is an admin.
-func (c *Client) Tenants(ctx context.Context) ([]uint64, error) {
-	call, err := c.beginTraced(ctx, TracedCall{Operation: "list_tenants"})
-	if err != nil {
-		return nil, err
-	}
-	defer call.Release()
-	err = c.finish(ctx, call, native.SubmitListTenants(c.handle, call.Queue(),
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	if err != nil {
-		return nil, err
-	}
-	list := native.At[native.TenantList](call.Completion.Result)
-	return slices.Clone(native.Slice[uint64](list.TenantIDs, list.Count)), nil
 }

@@ -477,19 +477,51 @@ pub const KMB_INVOKE_CONFIRM_CLOCK: u32 = 14;
 
 /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
 /// partitions.
-pub const KMB_INVOKE_GROUP_STATUS: u32 = 41;
+pub const KMB_INVOKE_GROUP_STATUS: u32 = 32;
 
 /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
 /// handled it.
-pub const KMB_INVOKE_REPLAY_PARKED: u32 = 42;
+pub const KMB_INVOKE_REPLAY_PARKED: u32 = 33;
 
 /// Removes events from a group's parked list without handling them. The events stay in their
 /// streams.
-pub const KMB_INVOKE_DISCARD_PARKED: u32 = 43;
+pub const KMB_INVOKE_DISCARD_PARKED: u32 = 34;
 
 /// Moves a named reader or worker group back, never forward. An open reader fails with
 /// READER_TAKEN; workers continue from the new place.
-pub const KMB_INVOKE_REWIND_READER: u32 = 44;
+pub const KMB_INVOKE_REWIND_READER: u32 = 35;
+
+/// Creates a tenant; requires the admin role. Returns whether this call created it.
+pub const KMB_INVOKE_CREATE_TENANT: u32 = 50;
+
+/// Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached, and
+/// its number cannot be used again.
+pub const KMB_INVOKE_DELETE_TENANT: u32 = 51;
+
+/// Lists the tenants on which the caller is an admin, in order.
+pub const KMB_INVOKE_LIST_TENANTS: u32 = 52;
+
+/// Lists the tenant's streams, ordered by id.
+pub const KMB_INVOKE_LIST_STREAMS: u32 = 53;
+
+/// Lists the tenant's named readers by name, with how far each is behind.
+pub const KMB_INVOKE_LIST_READERS: u32 = 54;
+
+/// Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+pub const KMB_INVOKE_DELETE_READER: u32 = 55;
+
+/// Verifies a stream's hash chain on the server. Damage is reported in the result.
+pub const KMB_INVOKE_VERIFY: u32 = 56;
+
+/// Reads a stream up to its current end and verifies its hash chain in this process. It trusts the
+/// server only for the stream's name, class and head: the result is invalid if events are withheld
+/// or if the chain ends with another head. The timeout applies to each read.
+pub const KMB_INVOKE_VERIFY_LOCALLY: u32 = 57;
+
+/// Opens a producer for creating your own append keys, and returns its id. The caller numbers the
+/// producer's appends from 1. Number n may be sent once the outcome of number n - 1024 is known,
+/// which the database then forgets.
+pub const KMB_INVOKE_OPEN_PRODUCER: u32 = 58;
 
 /// Bytes in one event.
 pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;

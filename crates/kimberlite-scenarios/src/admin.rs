@@ -48,6 +48,15 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("replay_parked", &["name", "stream", "offsets"]),
     ("discard_parked", &["name", "stream", "offsets"]),
     ("rewind_reader", &["name", "to_position"]),
+    ("create_tenant", &["tenant"]),
+    ("delete_tenant", &["tenant"]),
+    ("list_tenants", &[]),
+    ("list_streams", &[]),
+    ("list_readers", &[]),
+    ("delete_reader", &["name"]),
+    ("verify", &["stream"]),
+    ("verify_locally", &["stream"]),
+    ("open_producer", &[]),
 ];
 
 pub fn run(
@@ -445,6 +454,72 @@ pub fn run(
             let result = client.rewind_reader(a.text("name", ""), &options, &a.options()?)?;
             Ok(named(&["position"], &result.to_json()))
         }
+        "create_tenant" => {
+            let result = client.create_tenant(a.u64("tenant", 0)?, &a.options()?)?;
+            Ok(named(&["created"], &Json::Array(vec![result.to_json()])))
+        }
+        "delete_tenant" => {
+            client.delete_tenant(a.u64("tenant", 0)?, &a.options()?)?;
+            Ok(named(&[], &Json::Array(vec![])))
+        }
+        "list_tenants" => {
+            let result = client.list_tenants(&a.options()?)?;
+            Ok(named(&["tenants"], &Json::Array(vec![result.to_json()])))
+        }
+        "list_streams" => {
+            let result = client.list_streams(&a.options()?)?;
+            Ok(named(
+                &["count", "names", "next_offsets", "data_bytes", "heads"],
+                &Json::Array(vec![
+                    result.len().into(),
+                    result.iter().map(|e| e.name.to_json()).collect(),
+                    result.iter().map(|e| e.next_offset.to_json()).collect(),
+                    result.iter().map(|e| e.data_bytes.to_json()).collect(),
+                    result.iter().map(|e| e.head.to_json()).collect(),
+                ]),
+            ))
+        }
+        "list_readers" => {
+            let result = client.list_readers(&a.options()?)?;
+            Ok(named(
+                &["names", "active", "lag_events"],
+                &Json::Array(vec![
+                    result.iter().map(|e| e.name.to_json()).collect(),
+                    result.iter().map(|e| e.is_active.to_json()).collect(),
+                    result.iter().map(|e| e.lag_events.to_json()).collect(),
+                ]),
+            ))
+        }
+        "delete_reader" => {
+            client.delete_reader(a.text("name", ""), &a.options()?)?;
+            Ok(named(&[], &Json::Array(vec![])))
+        }
+        "verify" => {
+            let result = client.verify(stream("stream")?, &a.options()?)?;
+            Ok(named(
+                &["valid", "count", "head"],
+                &Json::Array(vec![
+                    result.valid.to_json(),
+                    result.count.to_json(),
+                    result.head.to_json(),
+                ]),
+            ))
+        }
+        "verify_locally" => {
+            let result = client.verify_locally(stream("stream")?, &a.options()?)?;
+            Ok(named(
+                &["valid", "count", "head"],
+                &Json::Array(vec![
+                    result.valid.to_json(),
+                    result.count.to_json(),
+                    result.head.to_json(),
+                ]),
+            ))
+        }
+        "open_producer" => {
+            let result = client.open_producer(&a.options()?)?;
+            Ok(named(&["producer_id"], &Json::Array(vec![result.to_json()])))
+        }
         _ => Err(format!("unknown operation {name}").into()),
     }
 }
@@ -488,6 +563,12 @@ impl ToJson for StreamId {
 }
 
 impl ToJson for Vec<u8> {
+    fn to_json(&self) -> Json {
+        hex(self)
+    }
+}
+
+impl ToJson for [u8; 32] {
     fn to_json(&self) -> Json {
         hex(self)
     }

@@ -54,7 +54,6 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "condition_offsets",
         ],
     ),
-    ("open_producer", &[]),
     (
         "append_with_key",
         &[
@@ -79,12 +78,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("take", &["subscription", "wanted"]),
     ("next", &["subscription", "wanted"]),
     ("query", &["sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"]),
-    ("verify", &["stream"]),
-    ("list_streams", &[]),
     ("stream_info", &["stream", "name"]),
-    ("create_tenant", &["tenant"]),
-    ("delete_tenant", &["tenant"]),
-    ("list_tenants", &[]),
     ("from_cloud_events", &["json"]),
     ("to_cloud_events", &["stream", "source"]),
     ("acting_for", &["user", "purpose", "as"]),
@@ -138,8 +132,6 @@ const OPERATIONS: &[(&str, &[&str])] = &[
         ],
     ),
     ("commit", &["subscription", "event"]),
-    ("list_readers", &[]),
-    ("delete_reader", &["name"]),
 ];
 
 /// The arguments that every operation takes.

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
     AppendKey, AppendOptions, At, ClientOptions, Config, DataClass, Error, ErrorCode, EventBatch,
-    Page, Place, ReaderInfo, Stop, StreamId, StreamInfo, SubjectCondition, SubscribeOptions,
-    SubscriptionState, Transaction, Value, block_on, from_cloud_events, to_cloud_event,
+    Page, Place, Stop, StreamId, StreamInfo, SubjectCondition, SubscribeOptions, SubscriptionState,
+    Transaction, Value, block_on, from_cloud_events, to_cloud_event,
 };
 use serde_json::{Map, Value as Json, json};
 
@@ -71,10 +71,6 @@ impl ScenarioState {
             "create_stream" => self.create_stream(a),
             "append" => self.append(a, None),
             "append_with_key" => self.append(a, Some(a.key()?)),
-            "open_producer" => {
-                let producer_id = self.client(a)?.open_producer(&a.options()?)?;
-                Ok(json!({ "producer_id": integer(producer_id) }))
-            }
             "read" | "read_filtered" => self.read(a, operation != "read"),
             "read_all" => self.read_all(a),
             "subscribe" => self.subscribe(a),
@@ -83,31 +79,7 @@ impl ScenarioState {
             "from_cloud_events" => from_json(a),
             "to_cloud_events" => self.to_json(a),
             "query" => self.query(a),
-            "verify" => {
-                let found = self.client(a)?.verify(self.stream(a)?, &a.options()?)?;
-                Ok(
-                    json!({ "valid": found.valid, "count": integer(found.count), "head": hex(&found.head) }),
-                )
-            }
-            "list_streams" => {
-                let streams = self.client(a)?.list_streams(&a.options()?)?;
-                let names: Vec<&str> = streams.iter().map(|stream| stream.name.as_str()).collect();
-                Ok(json!({ "count": names.len(), "names": names }))
-            }
             "stream_info" => self.stream_info(a),
-            "create_tenant" => {
-                self.client(a)?.create_tenant(a.u64("tenant", 0)?, &a.options()?)?;
-                Ok(json!({}))
-            }
-            "delete_tenant" => {
-                self.client(a)?.delete_tenant(a.u64("tenant", 0)?, &a.options()?)?;
-                Ok(json!({}))
-            }
-            "list_tenants" => {
-                let tenants = self.client(a)?.list_tenants(&a.options()?)?;
-                let tenants: Vec<Json> = tenants.into_iter().map(integer).collect();
-                Ok(json!({ "tenants": tenants }))
-            }
             "acting_for" => {
                 let acting =
                     self.client(a)?.acting_for(a.text("user", ""), a.text("purpose", ""))?;
@@ -127,19 +99,6 @@ impl ScenarioState {
                 let place = places.and_then(|places| places.get(event as usize));
                 self.subscription(a)?
                     .commit(*place.ok_or(format!("there is no event {event}"))?)?;
-                Ok(json!({}))
-            }
-            "list_readers" => {
-                let readers = self.client(a)?.list_readers(&a.options()?)?;
-                let column = |of: fn(&ReaderInfo) -> Json| readers.iter().map(of).collect::<Json>();
-                Ok(json!({
-                    "names": column(|reader| reader.name.clone().into()),
-                    "active": column(|reader| reader.is_active.into()),
-                    "lag_events": column(|reader| integer(reader.lag_events)),
-                }))
-            }
-            "delete_reader" => {
-                self.client(a)?.delete_reader(a.text("name", ""), &a.options()?)?;
                 Ok(json!({}))
             }
             other => admin::run(other, a, self.client(a)?, |key| self.stream_of(a, a.0.get(key))),

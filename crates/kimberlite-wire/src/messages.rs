@@ -3931,7 +3931,7 @@ pub struct ClaimWithRequest {
     pub from_position: u64,
     /// As in `claim_reader`.
     pub filter: EventFilter,
-    /// Whether the owner handles removal notices.
+    /// Whether the owner handles removal notices. Once set, every later claim must set it.
     pub removal_notices: bool,
 }
 
@@ -4001,7 +4001,7 @@ pub struct GroupHeartbeatRequest {
     pub from_position: u64,
     /// The events to read. All live workers must use the same filter.
     pub filter: EventFilter,
-    /// Whether the worker handles removal notices. All live workers must agree.
+    /// Whether the worker handles removal notices. Once set, every worker must set it.
     pub removal_notices: bool,
     /// Partitions to advance or release. Those with a stale epoch are ignored.
     pub commits: Vec<PartitionLease>,

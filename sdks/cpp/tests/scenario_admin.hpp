@@ -38,6 +38,15 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"replay_parked", { "name", "stream", "offsets" }},
     {"discard_parked", { "name", "stream", "offsets" }},
     {"rewind_reader", { "name", "to_position" }},
+    {"create_tenant", { "tenant" }},
+    {"delete_tenant", { "tenant" }},
+    {"list_tenants", {  }},
+    {"list_streams", {  }},
+    {"list_readers", {  }},
+    {"delete_reader", { "name" }},
+    {"verify", { "stream" }},
+    {"verify_locally", { "stream" }},
+    {"open_producer", {  }},
 };
 
 inline Json fields_of(const std::string &text) {
@@ -280,6 +289,13 @@ inline Json fields_of(const kimberlite::RewindResult &r) {
   return fields;
 }
 
+template <typename Rows, typename Field>
+Json column(const Rows &rows, Field field) {
+  Json values = Json::array();
+  for (const auto &row : rows) values.push_back(field(row));
+  return values;
+}
+
 inline Json named(const Json &fields, std::initializer_list<const char *> names) {
   Json result = Json::object();
   for (const char *name : names) result.emplace(name, fields.at(result.size()));
@@ -458,6 +474,60 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("to_position")) options.to_position = unsigned_of(given.at("to_position"));
     const auto result = client.rewind_reader(given.at("name").get<std::string>(), options);
     return named(fields_of(result), { "position" });
+  }
+  if (call == "create_tenant") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.create_tenant(unsigned_of(given.at("tenant")), options);
+    return named(Json::array({result}), { "created" });
+  }
+  if (call == "delete_tenant") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    client.delete_tenant(unsigned_of(given.at("tenant")), options);
+    return named(Json::array({}), {  });
+  }
+  if (call == "list_tenants") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.tenants(options);
+    return named(Json::array({result}), { "tenants" });
+  }
+  if (call == "list_streams") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.streams(options);
+    return named(Json::array({result.size(), column(result, [](const auto &e) { return e.name; }), column(result, [](const auto &e) { return e.next_offset; }), column(result, [](const auto &e) { return e.data_bytes; }), column(result, [](const auto &e) { return hex(e.head.bytes); })}), { "count", "names", "next_offsets", "data_bytes", "heads" });
+  }
+  if (call == "list_readers") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.readers(options);
+    return named(Json::array({column(result, [](const auto &e) { return e.name; }), column(result, [](const auto &e) { return e.is_active; }), column(result, [](const auto &e) { return e.lag_events; })}), { "names", "active", "lag_events" });
+  }
+  if (call == "delete_reader") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    client.delete_reader(given.at("name").get<std::string>(), options);
+    return named(Json::array({}), {  });
+  }
+  if (call == "verify") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.verify(stream_of(given.at("stream")), options);
+    return named(Json::array({result.valid, result.count, hex(result.head.bytes)}), { "valid", "count", "head" });
+  }
+  if (call == "verify_locally") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.verify_locally(stream_of(given.at("stream")), options);
+    return named(Json::array({result.valid, result.count, hex(result.head.bytes)}), { "valid", "count", "head" });
+  }
+  if (call == "open_producer") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.open_producer(options);
+    return named(Json::array({result}), { "producer_id" });
   }
   throw Mistake("there is no operation " + call);
 }

@@ -117,7 +117,6 @@ const std::map<std::string, std::vector<std::string>> operations = {
     {"append",
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
       "idempotent", "condition_subjects", "condition_offsets"}},
-    {"open_producer", {}},
     {"append_with_key",
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
       "producer_id", "sequence", "idempotent", "condition_subjects", "condition_offsets"}},
@@ -140,17 +139,10 @@ const std::map<std::string, std::vector<std::string>> operations = {
      {"name", "subscription", "prefix", "data_classes", "with_types", "with_subjects",
       "from_position", "from_now"}},
     {"commit", {"subscription", "event"}},
-    {"list_readers", {}},
-    {"delete_reader", {"name"}},
     {"from_cloud_events", {"json"}},
     {"to_cloud_events", {"stream", "source"}},
     {"query", {"sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"}},
-    {"verify", {"stream"}},
-    {"list_streams", {}},
     {"stream_info", {"stream", "name"}},
-    {"create_tenant", {"tenant"}},
-    {"delete_tenant", {"tenant"}},
-    {"list_tenants", {}},
 };
 
 /// The open objects of a scenario, and its operations.
@@ -181,7 +173,6 @@ class World {
       return Json::object();
     }
     Client &client = found(clients_, a.text("client", "main"), "client");
-    const kimberlite::CallOptions options{a.timeout()};
     if (scenario::admin_calls.count(operation) != 0) {
       return scenario::run_admin(operation, a.all(), client, a.timeout(),
                                  [this](const Json &value) { return stream_of(value); });
@@ -189,9 +180,6 @@ class World {
     if (operation == "close") return client.close(), Json::object();
     if (operation == "create_stream") return create_stream(client, a);
     if (operation == "append" || operation == "append_with_key") return append(client, a);
-    if (operation == "open_producer") {
-      return {{"producer_id", scenario::integer(client.open_producer(options))}};
-    }
     if (operation == "acting_for") return acting_for(client, a);
     if (operation == "transact") return transact(client, a);
     if (operation == "read" || operation == "read_filtered") return read(client, a, operation);
@@ -200,35 +188,9 @@ class World {
     if (operation == "subscribe") return subscribe(client, a);
     if (operation == "follow") return keep(a, client.follow(follow_options(a)));
     if (operation == "reader") return keep(a, client.reader(a.text("name", ""), follow_options(a)));
-    if (operation == "list_readers") return list_readers(client, a);
-    if (operation == "delete_reader") {
-      client.delete_reader(a.text("name", ""), options);
-      return Json::object();
-    }
     if (operation == "query") return query(client, a);
-    if (operation == "verify") {
-      const kimberlite::Verification found = client.verify(stream(a), options);
-      return {{"valid", found.valid},
-              {"count", found.count},
-              {"head", scenario::hex(found.head.bytes)}};
-    }
-    if (operation == "list_streams") {
-      Json names = Json::array();
-      for (const kimberlite::StreamInfo &info : client.streams(options)) names.push_back(info.name);
-      return {{"count", names.size()}, {"names", names}};
-    }
     if (operation == "stream_info") return stream_info(client, a);
-    if (operation == "create_tenant") {
-      client.create_tenant(a.number("tenant", 0), options);
-      return Json::object();
-    }
-    if (operation == "delete_tenant") {
-      client.delete_tenant(a.number("tenant", 0), options);
-      return Json::object();
-    }
-    Json tenants = Json::array();
-    for (const std::uint64_t id : client.tenants(options)) tenants.push_back(scenario::integer(id));
-    return {{"tenants", tenants}};
+    throw scenario::Mistake("there is no operation " + operation);
   }
 
   template <typename T>
@@ -399,17 +361,6 @@ class World {
     auto &reader = std::get<kimberlite::NamedReader>(live(a).source);
     reader.commit(events.at(a.number("event", 0)), {a.timeout()});
     return Json::object();
-  }
-
-  static Json list_readers(Client &client, const Arguments &a) {
-    Json result = {
-        {"names", Json::array()}, {"active", Json::array()}, {"lag_events", Json::array()}};
-    for (const kimberlite::ReaderInfo &info : client.readers({a.timeout()})) {
-      result["names"].push_back(info.name);
-      result["active"].push_back(info.is_active);
-      result["lag_events"].push_back(scenario::integer(info.lag_events));
-    }
-    return result;
   }
 
   static Json text(std::optional<std::string_view> value) {

@@ -119,13 +119,13 @@ namespace Kimberlite.Client
     public sealed unsafe partial class KimberliteClient
     {
         private Task<T> InvokeAsync<T>(
-            string name,
+            ICallSpan? span,
             uint number,
             Action<Invocation> encode,
             Func<RecordReader, T> read,
             CancellationToken cancellationToken) =>
             Ask(
-                connection.Trace(name),
+                span,
                 (client, queue, call, tag, operation, detail) =>
                 {
                     var invocation = new Invocation();

@@ -75,18 +75,5 @@ namespace Kimberlite.Client
                     (long)completion->Values[1]),
                 cancellationToken);
         }
-
-        /// <summary>Opens a producer for <see cref="AppendOptions.Key"/>, so that the caller can
-        /// settle an append even after its own crash. The caller numbers the producer's appends
-        /// from 1. Number n may be sent once the outcome of number n - 1024 is known, which the
-        /// database then forgets.</summary>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The producer's id, for <see cref="AppendKey"/>.</returns>
-        public unsafe Task<long> OpenProducerAsync(CancellationToken cancellationToken = default) =>
-            Ask(
-                connection.Trace("open_producer"),
-                Native.kmb_submit_open_producer,
-                completion => (long)completion->Values[0],
-                cancellationToken);
     }
 }

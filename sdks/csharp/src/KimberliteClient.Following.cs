@@ -1,5 +1,4 @@
 using System;
-using System.Collections.Generic;
 using System.Threading;
 using System.Threading.Tasks;
 
@@ -123,46 +122,5 @@ namespace Kimberlite.Client
                 },
                 cancellationToken));
         }
-
-        /// <summary>Lists the tenant's named readers, with how far each is behind.</summary>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The readers, ordered by name.</returns>
-        public Task<IReadOnlyList<ReaderInfo>> ListReadersAsync(
-            CancellationToken cancellationToken = default) =>
-            Ask<IReadOnlyList<ReaderInfo>>(
-                connection.Trace("list_readers"),
-                Native.kmb_submit_list_readers,
-                completion =>
-                {
-                    var list = (KmbReaderList*)completion->Result;
-                    var readers = new ReaderInfo[(int)list->Count];
-                    for (int i = 0; i < readers.Length; i++)
-                    {
-                        readers[i] = new ReaderInfo(list->Readers + i);
-                    }
-                    return readers;
-                },
-                cancellationToken);
-
-        /// <summary>Forgets a named reader, if there is one, so that it begins anew. Its owner gets
-        /// <see cref="ReaderTakenException"/>.</summary>
-        /// <param name="name">The reader's name.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>A task that completes when the reader is deleted.</returns>
-        public Task DeleteReaderAsync(string name, CancellationToken cancellationToken = default) =>
-            Ask(
-                connection.Trace("delete_reader"),
-                (client, queue, call, tag, operation, detail) =>
-                {
-                    byte[] utf8 = Text.Utf8(name, nameof(name));
-                    fixed (byte* text = utf8)
-                    {
-                        return Native.kmb_submit_delete_reader(
-                            client, queue, text, (UIntPtr)utf8.Length,
-                            call, tag, operation, detail);
-                    }
-                },
-                completion => true,
-                cancellationToken);
     }
 }

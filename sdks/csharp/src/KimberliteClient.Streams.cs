@@ -1,11 +1,10 @@
 using System;
-using System.Collections.Generic;
 using System.Threading;
 using System.Threading.Tasks;
 
 namespace Kimberlite.Client
 {
-    /// <content>Streams, tenants and verification.</content>
+    /// <content>Creating and describing streams.</content>
     public sealed unsafe partial class KimberliteClient
     {
         /// <summary>Creates a stream, or returns the id of the existing one with the same name and
@@ -76,26 +75,6 @@ namespace Kimberlite.Client
             return request(connection.Value, queue, &used, tag, operation, detail);
         };
 
-        /// <summary>Lists the tenant's streams.</summary>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The streams, ordered by id.</returns>
-        public Task<IReadOnlyList<StreamInfo>> ListStreamsAsync(
-            CancellationToken cancellationToken = default) =>
-            Ask<IReadOnlyList<StreamInfo>>(
-                connection.Trace("list_streams"),
-                Native.kmb_submit_list_streams,
-                completion =>
-                {
-                    var list = (KmbStreamList*)completion->Result;
-                    var streams = new StreamInfo[(int)list->Count];
-                    for (int i = 0; i < streams.Length; i++)
-                    {
-                        streams[i] = new StreamInfo(list->Streams + i);
-                    }
-                    return streams;
-                },
-                cancellationToken);
-
         /// <summary>Returns information about a stream.</summary>
         /// <param name="stream">Its id.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -128,77 +107,6 @@ namespace Kimberlite.Client
                     }
                 },
                 StreamInfo.First,
-                cancellationToken);
-
-        /// <summary>Creates a tenant; requires the admin role.</summary>
-        /// <param name="tenantId">Its number.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>Whether this call created it.</returns>
-        public Task<bool> CreateTenantAsync(
-            long tenantId, CancellationToken cancellationToken = default) =>
-            Ask(
-                connection.Trace("create_tenant"),
-                (client, queue, call, tag, operation, detail) => Native.kmb_submit_create_tenant(
-                    client, queue, Times.Count(tenantId, nameof(tenantId)), call, tag, operation,
-                        detail),
-                completion => completion->Values[0] != 0,
-                cancellationToken);
-
-        /// <summary>Deletes a tenant; requires the admin role. Its streams can no longer be
-        /// reached.</summary>
-        /// <param name="tenantId">Its number.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>A task that completes when the tenant is deleted.</returns>
-        public Task DeleteTenantAsync(
-            long tenantId, CancellationToken cancellationToken = default) =>
-            Ask(
-                connection.Trace("delete_tenant"),
-                (client, queue, call, tag, operation, detail) => Native.kmb_submit_delete_tenant(
-                    client, queue, Times.Count(tenantId, nameof(tenantId)), call, tag, operation,
-                        detail),
-                completion => true,
-                cancellationToken);
-
-        /// <summary>Lists the tenants on which the caller is an admin.</summary>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>Their numbers, in order.</returns>
-        public Task<IReadOnlyList<long>> ListTenantsAsync(
-            CancellationToken cancellationToken = default) =>
-            Ask<IReadOnlyList<long>>(
-                connection.Trace("list_tenants"),
-                Native.kmb_submit_list_tenants,
-                completion =>
-                {
-                    var list = (KmbTenantList*)completion->Result;
-                    return new ReadOnlySpan<long>(list->TenantIds, (int)list->Count).ToArray();
-                },
-                cancellationToken);
-
-        /// <summary>Verifies a stream's hash chain on the server.</summary>
-        /// <param name="stream">The stream.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The result, also if something was altered.</returns>
-        public Task<Verification> VerifyAsync(
-            StreamId stream, CancellationToken cancellationToken = default) =>
-            Ask(
-                connection.Trace("verify", stream),
-                (client, queue, call, tag, operation, detail) => Native.kmb_submit_verify(
-                    client, queue, (ulong)stream.Value, call, tag, operation, detail),
-                completion => new Verification(completion),
-                cancellationToken);
-
-        /// <summary>Reads a stream up to its current end and verifies its hash chain in this
-        /// process. It trusts the server only for the stream's name, class and head.</summary>
-        /// <param name="stream">The stream.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The result, also if something was altered.</returns>
-        public Task<Verification> VerifyLocallyAsync(
-            StreamId stream, CancellationToken cancellationToken = default) =>
-            Ask(
-                connection.Trace("verify_locally", stream),
-                (client, queue, call, tag, operation, detail) => Native.kmb_submit_verify_locally(
-                    client, queue, (ulong)stream.Value, call, tag, operation, detail),
-                completion => new Verification(completion),
                 cancellationToken);
     }
 }

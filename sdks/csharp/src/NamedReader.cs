@@ -59,17 +59,6 @@ namespace Kimberlite.Client
         {
         }
 
-        internal unsafe ReaderInfo(KmbReaderInfo* info)
-        {
-            Name = Text.Of(info->Name, info->NameLen);
-            Principal = Text.Of(info->Principal, info->PrincipalLen);
-            Place = new Place(
-                (long)info->Position, new StreamId((long)info->StreamId), (long)info->Offset);
-            LagEvents = (long)info->LagEvents;
-            Lag = TimeSpan.FromMilliseconds(info->LagMs);
-            IsActive = info->IsActive != 0;
-        }
-
         /// <summary>Its name.</summary>
         public string Name { get; init; } = "";
 
@@ -88,6 +77,19 @@ namespace Kimberlite.Client
 
         /// <summary>Whether it has an owner.</summary>
         public bool IsActive { get; init; }
+
+        internal static ReaderInfo Read(RecordReader r) => new ReaderInfo
+        {
+            Name = r.Text(),
+            Principal = r.Text(),
+            Place = ReadPlace(r.Nested()),
+            IsActive = r.Number() != 0,
+            LagEvents = r.Number(),
+            Lag = TimeSpan.FromMilliseconds(r.Number()),
+        };
+
+        private static Place ReadPlace(RecordReader r) =>
+            new Place(r.Number(), new StreamId(r.Number()), r.Number());
 
         /// <inheritdoc/>
         public override string ToString() =>

@@ -160,6 +160,20 @@ namespace Kimberlite.Client
             head = new ReadOnlySpan<byte>(info->Head, Abi.HashBytes).ToArray();
         }
 
+        private StreamInfo(RecordReader r)
+        {
+            Id = new StreamId(r.Number());
+            Name = r.Text();
+            DataClass = (DataClass)r.Number();
+            NextOffset = r.Number();
+            CreatedNs = r.Number();
+            LastTimestampNs = r.Number();
+            DataBytes = r.Number();
+            head = r.Data().ToArray();
+        }
+
+        internal static StreamInfo Read(RecordReader r) => new StreamInfo(r);
+
         /// <summary>Its id.</summary>
         public StreamId Id { get; init; }
 
@@ -220,16 +234,17 @@ namespace Kimberlite.Client
         {
         }
 
-        internal unsafe Verification(KmbCompletion* completion)
+        private Verification(RecordReader r)
         {
-            var found = (KmbVerification*)completion->Result;
-            Valid = found->Valid != 0;
-            Count = (long)found->Count;
-            FirstBadOffset =
-                found->FirstBadOffset == Abi.NoOffset ? (long?)null : (long)found->FirstBadOffset;
-            Position = (long)found->Position;
-            head = new ReadOnlySpan<byte>(found->Head, Abi.HashBytes).ToArray();
+            Valid = r.Number() != 0;
+            Count = r.Number();
+            long bad = r.Number();
+            FirstBadOffset = (ulong)bad == Abi.NoOffset ? (long?)null : bad;
+            head = r.Data().ToArray();
+            Position = r.Number();
         }
+
+        internal static Verification Read(RecordReader r) => new Verification(r);
 
         /// <summary>Whether every block matches the chain, so that nothing was altered.</summary>
         public bool Valid { get; init; }

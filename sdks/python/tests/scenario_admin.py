@@ -13,7 +13,7 @@ from scenario_values import Json, cell, plain
 
 
 def _json(value: Any) -> Json:
-    return list(map(_json, value)) if isinstance(value, tuple) else cell(value)
+    return list(map(_json, value)) if isinstance(value, (list, tuple)) else cell(value)
 
 
 def _named(result: Any, *names: str) -> dict[str, Json]:
@@ -427,3 +427,108 @@ class AdminOperations(Operations):
             given["to_position"] = plain(to_position)
         result = await self.of(self.clients[client].rewind_reader(**given))
         return _named(result, "position")
+
+    async def op_create_tenant(
+        self,
+        tenant: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if tenant is not None:
+            given["tenant_id"] = plain(tenant)
+        result = await self.of(self.clients[client].create_tenant(**given))
+        values = _json([result])
+        return dict(zip(["created"], values))
+
+    async def op_delete_tenant(
+        self,
+        tenant: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if tenant is not None:
+            given["tenant_id"] = plain(tenant)
+        await self.of(self.clients[client].delete_tenant(**given))
+        values = _json([])
+        return dict(zip([], values))
+
+    async def op_list_tenants(
+        self,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        result = await self.of(self.clients[client].tenants(**given))
+        values = _json([result])
+        return dict(zip(["tenants"], values))
+
+    async def op_list_streams(
+        self,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        result = await self.of(self.clients[client].streams(**given))
+        values = _json([len(result), [e.name for e in result], [e.next_offset for e in result], [e.data_bytes for e in result], [e.head for e in result]])
+        return dict(zip(["count", "names", "next_offsets", "data_bytes", "heads"], values))
+
+    async def op_list_readers(
+        self,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        result = await self.of(self.clients[client].list_readers(**given))
+        values = _json([[e.name for e in result], [e.is_active for e in result], [e.lag_events for e in result]])
+        return dict(zip(["names", "active", "lag_events"], values))
+
+    async def op_delete_reader(
+        self,
+        name: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if name is not None:
+            given["name"] = plain(name)
+        await self.of(self.clients[client].delete_reader(**given))
+        values = _json([])
+        return dict(zip([], values))
+
+    async def op_verify(
+        self,
+        stream: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if stream is not None:
+            given["stream_id"] = self.stream(stream)
+        result = await self.of(self.clients[client].verify(**given))
+        values = _json([result.valid, result.count, result.head])
+        return dict(zip(["valid", "count", "head"], values))
+
+    async def op_verify_locally(
+        self,
+        stream: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if stream is not None:
+            given["stream_id"] = self.stream(stream)
+        result = await self.of(self.clients[client].verify_locally(**given))
+        values = _json([result.valid, result.count, result.head])
+        return dict(zip(["valid", "count", "head"], values))
+
+    async def op_open_producer(
+        self,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        result = await self.of(self.clients[client].open_producer(**given))
+        values = _json([result])
+        return dict(zip(["producer_id"], values))

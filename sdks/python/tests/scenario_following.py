@@ -164,19 +164,3 @@ class FollowingOperations(Operations):
         handled = self.last_events[subscription][event]
         await self.of(self.subscriptions[subscription].commit(handled, timeout_ms=timeout_ms))
         return {}
-
-    async def op_list_readers(
-        self, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        readers = await self.of(self.clients[client].list_readers(timeout_ms=timeout_ms))
-        return {
-            "names": [reader.name for reader in readers],
-            "active": [reader.is_active for reader in readers],
-            "lag_events": [number(reader.lag_events) for reader in readers],
-        }
-
-    async def op_delete_reader(
-        self, name: Json, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        await self.of(self.clients[client].delete_reader(plain(name), timeout_ms=timeout_ms))
-        return {}

@@ -226,12 +226,6 @@ class Operations:
             "position": number(result.position),
         }
 
-    async def op_open_producer(
-        self, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        producer = await self.of(self.clients[client].open_producer(timeout_ms=timeout_ms))
-        return {"producer_id": number(producer)}
-
     async def op_read(
         self,
         stream: Json,
@@ -381,20 +375,6 @@ class Operations:
             "position": number(result.position),
         }
 
-    async def op_verify(
-        self, stream: Json, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        found = await self.of(
-            self.clients[client].verify(self.stream(stream), timeout_ms=timeout_ms)
-        )
-        return {"valid": found.valid, "count": number(found.count), "head": blob(found.head)}
-
-    async def op_list_streams(
-        self, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        streams = await self.of(self.clients[client].streams(timeout_ms=timeout_ms))
-        return {"count": len(streams), "names": [info.name for info in streams]}
-
     async def op_stream_info(
         self,
         stream: Json = None,
@@ -414,24 +394,6 @@ class Operations:
             "last_timestamp_ns": number(info.last_timestamp_ns),
             "head": blob(info.head),
         }
-
-    async def op_create_tenant(
-        self, tenant: Json, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        await self.of(self.clients[client].create_tenant(plain(tenant), timeout_ms=timeout_ms))
-        return {}
-
-    async def op_delete_tenant(
-        self, tenant: Json, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        await self.of(self.clients[client].delete_tenant(plain(tenant), timeout_ms=timeout_ms))
-        return {}
-
-    async def op_list_tenants(
-        self, client: str = "main", timeout_ms: int | None = None
-    ) -> dict[str, Json]:
-        tenants = await self.of(self.clients[client].tenants(timeout_ms=timeout_ms))
-        return {"tenants": [number(tenant) for tenant in tenants]}
 
     async def close(self) -> None:
         for subscription in self.subscriptions.values():

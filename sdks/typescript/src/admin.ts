@@ -4,10 +4,11 @@ import { CompatibilityMethods } from './compatibility.js';
 import type { Offset, Position, StreamId } from './ids.js';
 import { withJson } from './json.js';
 import { OPTIONS } from './option-names.js';
-import { checkKnown } from './options.js';
+import { checkKnown, checkOptions } from './options.js';
 import type { Buffer } from './platform.js';
 import { INVOKE, Invocation, type RecordReader } from './records.js';
-import type { CallOptions } from './types.js';
+import { readReaderInfo, readStreamInfo, readVerification } from './results.js';
+import type { CallOptions, ReaderInfo, StreamInfo, Verification } from './types.js';
 
 /** The options of {@link Client.setPolicy}. */
 export interface SetPolicyOptions extends CallOptions {
@@ -1034,8 +1035,8 @@ export function verifyProof(
   call.text('proof', proof);
   call.text('public_key', publicKey, 'publicKey');
   call.text('origin', origin);
-  const result = call.runOffline();
-  return readProvenEvent(result);
+  const r = call.runOffline();
+  return readProvenEvent(r);
 }
 
 /**
@@ -1055,8 +1056,8 @@ export function verifyCheckpoint(
   call.text('checkpoint', checkpoint);
   call.text('public_key', publicKey, 'publicKey');
   call.text('origin', origin);
-  const result = call.runOffline();
-  return readVerifiedCheckpoint(result);
+  const r = call.runOffline();
+  return readVerifiedCheckpoint(r);
 }
 
 /**
@@ -1069,11 +1070,11 @@ export function parseRemovalNotice(
 ): RemovalNotice {
   const call = new Invocation(40);
   call.text('json', json);
-  const result = call.runOffline();
-  return readRemovalNotice(result);
+  const r = call.runOffline();
+  return readRemovalNotice(r);
 }
 
-/** The administrative calls of {@link Client}. They reject every unknown option. */
+/** The administrative calls of {@link Client}. */
 export abstract class AdminMethods extends CompatibilityMethods {
   /** @internal */
   protected abstract [INVOKE](name: string, call: Invocation, options: CallOptions): Promise<RecordReader>;
@@ -1114,8 +1115,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.replace !== undefined) {
       call.flag('replace', options.replace);
     }
-    const result = await this[INVOKE]('set_policy', call, options);
-    return readSetPolicyResult(result);
+    const r = await this[INVOKE]('set_policy', call, options);
+    return readSetPolicyResult(r);
   }
 
   /**
@@ -1136,8 +1137,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if ('subject' in options) {
       call.text('subject', options.subject);
     }
-    const result = await this[INVOKE]('place_hold', call, options);
-    return readPlaceHoldResult(result);
+    const r = await this[INVOKE]('place_hold', call, options);
+    return readPlaceHoldResult(r);
   }
 
   /**
@@ -1151,8 +1152,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(8);
     call.text('name', name);
-    const result = await this[INVOKE]('release_hold', call, options);
-    return readReleaseHoldResult(result);
+    const r = await this[INVOKE]('release_hold', call, options);
+    return readReleaseHoldResult(r);
   }
 
   /**
@@ -1166,8 +1167,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.since !== undefined) {
       call.text('since', options.since);
     }
-    const result = await this[INVOKE]('signed_checkpoint', call, options);
-    return result.text();
+    const r = await this[INVOKE]('signed_checkpoint', call, options);
+    return r.text();
   }
 
   /**
@@ -1185,8 +1186,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(2);
     call.number('stream', stream);
     call.number('offset', offset);
-    const result = await this[INVOKE]('prove', call, options);
-    return result.text();
+    const r = await this[INVOKE]('prove', call, options);
+    return r.text();
   }
 
   /**
@@ -1206,8 +1207,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.singleSubject !== undefined) {
       call.flag('single_subject', options.singleSubject, 'singleSubject');
     }
-    const result = await this[INVOKE]('issue_proof', call, options);
-    return readIssuedProof(result);
+    const r = await this[INVOKE]('issue_proof', call, options);
+    return readIssuedProof(r);
   }
 
   /**
@@ -1226,8 +1227,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(3);
     call.text('checkpoint', checkpoint);
     call.text('public_key', publicKey, 'publicKey');
-    const result = await this[INVOKE]('verify_history', call, options);
-    return readHistoryReport(result);
+    const r = await this[INVOKE]('verify_history', call, options);
+    return readHistoryReport(r);
   }
 
   /**
@@ -1259,8 +1260,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this[INVOKE]('erase', call, options);
-    return readErasureReceipt(result);
+    const r = await this[INVOKE]('erase', call, options);
+    return readErasureReceipt(r);
   }
 
   /**
@@ -1288,8 +1289,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this[INVOKE]('erase_subject', call, options);
-    return readErasureReceipt(result);
+    const r = await this[INVOKE]('erase_subject', call, options);
+    return readErasureReceipt(r);
   }
 
   /**
@@ -1314,8 +1315,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this[INVOKE]('erase_offsets', call, options);
-    return readErasureReceipt(result);
+    const r = await this[INVOKE]('erase_offsets', call, options);
+    return readErasureReceipt(r);
   }
 
   /**
@@ -1337,8 +1338,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this[INVOKE]('erase_stream', call, options);
-    return readErasureReceipt(result);
+    const r = await this[INVOKE]('erase_stream', call, options);
+    return readErasureReceipt(r);
   }
 
   /**
@@ -1356,8 +1357,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this[INVOKE]('expire', call, options);
-    return readExpireResult(result);
+    const r = await this[INVOKE]('expire', call, options);
+    return readExpireResult(r);
   }
 
   /**
@@ -1374,8 +1375,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.compact !== undefined) {
       call.flag('compact', options.compact);
     }
-    const result = await this[INVOKE]('removal_status', call, options);
-    return readRemovalStatus(result);
+    const r = await this[INVOKE]('removal_status', call, options);
+    return readRemovalStatus(r);
   }
 
   /**
@@ -1394,8 +1395,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(19);
     call.text('reference', reference);
     call.text('reason', reason);
-    const result = await this[INVOKE]('settle_erasure', call, options);
-    return readErasureSettlement(result);
+    const r = await this[INVOKE]('settle_erasure', call, options);
+    return readErasureSettlement(r);
   }
 
   /**
@@ -1410,8 +1411,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(12);
     call.text('token', token);
-    const result = await this[INVOKE]('set_token', call, options);
-    return readTokenIdentity(result);
+    const r = await this[INVOKE]('set_token', call, options);
+    return readTokenIdentity(r);
   }
 
   /**
@@ -1422,8 +1423,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
   ): Promise<ClockStatus> {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(13);
-    const result = await this[INVOKE]('clock_status', call, options);
-    return readClockStatus(result);
+    const r = await this[INVOKE]('clock_status', call, options);
+    return readClockStatus(r);
   }
 
   /**
@@ -1438,8 +1439,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(14);
     call.text('date', date);
-    const result = await this[INVOKE]('confirm_clock', call, options);
-    return readClockConfirmation(result);
+    const r = await this[INVOKE]('confirm_clock', call, options);
+    return readClockConfirmation(r);
   }
 
   /**
@@ -1452,10 +1453,10 @@ export abstract class AdminMethods extends CompatibilityMethods {
     options: CallOptions = {},
   ): Promise<GroupStatus> {
     checkKnown(options, 'options', [...OPTIONS.call]);
-    const call = new Invocation(41);
+    const call = new Invocation(32);
     call.text('name', name);
-    const result = await this[INVOKE]('group_status', call, options);
-    return readGroupStatus(result);
+    const r = await this[INVOKE]('group_status', call, options);
+    return readGroupStatus(r);
   }
 
   /**
@@ -1468,7 +1469,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     options: ReplayParkedOptions = {},
   ): Promise<ParkedResult> {
     checkKnown(options, 'options', ['stream', 'offsets', ...OPTIONS.call]);
-    const call = new Invocation(42);
+    const call = new Invocation(33);
     call.text('name', name);
     if ('stream' in options) {
       call.number('stream', options.stream);
@@ -1476,8 +1477,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if ('offsets' in options) {
       call.numbers('offsets', options.offsets);
     }
-    const result = await this[INVOKE]('replay_parked', call, options);
-    return readParkedResult(result);
+    const r = await this[INVOKE]('replay_parked', call, options);
+    return readParkedResult(r);
   }
 
   /**
@@ -1490,7 +1491,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     options: DiscardParkedOptions = {},
   ): Promise<ParkedResult> {
     checkKnown(options, 'options', ['stream', 'offsets', ...OPTIONS.call]);
-    const call = new Invocation(43);
+    const call = new Invocation(34);
     call.text('name', name);
     if ('stream' in options) {
       call.number('stream', options.stream);
@@ -1498,8 +1499,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if ('offsets' in options) {
       call.numbers('offsets', options.offsets);
     }
-    const result = await this[INVOKE]('discard_parked', call, options);
-    return readParkedResult(result);
+    const r = await this[INVOKE]('discard_parked', call, options);
+    return readParkedResult(r);
   }
 
   /**
@@ -1512,12 +1513,138 @@ export abstract class AdminMethods extends CompatibilityMethods {
     options: RewindReaderOptions = {},
   ): Promise<RewindResult> {
     checkKnown(options, 'options', ['toPosition', ...OPTIONS.call]);
-    const call = new Invocation(44);
+    const call = new Invocation(35);
     call.text('name', name);
     if ('toPosition' in options) {
       call.number('to_position', options.toPosition, 'toPosition');
     }
-    const result = await this[INVOKE]('rewind_reader', call, options);
-    return readRewindResult(result);
+    const r = await this[INVOKE]('rewind_reader', call, options);
+    return readRewindResult(r);
+  }
+
+  /**
+   * Creates a tenant; requires the admin role. Returns whether this call created it.
+   * @param tenantId The tenant.
+   */
+  async createTenant(
+    tenantId: number | bigint,
+    options: CallOptions = {},
+  ): Promise<boolean> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(50);
+    call.number('tenant_id', tenantId, 'tenantId');
+    const r = await this[INVOKE]('create_tenant', call, options);
+    return r.number() === 1;
+  }
+
+  /**
+   * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
+   * and its number cannot be used again.
+   * @param tenantId The tenant.
+   */
+  async deleteTenant(
+    tenantId: number | bigint,
+    options: CallOptions = {},
+  ): Promise<void> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(51);
+    call.number('tenant_id', tenantId, 'tenantId');
+    await this[INVOKE]('delete_tenant', call, options);
+  }
+
+  /**
+   * Lists the tenants on which the caller is an admin, in order.
+   */
+  async tenants(
+    options: CallOptions = {},
+  ): Promise<(number | bigint)[]> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(52);
+    const r = await this[INVOKE]('list_tenants', call, options);
+    return r.elements((r) => r.exact());
+  }
+
+  /**
+   * Lists the tenant's streams, ordered by id.
+   */
+  async streams(
+    options: CallOptions = {},
+  ): Promise<StreamInfo[]> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(53);
+    const r = await this[INVOKE]('list_streams', call, options);
+    return r.elements((r) => readStreamInfo(r.nested()));
+  }
+
+  /**
+   * Lists the tenant's named readers by name, with how far each is behind.
+   */
+  async readers(
+    options: CallOptions = {},
+  ): Promise<ReaderInfo[]> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(54);
+    const r = await this[INVOKE]('list_readers', call, options);
+    return r.elements((r) => readReaderInfo(r.nested()));
+  }
+
+  /**
+   * Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+   * @param name The reader's name.
+   */
+  async deleteReader(
+    name: string,
+    options: CallOptions = {},
+  ): Promise<void> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(55);
+    call.text('name', name);
+    await this[INVOKE]('delete_reader', call, options);
+  }
+
+  /**
+   * Verifies a stream's hash chain on the server. Damage is reported in the result.
+   * @param streamId The stream.
+   */
+  async verify(
+    streamId: StreamId,
+    options: CallOptions = {},
+  ): Promise<Verification> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(56, streamId);
+    call.number('stream_id', streamId, 'streamId');
+    const r = await this[INVOKE]('verify', call, options);
+    return readVerification(r);
+  }
+
+  /**
+   * Reads a stream up to its current end and verifies its hash chain in this process. It trusts the
+   * server only for the stream's name, class and head: the result is invalid if events are withheld
+   * or if the chain ends with another head. The timeout applies to each read.
+   * @param streamId The stream.
+   */
+  async verifyLocally(
+    streamId: StreamId,
+    options: CallOptions = {},
+  ): Promise<Verification> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(57, streamId);
+    call.number('stream_id', streamId, 'streamId');
+    const r = await this[INVOKE]('verify_locally', call, options);
+    return readVerification(r);
+  }
+
+  /**
+   * Opens a producer for creating your own append keys, and returns its id. The caller numbers the
+   * producer's appends from 1. Number n may be sent once the outcome of number n - 1024 is known,
+   * which the database then forgets.
+   */
+  async openProducer(
+    options: CallOptions = {},
+  ): Promise<number | bigint> {
+    checkOptions(options, OPTIONS.call);
+    const call = new Invocation(58);
+    const r = await this[INVOKE]('open_producer', call, options);
+    return r.exact();
   }
 }

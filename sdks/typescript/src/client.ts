@@ -13,26 +13,19 @@ import {
   u64,
   wrongType,
 } from './arguments.js';
-import { AtKind, CLOSE_TIMEOUT_MS, NO_OFFSET, OPTION_NAMES, READ_EVENTS } from './abi.js';
+import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './abi.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
-import {
-  eventFilterOf,
-  placeOf,
-  startPlaceOf,
-  startPositionOf,
-  streamFilterOf,
-} from './filters.js';
+import { eventFilterOf, startPlaceOf, startPositionOf, streamFilterOf } from './filters.js';
 import { type ClientOptions, type DataClass, InvalidArgumentError } from './generated.js';
 import type { Offset, StreamId } from './ids.js';
 import { logByDefault } from './logging.js';
 import { withJson } from './json.js';
-import type { Connection, ReaderRecord, Started, StreamRecord, U64 } from './native.js';
+import type { Connection, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
 import { checkKnown, checkObject, checkOptions } from './options.js';
 import { type Page, pageOf } from './page.js';
-import type { Buffer } from './platform.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
 import { eventsOf, pagesOf, readOf } from './reads.js';
@@ -55,7 +48,6 @@ import type {
   Params,
   QueryOptions,
   ReadOptions,
-  ReaderInfo,
   ReaderOptions,
   Row,
   StreamAppend,
@@ -63,7 +55,6 @@ import type {
   SubscribeOptions,
   TransactOptions,
   TransactResult,
-  Verification,
 } from './types.js';
 
 /** Where and as whom a client connects, and its options. */
@@ -84,7 +75,6 @@ export interface ConnectOptions extends ClientOptions {
 
 const DATA_CLASSES = 256;
 
-const nothing = (): void => undefined;
 const handleOf = (answer: Answer): U64 => answer.exact(0);
 
 function connection(options: ConnectOptions): Connection {
@@ -122,25 +112,6 @@ function infoOf(record: StreamRecord): StreamInfo {
     dataBytes: counted(record.dataBytes),
     head: record.head,
   });
-}
-
-function readerInfoOf(record: ReaderRecord): ReaderInfo {
-  return {
-    ...record,
-    place: placeOf(record.place),
-    lagEvents: counted(record.lagEvents),
-    lagMs: counted(record.lagMs),
-  };
-}
-
-function verificationOf(answer: Answer): Verification {
-  return {
-    valid: answer.number(3) === 1,
-    count: answer.number(0),
-    firstBadOffset: answer.big(1) === NO_OFFSET ? undefined : answer.number(1),
-    head: answer.payload as Buffer,
-    position: answer.number(2),
-  };
 }
 
 /** Converts a moment for the library: its kind and its number. */
@@ -271,62 +242,13 @@ export class Client extends AdminMethods implements AsyncDisposable {
     );
   }
 
-  /** Lists the tenant's streams, ordered by id. */
-  async streams(options: CallOptions = {}): Promise<StreamInfo[]> {
-    return await this.#run(
-      'list_streams',
-      undefined,
-      (client, timeoutMs, tag) => queue.listStreams(client, timeoutMs, tag),
-      (answer) => (answer.payload as StreamRecord[]).map(infoOf),
-      options,
-    );
-  }
-
   /** Returns information about a stream, given its id or its name. */
   async streamInfo(stream: StreamId | string, options: CallOptions = {}): Promise<StreamInfo> {
     return await this.#run(
       'stream_info',
       stream,
       (client, timeoutMs, tag) => queue.streamInfo(client, nameOrId(stream), timeoutMs, tag),
-      (answer) => {
-        const [record] = answer.payload as [StreamRecord];
-        return infoOf(record);
-      },
-      options,
-    );
-  }
-
-  /** Creates a tenant; requires the admin role. Returns whether this call created it. */
-  async createTenant(tenantId: number | bigint, options: CallOptions = {}): Promise<boolean> {
-    return await this.#run(
-      'create_tenant',
-      undefined,
-      (client, timeoutMs, tag) =>
-        queue.createTenant(client, u64(tenantId, 'tenantId'), timeoutMs, tag),
-      (answer) => answer.number(0) === 1,
-      options,
-    );
-  }
-
-  /** Deletes a tenant; requires the admin role. Its streams can no longer be reached. */
-  async deleteTenant(tenantId: number | bigint, options: CallOptions = {}): Promise<void> {
-    await this.#run(
-      'delete_tenant',
-      undefined,
-      (client, timeoutMs, tag) =>
-        queue.deleteTenant(client, u64(tenantId, 'tenantId'), timeoutMs, tag),
-      nothing,
-      options,
-    );
-  }
-
-  /** Lists the tenants on which the caller is an admin; those beyond 2^53 as `bigint`. */
-  async tenants(options: CallOptions = {}): Promise<(number | bigint)[]> {
-    return await this.#run(
-      'list_tenants',
-      undefined,
-      (client, timeoutMs, tag) => queue.listTenants(client, timeoutMs, tag),
-      (answer) => answer.payload as (number | bigint)[],
+      (answer) => infoOf(answer.payload as StreamRecord),
       options,
     );
   }
@@ -423,21 +345,6 @@ export class Client extends AdminMethods implements AsyncDisposable {
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
       transactedOf,
-      options,
-    );
-  }
-
-  /**
-   * Opens a producer for the `key` option of appends. The caller numbers the producer's appends
-   * from 1. Number n may be sent once the outcome of number n - 1024 is known, which the database
-   * then forgets.
-   */
-  async openProducer(options: CallOptions = {}): Promise<number | bigint> {
-    return await this.#run(
-      'open_producer',
-      undefined,
-      (client, timeoutMs, tag) => queue.openProducer(client, timeoutMs, tag),
-      (answer) => answer.exact(0),
       options,
     );
   }
@@ -561,31 +468,6 @@ export class Client extends AdminMethods implements AsyncDisposable {
     );
   }
 
-  /** Lists the tenant's named readers by name, with how far each is behind. */
-  async readers(options: CallOptions = {}): Promise<ReaderInfo[]> {
-    return await this.#run(
-      'list_readers',
-      undefined,
-      (client, timeoutMs, tag) => queue.listReaders(client, timeoutMs, tag),
-      (answer) => (answer.payload as ReaderRecord[]).map(readerInfoOf),
-      options,
-    );
-  }
-
-  /**
-   * Forgets a named reader, if there is one, so that it begins anew. Its owner gets
-   * {@link ReaderTakenError}.
-   */
-  async deleteReader(name: string, options: CallOptions = {}): Promise<void> {
-    await this.#run(
-      'delete_reader',
-      undefined,
-      (client, timeoutMs, tag) => queue.deleteReader(client, text(name, 'name'), timeoutMs, tag),
-      nothing,
-      options,
-    );
-  }
-
   /**
    * Runs one SELECT statement; each stream is a table with columns `id`, `timestamp` and `data`.
    *
@@ -674,32 +556,6 @@ export class Client extends AdminMethods implements AsyncDisposable {
     const start = this.#statement(true, sql, params, [AtKind.Now, 0], options);
     const handle = await this.#run('query', sql, start, handleOf, options, OPTIONS.query);
     return new Cursor<R>(handle, this.#caller.client, options.readBigInts ?? false, options.signal);
-  }
-
-  /** Verifies the stream's hash chain on the server. */
-  async verify(streamId: StreamId, options: CallOptions = {}): Promise<Verification> {
-    return await this.#verify(streamId, false, options);
-  }
-
-  /**
-   * Reads the stream up to its current end and verifies its hash chain in this process.
-   *
-   * It trusts the server only for the stream's name, class and head: the result is invalid if
-   * events are withheld or if the chain ends with another head. The deadline applies to each read.
-   */
-  async verifyLocally(streamId: StreamId, options: CallOptions = {}): Promise<Verification> {
-    return await this.#verify(streamId, true, options);
-  }
-
-  #verify(streamId: StreamId, locally: boolean, options: CallOptions): Promise<Verification> {
-    return this.#run(
-      locally ? 'verify_locally' : 'verify',
-      streamId,
-      (client, timeoutMs, tag) =>
-        queue.verify(client, u64(streamId, 'streamId'), locally, timeoutMs, tag),
-      verificationOf,
-      options,
-    );
   }
 
   /**

@@ -112,16 +112,6 @@ export interface Delivery {
 }
 
 /** @internal */
-export interface ReaderRecord {
-  readonly name: string;
-  readonly principal: string;
-  readonly place: NativePlace;
-  readonly isActive: boolean;
-  readonly lagEvents: U64;
-  readonly lagMs: U64;
-}
-
-/** @internal */
 export interface Connection {
   readonly addresses: readonly string[];
   readonly tenantId: U64;
@@ -188,7 +178,6 @@ export interface NativeQueue {
     timeoutMs: U64,
     tag: number,
   ): Started;
-  openProducer(client: U64, timeoutMs: U64, tag: number): Started;
   read(
     client: U64,
     stream: string | U64,
@@ -197,12 +186,7 @@ export interface NativeQueue {
     tag: number,
     ...read: NativeRead
   ): Started;
-  verify(client: U64, streamId: U64, locally: boolean, timeoutMs: U64, tag: number): Started;
-  listStreams(client: U64, timeoutMs: U64, tag: number): Started;
   streamInfo(client: U64, stream: string | U64, timeoutMs: U64, tag: number): Started;
-  createTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started;
-  deleteTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started;
-  listTenants(client: U64, timeoutMs: U64, tag: number): Started;
   invoke(client: U64, call: number, record: Uint8Array, timeoutMs: U64, tag: number): Started;
   query(
     client: U64,
@@ -224,8 +208,6 @@ export interface NativeQueue {
   readerClose(reader: U64): void;
   subscribe(client: U64, options: NativeSubscription, timeoutMs: U64, tag: number): Started;
   commit(reader: U64, place: NativePlace, timeoutMs: U64, tag: number): Started;
-  listReaders(client: U64, timeoutMs: U64, tag: number): Started;
-  deleteReader(client: U64, name: string, timeoutMs: U64, tag: number): Started;
   subscriptionPlace(subscription: U64): NativePlace | Failure;
   subscriptionPoll(subscription: U64, buffered: boolean): Delivery | Failure;
   subscriptionWait(subscription: U64, ticket: U64, timeoutMs: U64, tag: number): Started;

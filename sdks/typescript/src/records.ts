@@ -43,9 +43,12 @@ function encode(fields: readonly Field[]): Buffer {
 
 /** Reads a record's fields in order. Those that an older library lacks are empty. @internal */
 export class RecordReader {
+  readonly #view: DataView;
   #at = 0;
 
-  constructor(private readonly record: Buffer) {}
+  constructor(private readonly record: Buffer) {
+    this.#view = viewOf(record);
+  }
 
   big(): bigint {
     const nameLength = this.record[this.#at];
@@ -53,7 +56,7 @@ export class RecordReader {
       return 0n;
     }
     this.#at += nameLength + FIELD_HEADER;
-    return viewOf(this.record).getBigUint64(this.#at - 8, true);
+    return this.#view.getBigUint64(this.#at - 8, true);
   }
 
   exact(): U64 {
@@ -92,7 +95,11 @@ export class RecordReader {
 export class Invocation {
   readonly #fields: Field[] = [];
 
-  constructor(private readonly call: number) {}
+  /** `stream` is for the call's span. */
+  constructor(
+    private readonly call: number,
+    private readonly stream?: U64,
+  ) {}
 
   number(key: string, value: U64, name = key): void {
     this.#fields.push([key, u64(value, name)]);
@@ -118,7 +125,7 @@ export class Invocation {
     const record = encode(this.#fields);
     return caller.run(
       name,
-      undefined,
+      this.stream,
       (client, timeoutMs, tag) => queue.invoke(client, this.call, record, timeoutMs, tag),
       (answer) => new RecordReader(answer.payload as Buffer),
       options,

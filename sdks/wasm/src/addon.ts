@@ -23,9 +23,8 @@ import {
   parameter,
   placeNumbers,
   readMessage,
-  readersOf,
   streamMessage,
-  streamsOf,
+  streamOf,
   writeMessage,
 } from './encoding.js';
 import { Instance, log } from './instance.js';
@@ -374,10 +373,6 @@ class Queue implements NativeQueue {
     );
   }
 
-  openProducer(client: U64, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.OpenProducer, tag, [client, timeoutMs, 0, 0]);
-  }
-
   /** Pages are always copied, because views of the module's memory end when it grows. */
   read(
     client: U64,
@@ -391,31 +386,10 @@ class Queue implements NativeQueue {
     return this.#call(CompletionKind.ReadPage, tag, ...message, pageOf);
   }
 
-  verify(client: U64, streamId: U64, locally: boolean, timeoutMs: U64, tag: number): Started {
-    const numbers = [client, timeoutMs, 0, 0, streamId, Number(locally)];
-    return this.#call(CompletionKind.Verify, tag, numbers, [], ({ payload }) => payload.whole());
-  }
-
-  listStreams(client: U64, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.ListStreams, tag, [client, timeoutMs, 0, 0], [], streamsOf);
-  }
-
   streamInfo(client: U64, stream: string | U64, timeoutMs: U64, tag: number): Started {
     const [id, name] = streamMessage(stream);
     const numbers = [client, timeoutMs, 0, 0, ...id];
-    return this.#call(CompletionKind.StreamInfo, tag, numbers, name, streamsOf);
-  }
-
-  createTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.CreateTenant, tag, [client, timeoutMs, 0, 0, id]);
-  }
-
-  deleteTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.DeleteTenant, tag, [client, timeoutMs, 0, 0, id]);
-  }
-
-  listTenants(client: U64, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.ListTenants, tag, [client, timeoutMs, 0, 0], [], numbersOf);
+    return this.#call(CompletionKind.StreamInfo, tag, numbers, name, streamOf);
   }
 
   invoke(client: U64, call: number, record: Uint8Array, timeoutMs: U64, tag: number): Started {
@@ -490,14 +464,6 @@ class Queue implements NativeQueue {
   commit(reader: U64, place: NativePlace, timeoutMs: U64, tag: number): Started {
     const numbers = [reader, timeoutMs, 0, 0, ...placeNumbers(place)];
     return this.#call(CompletionKind.CommitReader, tag, numbers);
-  }
-
-  listReaders(client: U64, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.ListReaders, tag, [client, timeoutMs, 0, 0], [], readersOf);
-  }
-
-  deleteReader(client: U64, name: string, timeoutMs: U64, tag: number): Started {
-    return this.#call(CompletionKind.DeleteReader, tag, [client, timeoutMs, 0, 0], [name]);
   }
 
   subscriptionPlace(subscription: U64): NativePlace | Failure {

@@ -12,7 +12,6 @@ import type {
   NativeRead,
   NativeWrite,
   PackedPage,
-  ReaderRecord,
   StreamRecord,
   U64,
 } from './native.js';
@@ -23,33 +22,12 @@ export function pageOf({ payload }: Answer): unknown {
 }
 
 /** @internal */
-export function streamsOf({ payload }: Answer): StreamRecord[] {
-  const [numbers, pieces] = [payload.numbers(), payload.pieces()];
-  const records: StreamRecord[] = [];
-  for (let index = 0; 2 * index < pieces.length; index += 1) {
-    const [
-      streamId = 0,
-      dataClass,
-      nextOffset = 0,
-      createdNs = 0,
-      lastTimestampNs = 0,
-      dataBytes = 0,
-    ] = numbers.slice(6 * index);
-    const [name, head] = pieces.slice(2 * index);
-    if (name !== undefined && head !== undefined) {
-      records.push({
-        streamId,
-        name: name.toString(),
-        dataClass: Number(dataClass),
-        nextOffset,
-        createdNs,
-        lastTimestampNs,
-        dataBytes,
-        head,
-      });
-    }
-  }
-  return records;
+export function streamOf({ payload, more }: Answer): StreamRecord {
+  const [streamId = 0, kind, nextOffset = 0, createdNs = 0, lastTimestampNs = 0, dataBytes = 0] =
+    payload.numbers();
+  const [name = ''] = payload.texts();
+  const [dataClass, head] = [Number(kind), more.whole()];
+  return { streamId, name, dataClass, nextOffset, createdNs, lastTimestampNs, dataBytes, head };
 }
 
 /** @internal */
@@ -111,18 +89,6 @@ export function bytesOf(lengths: Uint32Array): Uint8Array {
 export function packedPageOf({ record, payload }: Answer): PackedPage {
   const [, , count = 0, , , , attributes = 0, dataBytes = 0] = Array.from(record, Number);
   return { count, attributes, dataBytes, bytes: payload.whole() };
-}
-
-/** @internal */
-export function readersOf({ payload }: Answer): ReaderRecord[] {
-  const [numbers, texts] = [payload.numbers(), payload.texts()];
-  return Array.from({ length: texts.length / 2 }, (_, index) => {
-    const own = numbers.slice(6 * index, 6 * (index + 1));
-    const [position = 0, streamId = 0, offset = 0, active, lagEvents = 0, lagMs = 0] = own;
-    const [name = '', principal = ''] = texts.slice(2 * index, 2 * (index + 1));
-    const place = { position, streamId, offset };
-    return { name, principal, place, isActive: active === 1, lagEvents, lagMs };
-  });
 }
 
 /** @internal */

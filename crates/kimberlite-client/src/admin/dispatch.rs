@@ -2,7 +2,8 @@
 
 //! Runs administrative calls with encoded arguments, for the C ABI and WebAssembly.
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, VerifyResponse as Verification};
+use kimberlite_wire::{Place, ReaderInfo, StreamInfo};
 
 use super::types::*;
 use super::values::{Arguments, ToRecord, record_of};
@@ -35,10 +36,19 @@ pub async fn invoke(
         12 => Box::pin(set_token(client, record, call)).await,
         13 => Box::pin(clock_status(client, record, call)).await,
         14 => Box::pin(confirm_clock(client, record, call)).await,
-        41 => Box::pin(group_status(client, record, call)).await,
-        42 => Box::pin(replay_parked(client, record, call)).await,
-        43 => Box::pin(discard_parked(client, record, call)).await,
-        44 => Box::pin(rewind_reader(client, record, call)).await,
+        32 => Box::pin(group_status(client, record, call)).await,
+        33 => Box::pin(replay_parked(client, record, call)).await,
+        34 => Box::pin(discard_parked(client, record, call)).await,
+        35 => Box::pin(rewind_reader(client, record, call)).await,
+        50 => Box::pin(create_tenant(client, record, call)).await,
+        51 => Box::pin(delete_tenant(client, record, call)).await,
+        52 => Box::pin(list_tenants(client, record, call)).await,
+        53 => Box::pin(list_streams(client, record, call)).await,
+        54 => Box::pin(list_readers(client, record, call)).await,
+        55 => Box::pin(delete_reader(client, record, call)).await,
+        56 => Box::pin(verify(client, record, call)).await,
+        57 => Box::pin(verify_locally(client, record, call)).await,
+        58 => Box::pin(open_producer(client, record, call)).await,
         _ => invoke_offline(number, record),
     }
 }
@@ -49,8 +59,11 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
-        _ if [6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14, 41, 42, 43, 44]
-            .contains(&number) =>
+        _ if [
+            6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14, 32, 33, 34, 35, 50, 51,
+            52, 53, 54, 55, 56, 57, 58,
+        ]
+        .contains(&number) =>
         {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
@@ -354,6 +367,97 @@ async fn rewind_reader(
     result.to_record()
 }
 
+async fn create_tenant(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["tenant_id"])?;
+    let tenant_id = given.id("tenant_id")?;
+    let result = client.create_tenant(tenant_id, call).await?;
+    record_of(&[("value", &result)])
+}
+
+async fn delete_tenant(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["tenant_id"])?;
+    let tenant_id = given.id("tenant_id")?;
+    client.delete_tenant(tenant_id, call).await?;
+    Ok(Vec::new())
+}
+
+async fn list_tenants(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    Arguments::parse(record, &[])?;
+    let result = client.list_tenants(call).await?;
+    result.to_record()
+}
+
+async fn list_streams(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    Arguments::parse(record, &[])?;
+    let result = client.list_streams(call).await?;
+    result.to_record()
+}
+
+async fn list_readers(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    Arguments::parse(record, &[])?;
+    let result = client.list_readers(call).await?;
+    result.to_record()
+}
+
+async fn delete_reader(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name"])?;
+    let name: String = given.required("name")?;
+    client.delete_reader(&name, call).await?;
+    Ok(Vec::new())
+}
+
+async fn verify(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["stream_id"])?;
+    let stream_id = given.id("stream_id")?.into();
+    let result = client.verify(stream_id, call).await?;
+    result.to_record()
+}
+
+async fn verify_locally(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["stream_id"])?;
+    let stream_id = given.id("stream_id")?.into();
+    let result = client.verify_locally(stream_id, call).await?;
+    result.to_record()
+}
+
+async fn open_producer(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    Arguments::parse(record, &[])?;
+    let result = client.open_producer(call).await?;
+    record_of(&[("value", &result)])
+}
+
 impl ToRecord for SetPolicyResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[
@@ -599,5 +703,55 @@ impl ToRecord for ParkedResult {
 impl ToRecord for RewindResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("position", &self.position)])
+    }
+}
+
+impl ToRecord for StreamInfo {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("stream_id", &self.stream_id),
+            ("name", &self.name),
+            ("data_class", &u64::from(self.data_class)),
+            ("next_offset", &self.next_offset),
+            ("created_ns", &self.created_ns),
+            ("last_timestamp_ns", &self.last_timestamp_ns),
+            ("data_bytes", &self.data_bytes),
+            ("head", &self.head),
+        ])
+    }
+}
+
+impl ToRecord for Place {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("position", &self.position),
+            ("stream_id", &self.stream_id),
+            ("offset", &self.offset),
+        ])
+    }
+}
+
+impl ToRecord for ReaderInfo {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("name", &self.name),
+            ("principal", &self.principal),
+            ("place", &self.place),
+            ("is_active", &self.is_active),
+            ("lag_events", &self.lag_events),
+            ("lag_ms", &self.lag_ms),
+        ])
+    }
+}
+
+impl ToRecord for Verification {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("valid", &self.valid),
+            ("count", &self.count),
+            ("first_bad_offset", &self.first_bad_offset),
+            ("head", &self.head),
+            ("position", &self.position),
+        ])
     }
 }

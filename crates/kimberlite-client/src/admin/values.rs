@@ -78,6 +78,14 @@ impl<'a> Arguments<'a> {
         self.find(name).map(|value| T::decode(name, value)).transpose()
     }
 
+    /// A required number that may use all 64 bits.
+    pub(super) fn id(&self, name: &str) -> Result<u64, Error> {
+        match self.find(name) {
+            Some(FieldValue::Number(id)) => Ok(id),
+            _ => self.required(name),
+        }
+    }
+
     pub(super) fn required<T: Decode>(&self, name: &str) -> Result<T, Error> {
         self.optional(name)?.ok_or_else(|| invalid(name, "is missing"))
     }
@@ -188,5 +196,6 @@ encode! {
     u64: number => FieldValue::Number(*number);
     StreamId: stream => FieldValue::Number(stream.0);
     String: text => FieldValue::Bytes(text.as_bytes());
+    [u8; 32]: hash => FieldValue::Bytes(hash);
     Vec<u8>: bytes => FieldValue::Bytes(bytes);
 }

@@ -336,10 +336,11 @@ static KmbError op_query(const cJSON *a, cJSON *result) {
   return error;
 }
 
-static KmbError op_verify(const cJSON *a, cJSON *result) {
+static KmbError verify(bool locally, const cJSON *a, cJSON *result) {
   KmbVerification found;
   KmbCallOptions call = call_of(a);
-  KmbError error = kmb_verify(client_of(a), stream_of(a), &call, &found, &detail);
+  KmbError error =
+      (locally ? kmb_verify_locally : kmb_verify)(client_of(a), stream_of(a), &call, &found, &detail);
   if (error == KMB_OK) {
     cJSON_AddBoolToObject(result, "valid", found.valid);
     cJSON_AddItemToObject(result, "count", integer(found.count));
@@ -348,6 +349,10 @@ static KmbError op_verify(const cJSON *a, cJSON *result) {
   return error;
 }
 
+static KmbError op_verify(const cJSON *a, cJSON *result) { return verify(false, a, result); }
+
+static KmbError op_verify_locally(const cJSON *a, cJSON *result) { return verify(true, a, result); }
+
 static KmbError op_list_streams(const cJSON *a, cJSON *result) {
   KmbStreamList *list = NULL;
   KmbCallOptions call = call_of(a);
@@ -355,8 +360,15 @@ static KmbError op_list_streams(const cJSON *a, cJSON *result) {
   if (error != KMB_OK) return error;
   cJSON_AddNumberToObject(result, "count", (double)list->count);
   cJSON *names = cJSON_AddArrayToObject(result, "names");
+  cJSON *next_offsets = cJSON_AddArrayToObject(result, "next_offsets");
+  cJSON *data_bytes = cJSON_AddArrayToObject(result, "data_bytes");
+  cJSON *heads = cJSON_AddArrayToObject(result, "heads");
   for (size_t i = 0; i < list->count; i++) {
-    cJSON_AddItemToArray(names, cJSON_CreateString(list->streams[i].name));
+    const KmbStreamInfo *info = &list->streams[i];
+    cJSON_AddItemToArray(names, cJSON_CreateString(info->name));
+    cJSON_AddItemToArray(next_offsets, integer(info->next_offset));
+    cJSON_AddItemToArray(data_bytes, integer(info->data_bytes));
+    cJSON_AddItemToArray(heads, hex(info->head, sizeof info->head));
   }
   kmb_stream_list_free(list);
   return error;
@@ -385,9 +397,12 @@ static KmbError op_stream_info(const cJSON *a, cJSON *result) {
 }
 
 static KmbError op_create_tenant(const cJSON *a, cJSON *result) {
-  (void)result;
+  bool created = false;
   KmbCallOptions call = call_of(a);
-  return kmb_create_tenant(client_of(a), number(a, "tenant", 0), &call, NULL, &detail);
+  KmbError error =
+      kmb_create_tenant(client_of(a), number(a, "tenant", 0), &call, &created, &detail);
+  if (error == KMB_OK) cJSON_AddBoolToObject(result, "created", created);
+  return error;
 }
 
 static KmbError op_delete_tenant(const cJSON *a, cJSON *result) {
@@ -453,6 +468,7 @@ static const struct {
     {"to_cloud_events", op_to_cloud_events, " stream source "},
     {"query", op_query, " sql params times at_position at_timestamp_ns min_position "},
     {"verify", op_verify, " stream "},
+    {"verify_locally", op_verify_locally, " stream "},
     {"list_streams", op_list_streams, " "},
     {"stream_info", op_stream_info, " stream name "},
     {"create_tenant", op_create_tenant, " tenant "},

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "record.hpp"
+#include "results.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
@@ -766,7 +767,7 @@ class AdminCalls {
   /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
   /// tenant. Settings that are omitted or false stay unchanged.
   /// @param options The options.
-  /// @return SetPolicyResult
+  /// @return `SetPolicyResult`
   auto set_policy(const SetPolicyOptions &options) {
     internal::RecordWriter arguments;
     if (options.stream) arguments.add("stream", *options.stream);
@@ -786,7 +787,7 @@ class AdminCalls {
   /// events cannot be removed.
   /// @param name The hold's name, such as a case number.
   /// @param options The options.
-  /// @return PlaceHoldResult
+  /// @return `PlaceHoldResult`
   auto place_hold(std::string_view name, const PlaceHoldOptions &options) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
@@ -799,7 +800,7 @@ class AdminCalls {
   /// Releases a legal hold, if it exists.
   /// @param name The hold's name.
   /// @param options The options.
-  /// @return ReleaseHoldResult
+  /// @return `ReleaseHoldResult`
   auto release_hold(std::string_view name, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
@@ -809,7 +810,7 @@ class AdminCalls {
 
   /// Returns a signed checkpoint of the tenant's history. Store it outside the database.
   /// @param options The options.
-  /// @return std::string
+  /// @return `std::string`
   auto signed_checkpoint(const SignedCheckpointOptions &options = {}) {
     internal::RecordWriter arguments;
     if (options.since) arguments.add("since", *options.since);
@@ -822,7 +823,7 @@ class AdminCalls {
   /// @param stream The event's stream.
   /// @param offset The event's offset.
   /// @param options The options.
-  /// @return std::string
+  /// @return `std::string`
   auto prove(StreamId stream, Offset offset, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
@@ -835,7 +836,7 @@ class AdminCalls {
   /// @param stream The event's stream.
   /// @param offset The event's offset.
   /// @param options The options.
-  /// @return IssuedProof
+  /// @return `IssuedProof`
   auto issue_proof(StreamId stream, Offset offset, const IssueProofOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
@@ -851,7 +852,7 @@ class AdminCalls {
   /// @param public_key The database's public key. Further lines may add alternative keys, and
   /// witnesses that must have cosigned.
   /// @param options The options.
-  /// @return HistoryReport
+  /// @return `HistoryReport`
   auto verify_history(std::string_view checkpoint, std::string_view public_key, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("checkpoint", checkpoint);
@@ -866,7 +867,7 @@ class AdminCalls {
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
   /// it must not name a person.
   /// @param options The options.
-  /// @return ErasureReceipt
+  /// @return `ErasureReceipt`
   auto erase(std::string_view reference, const EraseOptions &options) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
@@ -885,7 +886,7 @@ class AdminCalls {
   /// it must not name a person.
   /// @param subject The exact subject.
   /// @param options The options.
-  /// @return ErasureReceipt
+  /// @return `ErasureReceipt`
   auto erase_subject(std::string_view reference, std::string_view subject, const EraseSubjectOptions &options) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
@@ -904,7 +905,7 @@ class AdminCalls {
   /// @param stream The stream.
   /// @param offsets The offsets of the events; at least one.
   /// @param options The options.
-  /// @return ErasureReceipt
+  /// @return `ErasureReceipt`
   auto erase_offsets(std::string_view reference, StreamId stream, const std::vector<Offset> &offsets, const EraseOffsetsOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
@@ -921,7 +922,7 @@ class AdminCalls {
   /// it must not name a person.
   /// @param stream The stream.
   /// @param options The options.
-  /// @return ErasureReceipt
+  /// @return `ErasureReceipt`
   auto erase_stream(std::string_view reference, StreamId stream, const EraseStreamOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
@@ -934,7 +935,7 @@ class AdminCalls {
   /// Permanently removes the events that are due under the tenant's policies, and ends a suspension
   /// that a restore caused.
   /// @param options The options.
-  /// @return ExpireResult
+  /// @return `ExpireResult`
   auto expire(const ExpireOptions &options) {
     internal::RecordWriter arguments;
     if (options.deleted_tenant) arguments.add("deleted_tenant", *options.deleted_tenant);
@@ -945,7 +946,7 @@ class AdminCalls {
 
   /// Reports whether every member has deleted removed events from disk.
   /// @param options The options.
-  /// @return RemovalStatus
+  /// @return `RemovalStatus`
   auto removal_status(const RemovalStatusOptions &options = {}) {
     internal::RecordWriter arguments;
     if (options.reference) arguments.add("reference", *options.reference);
@@ -960,7 +961,7 @@ class AdminCalls {
   /// @param reason How you know that those calls need no more work. It is kept in `_audit`, so it
   /// must not name the subject.
   /// @param options The options.
-  /// @return ErasureSettlement
+  /// @return `ErasureSettlement`
   auto settle_erasure(std::string_view reference, std::string_view reason, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
@@ -973,7 +974,7 @@ class AdminCalls {
   /// nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
   /// @param token The new token.
   /// @param options The options.
-  /// @return TokenIdentity
+  /// @return `TokenIdentity`
   auto set_token(std::string_view token, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("token", token);
@@ -983,7 +984,7 @@ class AdminCalls {
 
   /// Compares the database's clock with its log, and explains a suspension of expiry.
   /// @param options The options.
-  /// @return ClockStatus
+  /// @return `ClockStatus`
   auto clock_status(const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     return static_cast<Derived &>(*this).invoke(
@@ -994,7 +995,7 @@ class AdminCalls {
   /// suspension of expiry. The call itself removes nothing.
   /// @param date Today's date as YYYY-MM-DD, from a source other than the database's clock.
   /// @param options The options.
-  /// @return ClockConfirmation
+  /// @return `ClockConfirmation`
   auto confirm_clock(std::string_view date, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("date", date);
@@ -1006,7 +1007,7 @@ class AdminCalls {
   /// no partitions.
   /// @param name The group or reader.
   /// @param options The options.
-  /// @return GroupStatus
+  /// @return `GroupStatus`
   auto group_status(std::string_view name, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
@@ -1018,7 +1019,7 @@ class AdminCalls {
   /// handled it.
   /// @param name The group.
   /// @param options The options.
-  /// @return ParkedResult
+  /// @return `ParkedResult`
   auto replay_parked(std::string_view name, const ReplayParkedOptions &options) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
@@ -1032,7 +1033,7 @@ class AdminCalls {
   /// streams.
   /// @param name The group.
   /// @param options The options.
-  /// @return ParkedResult
+  /// @return `ParkedResult`
   auto discard_parked(std::string_view name, const DiscardParkedOptions &options) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
@@ -1046,13 +1047,109 @@ class AdminCalls {
   /// READER_TAKEN; workers continue from the new place.
   /// @param name The reader or group.
   /// @param options The options.
-  /// @return RewindResult
+  /// @return `RewindResult`
   auto rewind_reader(std::string_view name, const RewindReaderOptions &options) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
     if (options.to_position) arguments.add("to_position", *options.to_position);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_REWIND_READER, arguments, options.timeout, internal::read_rewind_result);
+  }
+
+  /// Creates a tenant; requires the admin role. Returns whether this call created it.
+  /// @param tenant_id The tenant.
+  /// @param options The options.
+  /// @return `bool`
+  auto create_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("tenant_id", tenant_id);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_CREATE_TENANT, arguments, options.timeout, internal::read_bool);
+  }
+
+  /// Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
+  /// and its number cannot be used again.
+  /// @param tenant_id The tenant.
+  /// @param options The options.
+  /// @return `void`
+  auto delete_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("tenant_id", tenant_id);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_DELETE_TENANT, arguments, options.timeout, internal::read_nothing);
+  }
+
+  /// Lists the tenants on which the caller is an admin, in order.
+  /// @param options The options.
+  /// @return `std::vector<std::uint64_t>`
+  auto tenants(const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_LIST_TENANTS, arguments, options.timeout, internal::read_u64_list);
+  }
+
+  /// Lists the tenant's streams, ordered by id.
+  /// @param options The options.
+  /// @return `std::vector<StreamInfo>`
+  auto streams(const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_LIST_STREAMS, arguments, options.timeout, internal::read_stream_info_list);
+  }
+
+  /// Lists the tenant's named readers by name, with how far each is behind.
+  /// @param options The options.
+  /// @return `std::vector<ReaderInfo>`
+  auto readers(const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_LIST_READERS, arguments, options.timeout, internal::read_reader_info_list);
+  }
+
+  /// Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+  /// @param name The reader's name.
+  /// @param options The options.
+  /// @return `void`
+  auto delete_reader(std::string_view name, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_DELETE_READER, arguments, options.timeout, internal::read_nothing);
+  }
+
+  /// Verifies a stream's hash chain on the server. Damage is reported in the result.
+  /// @param stream The stream.
+  /// @param options The options.
+  /// @return `Verification`
+  auto verify(StreamId stream, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_id", stream);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY, arguments, options.timeout, internal::read_verification);
+  }
+
+  /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts
+  /// the server only for the stream's name, class and head: the result is invalid if events are
+  /// withheld or if the chain ends with another head. The timeout applies to each read.
+  /// @param stream The stream.
+  /// @param options The options.
+  /// @return `Verification`
+  auto verify_locally(StreamId stream, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_id", stream);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY_LOCALLY, arguments, options.timeout, internal::read_verification);
+  }
+
+  /// Opens a producer for creating your own append keys, and returns its id. The caller numbers the
+  /// producer's appends from 1. Number n may be sent once the outcome of number n - 1024 is known,
+  /// which the database then forgets.
+  /// @param options The options.
+  /// @return `std::uint64_t`
+  auto open_producer(const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_OPEN_PRODUCER, arguments, options.timeout, internal::read_u64);
   }
 };
 

@@ -180,15 +180,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
     return read_from(internal::StreamArgument(name), options);
   }
 
-  /// Opens a producer for `WriteOptions::key`; see `Client::open_producer`.
-  Call<std::uint64_t> open_producer(const CallOptions &options = {}) {
-    return request<std::uint64_t>(
-        options, [](KmbCompletion &completion) { return completion.values[0]; },
-        [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_open_producer(client_, queue, end...);
-        });
-  }
-
   /// Delivers a stream's existing events, then each new event as it is committed.
   Call<Subscription> subscribe(StreamId stream, const SubscribeOptions &options = {}) {
     return started(internal::pass_subscribe<Call<Subscription>>(
@@ -235,25 +226,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
     };
     return Call<void>(queue_->start<void>(nullptr, submit,
                                           [buffer = named.buffer()] { buffer->commit_failed(); }));
-  }
-
-  /// Lists the tenant's named readers by name, with how far each is behind.
-  Call<std::vector<ReaderInfo>> readers(const CallOptions &options = {}) {
-    return request<std::vector<ReaderInfo>>(
-        options,
-        [](KmbCompletion &completion) {
-          return internal::reader_infos(internal::taken<KmbReaderList>(completion));
-        },
-        [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_list_readers(client_, queue, end...);
-        });
-  }
-
-  /// Forgets a named reader, if there is one, so that it begins anew. Its owner gets READER_TAKEN.
-  Call<void> delete_reader(std::string_view name, const CallOptions &options = {}) {
-    return request<void>(options, nullptr, [&](KmbQueue *queue, auto... end) {
-      return kmb_submit_delete_reader(client_, queue, name.data(), name.size(), end...);
-    });
   }
 
   /// Returns the next events of a subscription, or nothing if none arrive in time. The subscription
@@ -304,53 +276,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
     });
   }
 
-  /// Lists the tenant's streams, ordered by id.
-  Call<std::vector<StreamInfo>> streams(const CallOptions &options = {}) {
-    return request<std::vector<StreamInfo>>(
-        options, all_streams, [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_list_streams(client_, queue, end...);
-        });
-  }
-
-  /// Creates a tenant; requires the admin role. Returns whether this call created it.
-  Call<bool> create_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
-    return request<bool>(
-        options, [](KmbCompletion &completion) { return completion.values[0] != 0; },
-        [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_create_tenant(client_, queue, tenant_id, end...);
-        });
-  }
-
-  /// Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
-  /// and its number cannot be used again.
-  Call<void> delete_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
-    return request<void>(options, nullptr, [&](KmbQueue *queue, auto... end) {
-      return kmb_submit_delete_tenant(client_, queue, tenant_id, end...);
-    });
-  }
-
-  /// Lists the tenants on which the caller is an admin, in order.
-  Call<std::vector<std::uint64_t>> tenants(const CallOptions &options = {}) {
-    return request<std::vector<std::uint64_t>>(
-        options,
-        [](KmbCompletion &completion) {
-          return internal::tenant_ids(internal::taken<KmbTenantList>(completion));
-        },
-        [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_list_tenants(client_, queue, end...);
-        });
-  }
-
-  /// Verifies a stream's hash chain on the server.
-  Call<Verification> verify(StreamId stream, const CallOptions &options = {}) {
-    return verify_by(kmb_submit_verify, stream, options);
-  }
-
-  /// Reads a stream up to its current end and verifies its hash chain in this process.
-  Call<Verification> verify_locally(StreamId stream, const CallOptions &options = {}) {
-    return verify_by(kmb_submit_verify_locally, stream, options);
-  }
-
  private:
   friend class AdminCalls<AsyncClient>;
 
@@ -363,12 +288,8 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
         queue_(std::move(queue)),
         owner_(std::move(owner)) {}
 
-  static std::vector<StreamInfo> all_streams(KmbCompletion &completion) {
-    return internal::stream_infos(internal::taken<KmbStreamList>(completion));
-  }
-
   static StreamInfo first_stream(KmbCompletion &completion) {
-    return all_streams(completion).front();
+    return internal::take_stream_info(internal::taken<KmbStreamList>(completion));
   }
 
   /// Starts a call whose only option is a deadline.
@@ -460,16 +381,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
     };
     return started(internal::pass_read<Call<Page>>(stream, options, KMB_READ_EVENTS,
                                                    sender<Page>(kmb_submit_stream_read, decode)));
-  }
-
-  template <typename Submit>
-  Call<Verification> verify_by(Submit submit, StreamId stream, const CallOptions &options) {
-    return request<Verification>(
-        options,
-        [](KmbCompletion &completion) {
-          return internal::verification(*static_cast<KmbVerification *>(completion.result));
-        },
-        [&](KmbQueue *queue, auto... end) { return submit(client_, queue, stream.value, end...); });
   }
 
   KmbClient *client_;

@@ -34,7 +34,10 @@ inline namespace KIMBERLITE_MODE {
 
 namespace internal {
 
-inline StreamInfo stream_info(const KmbStreamInfo &info) {
+/// Copies the only stream of a list, and frees the list.
+inline StreamInfo take_stream_info(KmbStreamList *list) {
+  const std::unique_ptr<KmbStreamList, Freed<kmb_stream_list_free>> owned(list);
+  const KmbStreamInfo &info = *list->streams;
   StreamInfo made;
   made.stream_id = StreamId{info.stream_id};
   made.name = std::string(info.name, info.name_len);
@@ -44,33 +47,6 @@ inline StreamInfo stream_info(const KmbStreamInfo &info) {
   made.last_timestamp = time_of(info.last_timestamp_ns);
   made.data_bytes = info.data_bytes;
   std::memcpy(made.head.bytes.data(), info.head, made.head.bytes.size());
-  return made;
-}
-
-inline std::vector<StreamInfo> stream_infos(KmbStreamList *list) {
-  const std::unique_ptr<KmbStreamList, Freed<kmb_stream_list_free>> owned(list);
-  std::vector<StreamInfo> streams;
-  streams.reserve(list->count);
-  for (std::size_t index = 0; index < list->count; ++index) {
-    streams.push_back(stream_info(list->streams[index]));
-  }
-  return streams;
-}
-
-inline std::vector<std::uint64_t> tenant_ids(KmbTenantList *list) {
-  const std::unique_ptr<KmbTenantList, Freed<kmb_tenant_list_free>> owned(list);
-  return {list->tenant_ids, list->tenant_ids + list->count};
-}
-
-inline Verification verification(const KmbVerification &found) {
-  Verification made;
-  made.valid = found.valid != 0;
-  made.count = found.count;
-  if (found.first_bad_offset != KMB_NO_OFFSET) {
-    made.first_bad_offset = found.first_bad_offset;
-  }
-  std::memcpy(made.head.bytes.data(), found.head, made.head.bytes.size());
-  made.position = found.position;
   return made;
 }
 
@@ -236,15 +212,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
         sender<KmbTransacted *>(kmb_transact_with, internal::transact_result)));
   }
 
-  /// Opens a producer for `WriteOptions::key`. The caller numbers the producer's appends from 1.
-  Returned<std::uint64_t> open_producer(const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    std::uint64_t id = 0;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_open_producer(get(), &call, &id, &detail);
-    return finish(error, detail, [&] { return id; });
-  }
-
   /// Reads one page, which is empty only if no event remains. The next read continues at its
   /// `resume_offset()`.
   template <typename = void>
@@ -297,23 +264,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
         internal::pass_follow<NamedReader>(name, options, opener<NamedReader>(options.on_state)));
   }
 
-  /// Lists the tenant's named readers by name, with how far each is behind.
-  Returned<std::vector<ReaderInfo>> readers(const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbReaderList *list = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_list_readers(get(), &call, &list, &detail);
-    return finish(error, detail, [&] { return internal::reader_infos(list); });
-  }
-
-  /// Forgets a named reader, if there is one, so that it begins anew. Its owner gets READER_TAKEN.
-  Returned<void> delete_reader(std::string_view name, const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_delete_reader(get(), name.data(), name.size(), &call, &detail);
-    return finish(error, detail);
-  }
-
   /// Runs one SELECT statement; each stream is a table with columns `id`, `timestamp` and `data`.
   Returned<QueryResult> query(std::string_view sql, const Params &params = {},
                               const QueryOptions &options = {}) {
@@ -338,7 +288,7 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
     KmbStreamList *list = nullptr;
     KmbDetail *detail = nullptr;
     const KmbError error = kmb_stream_info(get(), stream.value, &call, &list, &detail);
-    return finish(error, detail, [&] { return internal::stream_infos(list).front(); });
+    return finish(error, detail, [&] { return internal::take_stream_info(list); });
   }
 
   /// Returns information about a stream, given its name, in which the case of ASCII letters does
@@ -349,54 +299,7 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
     KmbDetail *detail = nullptr;
     const KmbError error =
         kmb_stream_by_name(get(), name.data(), name.size(), &call, &list, &detail);
-    return finish(error, detail, [&] { return internal::stream_infos(list).front(); });
-  }
-
-  /// Lists the tenant's streams, ordered by id.
-  Returned<std::vector<StreamInfo>> streams(const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbStreamList *list = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_list_streams(get(), &call, &list, &detail);
-    return finish(error, detail, [&] { return internal::stream_infos(list); });
-  }
-
-  /// Verifies a stream's hash chain on the server.
-  Returned<Verification> verify(StreamId stream, const CallOptions &options = {}) {
-    return verify_by(kmb_verify, stream, options);
-  }
-
-  /// Reads a stream up to its current end and verifies its hash chain in this process, which need
-  /// not trust the server.
-  Returned<Verification> verify_locally(StreamId stream, const CallOptions &options = {}) {
-    return verify_by(kmb_verify_locally, stream, options);
-  }
-
-  /// Creates a tenant; requires the admin role. Returns whether this call created it.
-  Returned<bool> create_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    bool created = false;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_create_tenant(get(), tenant_id, &call, &created, &detail);
-    return finish(error, detail, [&] { return created; });
-  }
-
-  /// Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
-  /// and its number cannot be used again.
-  Returned<void> delete_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_delete_tenant(get(), tenant_id, &call, &detail);
-    return finish(error, detail);
-  }
-
-  /// Lists the tenants on which the caller is an admin, in order.
-  Returned<std::vector<std::uint64_t>> tenants(const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbTenantList *list = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_list_tenants(get(), &call, &list, &detail);
-    return finish(error, detail, [&] { return internal::tenant_ids(list); });
+    return finish(error, detail, [&] { return internal::take_stream_info(list); });
   }
 
   /// The client for functions of the C ABI; this object still owns it.
@@ -460,13 +363,18 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
 
   template <typename T>
   Returned<T> invoke(std::uint32_t number, const internal::RecordWriter &arguments, Timeout timeout,
-                     T (*decode)(internal::RecordReader)) {
+                     [[maybe_unused]] T (*decode)(internal::RecordReader)) {
     const KmbCallOptions call = internal::call_options(timeout);
     KmbRecord *record = nullptr;
     KmbDetail *detail = nullptr;
     const KmbError error =
         kmb_invoke(get(), number, arguments.data(), arguments.size(), &call, &record, &detail);
-    return finish(error, detail, [&] { return internal::take_record(record, decode); });
+    if constexpr (std::is_void_v<T>) {
+      kmb_record_free(record);
+      return finish(error, detail);
+    } else {
+      return finish(error, detail, [&] { return internal::take_record(record, decode); });
+    }
   }
 
   Returned<AppendResult> append_to(internal::StreamArgument stream, const Batch &events,
@@ -489,15 +397,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
     const auto decode = [this](KmbReader *raw) { return Events(raw, closed_flag()); };
     return Failures::give(internal::pass_read<Events>(
         stream, options, KMB_PAGE_EVENTS, sender<KmbReader *>(kmb_reader_open, decode)));
-  }
-
-  template <typename Verify>
-  Returned<Verification> verify_by(Verify walk, StreamId stream, const CallOptions &options) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbVerification found{};
-    KmbDetail *detail = nullptr;
-    const KmbError error = walk(get(), stream.value, &call, &found, &detail);
-    return finish(error, detail, [&] { return internal::verification(found); });
   }
 
   internal::SharedClient handle_;

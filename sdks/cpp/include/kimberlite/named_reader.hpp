@@ -3,12 +3,9 @@
 #include <kimberlite-ffi.h>
 
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "call_options.hpp"
 #include "error.hpp"
@@ -37,20 +34,6 @@ struct ReaderInfo {
 };
 
 namespace internal {
-
-inline std::vector<ReaderInfo> reader_infos(KmbReaderList *list) {
-  const std::unique_ptr<KmbReaderList, Freed<kmb_reader_list_free>> owned(list);
-  std::vector<ReaderInfo> readers;
-  readers.reserve(list->count);
-  for (std::size_t index = 0; index < list->count; ++index) {
-    const KmbReaderInfo &info = list->readers[index];
-    readers.push_back({std::string(info.name, info.name_len),
-                       std::string(info.principal, info.principal_len),
-                       Place{info.position, StreamId{info.stream_id}, info.offset}, info.lag_events,
-                       std::chrono::milliseconds(info.lag_ms), info.is_active != 0});
-  }
-  return readers;
-}
 
 inline Error event_without_place() {
   return {ErrorCode::InvalidArgument,

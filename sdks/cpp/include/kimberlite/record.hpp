@@ -95,8 +95,6 @@ class RecordReader {
   std::string_view rest_;
 };
 
-inline std::string read_string(RecordReader reader) { return std::string(reader.data()); }
-
 /// Decodes and frees a result.
 template <typename T>
 T take_record(KmbRecord *record, T (*read)(RecordReader)) {

@@ -19,13 +19,13 @@ namespace Kimberlite.Client
             SetPolicyOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "set_policy",
+                connection.Trace("set_policy"),
                 6,
                 call =>
                 {
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                SetPolicyResult.Read,
+                r => SetPolicyResult.Read(r),
                 cancellationToken);
 
         /// <summary>Places a legal hold on a stream, a subject or, if neither is given, the whole
@@ -39,14 +39,14 @@ namespace Kimberlite.Client
             PlaceHoldOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "place_hold",
+                connection.Trace("place_hold"),
                 7,
                 call =>
                 {
                     call.Add("name", name);
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                PlaceHoldResult.Read,
+                r => PlaceHoldResult.Read(r),
                 cancellationToken);
 
         /// <summary>Releases a legal hold, if it exists.</summary>
@@ -57,13 +57,13 @@ namespace Kimberlite.Client
             string name,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "release_hold",
+                connection.Trace("release_hold"),
                 8,
                 call =>
                 {
                     call.Add("name", name);
                 },
-                ReleaseHoldResult.Read,
+                r => ReleaseHoldResult.Read(r),
                 cancellationToken);
 
         /// <summary>Returns a signed checkpoint of the tenant's history. Store it outside the
@@ -75,7 +75,7 @@ namespace Kimberlite.Client
             SignedCheckpointOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "signed_checkpoint",
+                connection.Trace("signed_checkpoint"),
                 1,
                 call =>
                 {
@@ -95,7 +95,7 @@ namespace Kimberlite.Client
             long offset,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "prove",
+                connection.Trace("prove"),
                 2,
                 call =>
                 {
@@ -118,7 +118,7 @@ namespace Kimberlite.Client
             IssueProofOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "issue_proof",
+                connection.Trace("issue_proof"),
                 15,
                 call =>
                 {
@@ -126,7 +126,7 @@ namespace Kimberlite.Client
                     call.Add("offset", offset);
                     options?.AddTo(call);
                 },
-                IssuedProof.Read,
+                r => IssuedProof.Read(r),
                 cancellationToken);
 
         /// <summary>Verifies in this process that the tenant's history extends a signed checkpoint,
@@ -143,14 +143,14 @@ namespace Kimberlite.Client
             string publicKey,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "verify_history",
+                connection.Trace("verify_history"),
                 3,
                 call =>
                 {
                     call.Add("checkpoint", checkpoint);
                     call.Add("public_key", publicKey);
                 },
-                HistoryReport.Read,
+                r => HistoryReport.Read(r),
                 cancellationToken);
 
         /// <summary>Permanently erases the events that match all given options, unless a hold or
@@ -166,14 +166,14 @@ namespace Kimberlite.Client
             EraseOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "erase",
+                connection.Trace("erase"),
                 9,
                 call =>
                 {
                     call.Add("reference", reference);
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                ErasureReceipt.Read,
+                r => ErasureReceipt.Read(r),
                 cancellationToken);
 
         /// <summary>Permanently erases a subject's events, unless a hold or retention period
@@ -190,7 +190,7 @@ namespace Kimberlite.Client
             EraseSubjectOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "erase_subject",
+                connection.Trace("erase_subject"),
                 16,
                 call =>
                 {
@@ -198,7 +198,7 @@ namespace Kimberlite.Client
                     call.Add("subject", subject);
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                ErasureReceipt.Read,
+                r => ErasureReceipt.Read(r),
                 cancellationToken);
 
         /// <summary>Permanently erases the events at the given offsets, unless a hold or retention
@@ -217,7 +217,7 @@ namespace Kimberlite.Client
             EraseOffsetsOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "erase_offsets",
+                connection.Trace("erase_offsets"),
                 17,
                 call =>
                 {
@@ -226,7 +226,7 @@ namespace Kimberlite.Client
                     call.Add("offsets", offsets);
                     options?.AddTo(call);
                 },
-                ErasureReceipt.Read,
+                r => ErasureReceipt.Read(r),
                 cancellationToken);
 
         /// <summary>Permanently erases all events of a stream, unless a hold or retention period
@@ -243,7 +243,7 @@ namespace Kimberlite.Client
             EraseStreamOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "erase_stream",
+                connection.Trace("erase_stream"),
                 18,
                 call =>
                 {
@@ -251,7 +251,7 @@ namespace Kimberlite.Client
                     call.Add("stream", stream);
                     options?.AddTo(call);
                 },
-                ErasureReceipt.Read,
+                r => ErasureReceipt.Read(r),
                 cancellationToken);
 
         /// <summary>Permanently removes the events that are due under the tenant's policies, and
@@ -263,13 +263,13 @@ namespace Kimberlite.Client
             ExpireOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "expire",
+                connection.Trace("expire"),
                 10,
                 call =>
                 {
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                ExpireResult.Read,
+                r => ExpireResult.Read(r),
                 cancellationToken);
 
         /// <summary>Reports whether every member has deleted removed events from disk.</summary>
@@ -280,13 +280,13 @@ namespace Kimberlite.Client
             RemovalStatusOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "removal_status",
+                connection.Trace("removal_status"),
                 11,
                 call =>
                 {
                     options?.AddTo(call);
                 },
-                RemovalStatus.Read,
+                r => RemovalStatus.Read(r),
                 cancellationToken);
 
         /// <summary>States that a request's calls have been repeated, where the database cannot
@@ -302,14 +302,14 @@ namespace Kimberlite.Client
             string reason,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "settle_erasure",
+                connection.Trace("settle_erasure"),
                 19,
                 call =>
                 {
                     call.Add("reference", reference);
                     call.Add("reason", reason);
                 },
-                ErasureSettlement.Read,
+                r => ErasureSettlement.Read(r),
                 cancellationToken);
 
         /// <summary>Replaces the client's token once a server has accepted the new one; a rejection
@@ -322,13 +322,13 @@ namespace Kimberlite.Client
             string token,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "set_token",
+                connection.Trace("set_token"),
                 12,
                 call =>
                 {
                     call.Add("token", token);
                 },
-                TokenIdentity.Read,
+                r => TokenIdentity.Read(r),
                 cancellationToken);
 
         /// <summary>Compares the database's clock with its log, and explains a suspension of
@@ -338,12 +338,12 @@ namespace Kimberlite.Client
         public Task<ClockStatus> ClockStatusAsync(
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "clock_status",
+                connection.Trace("clock_status"),
                 13,
                 call =>
                 {
                 },
-                ClockStatus.Read,
+                r => ClockStatus.Read(r),
                 cancellationToken);
 
         /// <summary>Confirms that the database's clock is right, which accepts a jump and ends the
@@ -356,13 +356,13 @@ namespace Kimberlite.Client
             string date,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "confirm_clock",
+                connection.Trace("confirm_clock"),
                 14,
                 call =>
                 {
                     call.Add("date", date);
                 },
-                ClockConfirmation.Read,
+                r => ClockConfirmation.Read(r),
                 cancellationToken);
 
         /// <summary>Reports the workers, partitions, lag and parked events of a worker group. A
@@ -374,13 +374,13 @@ namespace Kimberlite.Client
             string name,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "group_status",
-                41,
+                connection.Trace("group_status"),
+                32,
                 call =>
                 {
                     call.Add("name", name);
                 },
-                GroupStatus.Read,
+                r => GroupStatus.Read(r),
                 cancellationToken);
 
         /// <summary>Delivers a group's parked events again, out of order. Each stays parked until a
@@ -394,14 +394,14 @@ namespace Kimberlite.Client
             ReplayParkedOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "replay_parked",
-                42,
+                connection.Trace("replay_parked"),
+                33,
                 call =>
                 {
                     call.Add("name", name);
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                ParkedResult.Read,
+                r => ParkedResult.Read(r),
                 cancellationToken);
 
         /// <summary>Removes events from a group's parked list without handling them. The events
@@ -415,14 +415,14 @@ namespace Kimberlite.Client
             DiscardParkedOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "discard_parked",
-                43,
+                connection.Trace("discard_parked"),
+                34,
                 call =>
                 {
                     call.Add("name", name);
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                ParkedResult.Read,
+                r => ParkedResult.Read(r),
                 cancellationToken);
 
         /// <summary>Moves a named reader or worker group back, never forward. An open reader fails
@@ -436,14 +436,164 @@ namespace Kimberlite.Client
             RewindReaderOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
-                "rewind_reader",
-                44,
+                connection.Trace("rewind_reader"),
+                35,
                 call =>
                 {
                     call.Add("name", name);
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
-                RewindResult.Read,
+                r => RewindResult.Read(r),
+                cancellationToken);
+
+        /// <summary>Creates a tenant; requires the admin role. Returns whether this call created
+        /// it.</summary>
+        /// <param name="tenantId">The tenant.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<bool> CreateTenantAsync(
+            long tenantId,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("create_tenant"),
+                50,
+                call =>
+                {
+                    call.Add("tenant_id", (long)Times.Count(tenantId, nameof(tenantId)));
+                },
+                r => r.Number() != 0,
+                cancellationToken);
+
+        /// <summary>Deletes a tenant permanently; requires the admin role. Its streams can no
+        /// longer be reached, and its number cannot be used again.</summary>
+        /// <param name="tenantId">The tenant.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task DeleteTenantAsync(
+            long tenantId,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("delete_tenant"),
+                51,
+                call =>
+                {
+                    call.Add("tenant_id", (long)Times.Count(tenantId, nameof(tenantId)));
+                },
+                r => true,
+                cancellationToken);
+
+        /// <summary>Lists the tenants on which the caller is an admin, in order.</summary>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IReadOnlyList<long>> ListTenantsAsync(
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("list_tenants"),
+                52,
+                call =>
+                {
+                },
+                r => r.Elements(r => r.Number()),
+                cancellationToken);
+
+        /// <summary>Lists the tenant's streams, ordered by id.</summary>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IReadOnlyList<StreamInfo>> ListStreamsAsync(
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("list_streams"),
+                53,
+                call =>
+                {
+                },
+                r => r.Elements(r => StreamInfo.Read(r.Nested())),
+                cancellationToken);
+
+        /// <summary>Lists the tenant's named readers by name, with how far each is
+        /// behind.</summary>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IReadOnlyList<ReaderInfo>> ListReadersAsync(
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("list_readers"),
+                54,
+                call =>
+                {
+                },
+                r => r.Elements(r => ReaderInfo.Read(r.Nested())),
+                cancellationToken);
+
+        /// <summary>Deletes a named reader, if there is one. Its owner gets READER_TAKEN.</summary>
+        /// <param name="name">The reader's name.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task DeleteReaderAsync(
+            string name,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("delete_reader"),
+                55,
+                call =>
+                {
+                    call.Add("name", name);
+                },
+                r => true,
+                cancellationToken);
+
+        /// <summary>Verifies a stream's hash chain on the server. Damage is reported in the
+        /// result.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<Verification> VerifyAsync(
+            StreamId stream,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify", stream),
+                56,
+                call =>
+                {
+                    call.Add("stream_id", stream);
+                },
+                r => Verification.Read(r),
+                cancellationToken);
+
+        /// <summary>Reads a stream up to its current end and verifies its hash chain in this
+        /// process. It trusts the server only for the stream's name, class and head: the result is
+        /// invalid if events are withheld or if the chain ends with another head. The timeout
+        /// applies to each read.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<Verification> VerifyLocallyAsync(
+            StreamId stream,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify_locally", stream),
+                57,
+                call =>
+                {
+                    call.Add("stream_id", stream);
+                },
+                r => Verification.Read(r),
+                cancellationToken);
+
+        /// <summary>Opens a producer for creating your own append keys, and returns its id. The
+        /// caller numbers the producer's appends from 1. Number n may be sent once the outcome of
+        /// number n - 1024 is known, which the database then forgets.</summary>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<long> OpenProducerAsync(
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("open_producer"),
+                58,
+                call =>
+                {
+                },
+                r => r.Number(),
                 cancellationToken);
     }
 
@@ -466,7 +616,7 @@ namespace Kimberlite.Client
                     call.Add("public_key", publicKey);
                     call.Add("origin", origin);
                 },
-                ProvenEvent.Read);
+                r => ProvenEvent.Read(r));
 
         /// <summary>Verifies a signed checkpoint without a database.</summary>
         /// <param name="checkpoint">The text of the signed checkpoint.</param>
@@ -484,7 +634,7 @@ namespace Kimberlite.Client
                     call.Add("public_key", publicKey);
                     call.Add("origin", origin);
                 },
-                VerifiedCheckpoint.Read);
+                r => VerifiedCheckpoint.Read(r));
     }
 
     /// <summary>Functions for notices that need no client.</summary>
@@ -500,7 +650,7 @@ namespace Kimberlite.Client
                 {
                     call.Add("json", json);
                 },
-                RemovalNotice.Read);
+                r => RemovalNotice.Read(r));
     }
 
     /// <summary>The options of <see cref="KimberliteClient.SetPolicyAsync"/>.</summary>

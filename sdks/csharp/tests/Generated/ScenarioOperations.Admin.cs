@@ -261,6 +261,65 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.RewindReaderAsync(name, options);
                 return NamedFields(result, "position");
             }
+            if (call == "create_tenant")
+            {
+                var tenantId = given.Number("tenant");
+                given.Done();
+                var result = await client.CreateTenantAsync(tenantId);
+                return NamedFields(new object[] { result }, "created");
+            }
+            if (call == "delete_tenant")
+            {
+                var tenantId = given.Number("tenant");
+                given.Done();
+                await client.DeleteTenantAsync(tenantId);
+                return NamedFields(new object[] {  });
+            }
+            if (call == "list_tenants")
+            {
+                given.Done();
+                var result = await client.ListTenantsAsync();
+                return NamedFields(new object[] { result }, "tenants");
+            }
+            if (call == "list_streams")
+            {
+                given.Done();
+                var result = await client.ListStreamsAsync();
+                return NamedFields(new object[] { (long)result.Count, result.Select(e => e.Name).ToList(), result.Select(e => e.NextOffset).ToList(), result.Select(e => e.DataBytes).ToList(), result.Select(e => e.Head.ToArray()).ToList() }, "count", "names", "next_offsets", "data_bytes", "heads");
+            }
+            if (call == "list_readers")
+            {
+                given.Done();
+                var result = await client.ListReadersAsync();
+                return NamedFields(new object[] { result.Select(e => e.Name).ToList(), result.Select(e => e.IsActive).ToList(), result.Select(e => e.LagEvents).ToList() }, "names", "active", "lag_events");
+            }
+            if (call == "delete_reader")
+            {
+                var name = given.Text("name");
+                given.Done();
+                await client.DeleteReaderAsync(name);
+                return NamedFields(new object[] {  });
+            }
+            if (call == "verify")
+            {
+                var streamId = StreamOf(given.Need("stream"));
+                given.Done();
+                var result = await client.VerifyAsync(streamId);
+                return NamedFields(new object[] { result.Valid, result.Count, result.Head.ToArray() }, "valid", "count", "head");
+            }
+            if (call == "verify_locally")
+            {
+                var streamId = StreamOf(given.Need("stream"));
+                given.Done();
+                var result = await client.VerifyLocallyAsync(streamId);
+                return NamedFields(new object[] { result.Valid, result.Count, result.Head.ToArray() }, "valid", "count", "head");
+            }
+            if (call == "open_producer")
+            {
+                given.Done();
+                var result = await client.OpenProducerAsync();
+                return NamedFields(new object[] { result }, "producer_id");
+            }
             throw new ScenarioException($"unknown operation {call}");
         }
 

@@ -164,27 +164,5 @@ namespace Kimberlite.Client.Tests.Scenarios
             await reader.CommitAsync(one);
             return new Result();
         }
-
-        private async Task<Result> ListReadersAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            arguments.Done();
-            IReadOnlyList<ReaderInfo> all = await client.ListReadersAsync();
-            return new Result
-            {
-                ["names"] = all.Select(one => (object?)one.Name).ToList(),
-                ["active"] = all.Select(one => (object?)one.IsActive).ToList(),
-                ["lag_events"] = all.Select(one => (object?)Unsigned(one.LagEvents)).ToList(),
-            };
-        }
-
-        private async Task<Result> DeleteReaderAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            string name = arguments.Text("name");
-            arguments.Done();
-            await client.DeleteReaderAsync(name);
-            return new Result();
-        }
     }
 }

@@ -37,7 +37,6 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "create_stream" => CreateStreamAsync(arguments),
                 "append" => AppendAsync(arguments),
                 "append_with_key" => AppendAsync(arguments),
-                "open_producer" => OpenProducerAsync(arguments),
                 "read" => ReadAsync(arguments, null),
                 "read_all" => ReadAllAsync(arguments),
                 "read_filtered" => ReadAsync(arguments, Filter(arguments)),
@@ -47,20 +46,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "reader" => OpenReaderAsync(arguments),
                 "place" => Task.FromResult(PlaceOf(arguments)),
                 "commit" => CommitAsync(arguments),
-                "list_readers" => ListReadersAsync(arguments),
-                "delete_reader" => DeleteReaderAsync(arguments),
                 "subscribe" => SubscribeAsync(arguments),
                 "next" => NextAsync(arguments),
                 "take" => TakeAsync(arguments),
                 "from_cloud_events" => Task.FromResult(FromCloudEvents(arguments)),
                 "to_cloud_events" => ToCloudEventsAsync(arguments),
                 "query" => QueryAsync(arguments),
-                "verify" => VerifyAsync(arguments),
-                "list_streams" => ListStreamsAsync(arguments),
                 "stream_info" => StreamInfoAsync(arguments),
-                "create_tenant" => CreateTenantAsync(arguments),
-                "delete_tenant" => DeleteTenantAsync(arguments),
-                "list_tenants" => ListTenantsAsync(arguments),
                 _ => AdminAsync(operation, arguments),
             };
 
@@ -179,13 +171,6 @@ namespace Kimberlite.Client.Tests.Scenarios
                 ["timestamp_ns"] = Unsigned(result.TimestampNs),
                 ["position"] = Unsigned(result.Position),
             };
-        }
-
-        private async Task<Result> OpenProducerAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            arguments.Done();
-            return new Result { ["producer_id"] = Unsigned(await client.OpenProducerAsync()) };
         }
 
         private static Result All(List<Event> events)
@@ -404,32 +389,6 @@ namespace Kimberlite.Client.Tests.Scenarios
         private static List<object?> Values(Row row) =>
             Enumerable.Range(0, row.Columns.Count).Select(column => Cell(row[column])).ToList();
 
-        private async Task<Result> VerifyAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            StreamId stream = Stream(arguments);
-            arguments.Done();
-            Verification found = await client.VerifyAsync(stream);
-            return new Result
-            {
-                ["valid"] = found.Valid,
-                ["count"] = Unsigned(found.Count),
-                ["head"] = new Blob(found.Head.Span),
-            };
-        }
-
-        private async Task<Result> ListStreamsAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            arguments.Done();
-            IReadOnlyList<StreamInfo> all = await client.ListStreamsAsync();
-            return new Result
-            {
-                ["count"] = Unsigned(all.Count),
-                ["names"] = all.Select(one => (object?)one.Name).ToList(),
-            };
-        }
-
         private async Task<Result> StreamInfoAsync(ScenarioArguments arguments)
         {
             KimberliteClient client = Client(arguments);
@@ -450,32 +409,6 @@ namespace Kimberlite.Client.Tests.Scenarios
                 ["last_timestamp_ns"] = Unsigned(info.LastTimestampNs),
                 ["head"] = new Blob(info.Head.Span),
             };
-        }
-
-        private async Task<Result> CreateTenantAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            long tenant = arguments.Number("tenant");
-            arguments.Done();
-            await client.CreateTenantAsync(tenant);
-            return new Result();
-        }
-
-        private async Task<Result> DeleteTenantAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            long tenant = arguments.Number("tenant");
-            arguments.Done();
-            await client.DeleteTenantAsync(tenant);
-            return new Result();
-        }
-
-        private async Task<Result> ListTenantsAsync(ScenarioArguments arguments)
-        {
-            KimberliteClient client = Client(arguments);
-            arguments.Done();
-            IReadOnlyList<long> all = await client.ListTenantsAsync();
-            return new Result { ["tenants"] = all.Select(one => (object?)Unsigned(one)).ToList() };
         }
 
         public async ValueTask DisposeAsync()

@@ -37,6 +37,15 @@ func init() {
 	operations["replay_parked"] = operation{"name! stream offsets", callReplayParked}
 	operations["discard_parked"] = operation{"name! stream offsets", callDiscardParked}
 	operations["rewind_reader"] = operation{"name! to_position", callRewindReader}
+	operations["create_tenant"] = operation{"tenant! ", callCreateTenant}
+	operations["delete_tenant"] = operation{"tenant! ", callDeleteTenant}
+	operations["list_tenants"] = operation{"", callListTenants}
+	operations["list_streams"] = operation{"", callListStreams}
+	operations["list_readers"] = operation{"", callListReaders}
+	operations["delete_reader"] = operation{"name! ", callDeleteReader}
+	operations["verify"] = operation{"stream! ", callVerify}
+	operations["verify_locally"] = operation{"stream! ", callVerifyLocally}
+	operations["open_producer"] = operation{"", callOpenProducer}
 }
 
 func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -73,10 +82,10 @@ func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args 
 	if args["replace"] != nil {
 		options.Replace = args["replace"] == true
 	}
-	found, err := client.SetPolicy(ctx,
+	result, err := client.SetPolicy(ctx,
 		options,
 	)
-	return namedFields(found, "streams", "position", "expiring", "shortens_retention"), cmp.Or(mistake, err)
+	return namedFields(result, "streams", "position", "expiring", "shortens_retention"), cmp.Or(mistake, err)
 }
 
 func callPlaceHold(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -92,18 +101,18 @@ func callPlaceHold(r *run, ctx context.Context, client *kimberlite.Client, args 
 	if args["subject"] != nil {
 		options.Subject = kimberlite.Ptr(args.text("subject", ""))
 	}
-	found, err := client.PlaceHold(ctx,
+	result, err := client.PlaceHold(ctx,
 		args.text("name", ""),
 		options,
 	)
-	return namedFields(found, "created", "position"), cmp.Or(mistake, err)
+	return namedFields(result, "created", "position"), cmp.Or(mistake, err)
 }
 
 func callReleaseHold(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.ReleaseHold(ctx,
+	result, err := client.ReleaseHold(ctx,
 		args.text("name", ""),
 	)
-	return namedFields(found, "released", "position"), err
+	return namedFields(result, "released", "position"), err
 }
 
 func callSignedCheckpoint(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -111,10 +120,10 @@ func callSignedCheckpoint(r *run, ctx context.Context, client *kimberlite.Client
 	if args["since"] != nil {
 		options.Since = kimberlite.Ptr(args.text("since", ""))
 	}
-	found, err := client.SignedCheckpoint(ctx,
+	result, err := client.SignedCheckpoint(ctx,
 		options,
 	)
-	return namedFields(found, "value", "first_line"), err
+	return namedFields(result, "value", "first_line"), err
 }
 
 func callProve(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -123,11 +132,11 @@ func callProve(r *run, ctx context.Context, client *kimberlite.Client, args argu
 		id, mistake = r.streamOf(args[key])
 		return id
 	}
-	found, err := client.Prove(ctx,
+	result, err := client.Prove(ctx,
 		streamID("stream"),
 		kimberlite.Offset(args.number("offset", 0)),
 	)
-	return namedFields(found, "value", "first_line"), cmp.Or(mistake, err)
+	return namedFields(result, "value", "first_line"), cmp.Or(mistake, err)
 }
 
 func callIssueProof(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -140,38 +149,38 @@ func callIssueProof(r *run, ctx context.Context, client *kimberlite.Client, args
 	if args["single_subject"] != nil {
 		options.SingleSubject = args["single_subject"] == true
 	}
-	found, err := client.IssueProof(ctx,
+	result, err := client.IssueProof(ctx,
 		streamID("stream"),
 		kimberlite.Offset(args.number("offset", 0)),
 		options,
 	)
-	return namedFields(found, "proof", "other_events", "other_subjects"), cmp.Or(mistake, err)
+	return namedFields(result, "proof", "other_events", "other_subjects"), cmp.Or(mistake, err)
 }
 
 func callVerifyHistory(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.VerifyHistory(ctx,
+	result, err := client.VerifyHistory(ctx,
 		args.text("checkpoint", ""),
 		args.text("public_key", ""),
 	)
-	return namedFields(found, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"), err
+	return namedFields(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"), err
 }
 
 func callVerifyProof(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := kimberlite.VerifyProof(
+	result, err := kimberlite.VerifyProof(
 		args.text("proof", ""),
 		args.text("public_key", ""),
 		args.text("origin", ""),
 	)
-	return namedFields(found, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size", "other_events", "other_subjects"), err
+	return namedFields(result, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size", "other_events", "other_subjects"), err
 }
 
 func callVerifyCheckpoint(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := kimberlite.VerifyCheckpoint(
+	result, err := kimberlite.VerifyCheckpoint(
 		args.text("checkpoint", ""),
 		args.text("public_key", ""),
 		args.text("origin", ""),
 	)
-	return namedFields(found, "origin", "size", "root", "witnesses"), err
+	return namedFields(result, "origin", "size", "root", "witnesses"), err
 }
 
 func callErase(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -197,11 +206,11 @@ func callErase(r *run, ctx context.Context, client *kimberlite.Client, args argu
 		options.DryRun = args["dry_run"] == true
 	}
 	//lint:ignore SA1019 Deprecated calls must keep working.
-	found, err := client.Erase(ctx,
+	result, err := client.Erase(ctx,
 		args.text("reference", ""),
 		options,
 	)
-	return namedFields(found, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
+	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
 }
 
 func callEraseSubject(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -220,12 +229,12 @@ func callEraseSubject(r *run, ctx context.Context, client *kimberlite.Client, ar
 	if args["dry_run"] != nil {
 		options.DryRun = args["dry_run"] == true
 	}
-	found, err := client.EraseSubject(ctx,
+	result, err := client.EraseSubject(ctx,
 		args.text("reference", ""),
 		args.text("subject", ""),
 		options,
 	)
-	return namedFields(found, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
+	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
 }
 
 func callEraseOffsets(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -238,13 +247,13 @@ func callEraseOffsets(r *run, ctx context.Context, client *kimberlite.Client, ar
 	if args["dry_run"] != nil {
 		options.DryRun = args["dry_run"] == true
 	}
-	found, err := client.EraseOffsets(ctx,
+	result, err := client.EraseOffsets(ctx,
 		args.text("reference", ""),
 		streamID("stream"),
 		offsetList(args.list("offsets")),
 		options,
 	)
-	return namedFields(found, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
+	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
 }
 
 func callEraseStream(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -257,12 +266,12 @@ func callEraseStream(r *run, ctx context.Context, client *kimberlite.Client, arg
 	if args["dry_run"] != nil {
 		options.DryRun = args["dry_run"] == true
 	}
-	found, err := client.EraseStream(ctx,
+	result, err := client.EraseStream(ctx,
 		args.text("reference", ""),
 		streamID("stream"),
 		options,
 	)
-	return namedFields(found, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
+	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
 }
 
 func callExpire(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -273,10 +282,10 @@ func callExpire(r *run, ctx context.Context, client *kimberlite.Client, args arg
 	if args["dry_run"] != nil {
 		options.DryRun = args["dry_run"] == true
 	}
-	found, err := client.Expire(ctx,
+	result, err := client.Expire(ctx,
 		options,
 	)
-	return namedFields(found, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position"), err
+	return namedFields(result, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position"), err
 }
 
 func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -287,51 +296,51 @@ func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, a
 	if args["compact"] != nil {
 		options.Compact = args["compact"] == true
 	}
-	found, err := client.RemovalStatus(ctx,
+	result, err := client.RemovalStatus(ctx,
 		options,
 	)
-	return namedFields(found, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
+	return namedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
 }
 
 func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.SettleErasure(ctx,
+	result, err := client.SettleErasure(ctx,
 		args.text("reference", ""),
 		args.text("reason", ""),
 	)
-	return namedFields(found, "calls", "kept"), err
+	return namedFields(result, "calls", "kept"), err
 }
 
 func callParseRemovalNotice(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := kimberlite.ParseRemovalNotice(
+	result, err := kimberlite.ParseRemovalNotice(
 		args.text("json", ""),
 	)
-	return namedFields(found, "kind", "reference", "stream", "stream_id", "ranges"), err
+	return namedFields(result, "kind", "reference", "stream", "stream_id", "ranges"), err
 }
 
 func callSetToken(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.SetToken(ctx,
+	result, err := client.SetToken(ctx,
 		args.text("token", ""),
 	)
-	return namedFields(found, "principal", "role"), err
+	return namedFields(result, "principal", "role"), err
 }
 
 func callClockStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.ClockStatus(ctx)
-	return namedFields(found, "clock_ns", "log_ns", "warning", "suspension"), err
+	result, err := client.ClockStatus(ctx)
+	return namedFields(result, "clock_ns", "log_ns", "warning", "suspension"), err
 }
 
 func callConfirmClock(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.ConfirmClock(ctx,
+	result, err := client.ConfirmClock(ctx,
 		args.text("date", ""),
 	)
-	return namedFields(found, "accepted_jump", "resumed"), err
+	return namedFields(result, "accepted_jump", "resumed"), err
 }
 
 func callGroupStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	found, err := client.GroupStatus(ctx,
+	result, err := client.GroupStatus(ctx,
 		args.text("name", ""),
 	)
-	return namedFields(found, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"), err
+	return namedFields(result, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"), err
 }
 
 func callReplayParked(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -347,11 +356,11 @@ func callReplayParked(r *run, ctx context.Context, client *kimberlite.Client, ar
 	if args["offsets"] != nil {
 		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
 	}
-	found, err := client.ReplayParked(ctx,
+	result, err := client.ReplayParked(ctx,
 		args.text("name", ""),
 		options,
 	)
-	return namedFields(found, "events", "position"), cmp.Or(mistake, err)
+	return namedFields(result, "events", "position"), cmp.Or(mistake, err)
 }
 
 func callDiscardParked(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -367,11 +376,11 @@ func callDiscardParked(r *run, ctx context.Context, client *kimberlite.Client, a
 	if args["offsets"] != nil {
 		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
 	}
-	found, err := client.DiscardParked(ctx,
+	result, err := client.DiscardParked(ctx,
 		args.text("name", ""),
 		options,
 	)
-	return namedFields(found, "events", "position"), cmp.Or(mistake, err)
+	return namedFields(result, "events", "position"), cmp.Or(mistake, err)
 }
 
 func callRewindReader(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -379,11 +388,76 @@ func callRewindReader(r *run, ctx context.Context, client *kimberlite.Client, ar
 	if args["to_position"] != nil {
 		options.ToPosition = kimberlite.Ptr(args.number("to_position", 0))
 	}
-	found, err := client.RewindReader(ctx,
+	result, err := client.RewindReader(ctx,
 		args.text("name", ""),
 		options,
 	)
-	return namedFields(found, "position"), err
+	return namedFields(result, "position"), err
+}
+
+func callCreateTenant(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.CreateTenant(ctx,
+		args.number("tenant", 0),
+	)
+	return namedFields([]any{result}, "created"), err
+}
+
+func callDeleteTenant(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	err := client.DeleteTenant(ctx,
+		args.number("tenant", 0),
+	)
+	return namedFields([]any{}), err
+}
+
+func callListTenants(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.Tenants(ctx)
+	return namedFields([]any{result}, "tenants"), err
+}
+
+func callListStreams(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.Streams(ctx)
+	return namedFields([]any{uint(len(result)), column(result, func(e kimberlite.StreamInfo) any { return e.Name }), column(result, func(e kimberlite.StreamInfo) any { return e.NextOffset }), column(result, func(e kimberlite.StreamInfo) any { return e.DataBytes }), column(result, func(e kimberlite.StreamInfo) any { return e.Head[:] })}, "count", "names", "next_offsets", "data_bytes", "heads"), err
+}
+
+func callListReaders(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.ListReaders(ctx)
+	return namedFields([]any{column(result, func(e kimberlite.ReaderInfo) any { return e.Name }), column(result, func(e kimberlite.ReaderInfo) any { return e.Active }), column(result, func(e kimberlite.ReaderInfo) any { return e.LagEvents })}, "names", "active", "lag_events"), err
+}
+
+func callDeleteReader(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	err := client.DeleteReader(ctx,
+		args.text("name", ""),
+	)
+	return namedFields([]any{}), err
+}
+
+func callVerify(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var mistake error
+	streamID := func(key string) (id kimberlite.StreamID) {
+		id, mistake = r.streamOf(args[key])
+		return id
+	}
+	result, err := client.Verify(ctx,
+		streamID("stream"),
+	)
+	return namedFields([]any{result.Valid, result.Count, result.Head[:]}, "valid", "count", "head"), cmp.Or(mistake, err)
+}
+
+func callVerifyLocally(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var mistake error
+	streamID := func(key string) (id kimberlite.StreamID) {
+		id, mistake = r.streamOf(args[key])
+		return id
+	}
+	result, err := client.VerifyLocally(ctx,
+		streamID("stream"),
+	)
+	return namedFields([]any{result.Valid, result.Count, result.Head[:]}, "valid", "count", "head"), cmp.Or(mistake, err)
+}
+
+func callOpenProducer(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.OpenProducer(ctx)
+	return namedFields([]any{result}, "producer_id"), err
 }
 
 func offsetList(list []any) []kimberlite.Offset {
@@ -392,6 +466,13 @@ func offsetList(list []any) []kimberlite.Offset {
 		offsets = append(offsets, kimberlite.Offset(offset.(integer).big().Uint64()))
 	}
 	return offsets
+}
+
+func column[T any](rows []T, field func(T) any) (values []any) {
+	for _, row := range rows {
+		values = append(values, field(row))
+	}
+	return values
 }
 
 func namedFields(found any, names ...string) result {
@@ -416,6 +497,8 @@ func fieldValue(value reflect.Value) any {
 	}
 	list := []any{}
 	switch value.Kind() {
+	case reflect.Interface:
+		return fieldValue(value.Elem())
 	case reflect.Slice:
 		for i := range value.Len() {
 			list = append(list, fieldValue(value.Index(i)))

@@ -199,24 +199,6 @@ func commit(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (
 	return result{}, named.Commit(ctx, r.lastEvents[name][index])
 }
 
-func listReaders(
-	_ *run, ctx context.Context, client *kimberlite.Client, _ arguments,
-) (result, error) {
-	readers, err := client.ListReaders(ctx)
-	names, active, lags := []any{}, []any{}, []any{}
-	for _, info := range readers {
-		names, active = append(names, info.Name), append(active, info.Active)
-		lags = append(lags, number(info.LagEvents))
-	}
-	return result{"names": names, "active": active, "lag_events": lags}, err
-}
-
-func deleteReader(
-	_ *run, ctx context.Context, client *kimberlite.Client, args arguments,
-) (result, error) {
-	return result{}, client.DeleteReader(ctx, args.text("name", ""))
-}
-
 // addSources adds a list for each field of the events' sources to a result.
 func addSources(to result, events []kimberlite.Event) {
 	streams, positions, writers, people, purposes := []any{}, []any{}, []any{}, []any{}, []any{}

@@ -24,7 +24,6 @@ var operations = map[string]operation{
 	"create_stream":     {"name! data_class! exact_name", createStream},
 	"append":            {appendKeys, appending},
 	"append_with_key":   {appendKeys + " producer_id! sequence!", appending},
-	"open_producer":     {"", openProducer},
 	"read":              {readKeys + "max_events max_bytes min_position", reading},
 	"read_all":          {readKeys + "page_events " + filterKeys, readAll},
 	"subscribe":         {subscribeKeys + filterKeys, subscribe},
@@ -35,19 +34,12 @@ var operations = map[string]operation{
 	"place":             {"subscription", place},
 	"reader":            {followKeys + " name!", reader},
 	"commit":            {"subscription event!", commit},
-	"list_readers":      {"", listReaders},
-	"delete_reader":     {"name!", deleteReader},
 	"transact":          {transactKeys, transact},
 	"acting_for":        {"user! purpose as!", actingFor},
 	"from_cloud_events": {"json!", fromCloudEvents},
 	"to_cloud_events":   {"stream! source!", toCloudEvents},
 	"query":             {"sql! params times at_position at_timestamp_ns min_position", query},
-	"verify":            {"stream!", verify},
-	"list_streams":      {"", listStreams},
 	"stream_info":       {"stream name", streamInfo},
-	"create_tenant":     {"tenant!", createTenant},
-	"delete_tenant":     {"tenant!", deleteTenant},
-	"list_tenants":      {"", listTenants},
 }
 
 func connect(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (result, error) {
@@ -158,13 +150,6 @@ func appending(
 		"timestamp_ns": nanoseconds(done.Timestamp),
 		"position":     number(done.Position),
 	}, err
-}
-
-func openProducer(
-	_ *run, ctx context.Context, client *kimberlite.Client, _ arguments,
-) (result, error) {
-	id, err := client.OpenProducer(ctx)
-	return result{"producer_id": number(id)}, err
 }
 
 func nanoseconds(at time.Time) integer {
@@ -380,30 +365,6 @@ func firstTime(rows *kimberlite.Rows) (integer, error) {
 	return nanoseconds(moment), err
 }
 
-func verify(
-	r *run, ctx context.Context, client *kimberlite.Client, args arguments,
-) (result, error) {
-	stream, err := r.stream(args)
-	if err != nil {
-		return nil, err
-	}
-	found, err := client.Verify(ctx, stream)
-	return result{
-		"valid": found.Valid, "count": number(found.Count), "head": blob(found.Head[:]),
-	}, err
-}
-
-func listStreams(
-	_ *run, ctx context.Context, client *kimberlite.Client, _ arguments,
-) (result, error) {
-	streams, err := client.Streams(ctx)
-	names := []any{}
-	for _, stream := range streams {
-		names = append(names, stream.Name)
-	}
-	return result{"count": number(len(names)), "names": names}, err
-}
-
 func streamInfo(
 	r *run, ctx context.Context, client *kimberlite.Client, args arguments,
 ) (result, error) {
@@ -428,28 +389,4 @@ func streamInfo(
 		"last_timestamp_ns": nanoseconds(info.LastAppend),
 		"head":              blob(info.Head[:]),
 	}, err
-}
-
-func createTenant(
-	_ *run, ctx context.Context, client *kimberlite.Client, args arguments,
-) (result, error) {
-	_, err := client.CreateTenant(ctx, args.number("tenant", 0))
-	return result{}, err
-}
-
-func deleteTenant(
-	_ *run, ctx context.Context, client *kimberlite.Client, args arguments,
-) (result, error) {
-	return result{}, client.DeleteTenant(ctx, args.number("tenant", 0))
-}
-
-func listTenants(
-	_ *run, ctx context.Context, client *kimberlite.Client, _ arguments,
-) (result, error) {
-	tenants, err := client.Tenants(ctx)
-	all := []any{}
-	for _, tenant := range tenants {
-		all = append(all, number(tenant))
-	}
-	return result{"tenants": all}, err
 }

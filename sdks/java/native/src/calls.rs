@@ -18,45 +18,34 @@ pub(crate) fn options(timeout_ms: jlong, min_position: jlong, flags: jint) -> Km
     }
 }
 
-/// Calls whose own arguments are numbers.
-macro_rules! calls {
-    ($($method:ident($($argument:ident),*) is $function:ident;)*) => {$(
-        #[unsafe(no_mangle)]
-        pub extern "system" fn $method(
-            _: *mut JNIEnv,
-            _: jclass,
-            client: jlong,
-            queue: jlong,
-            tag: jlong,
-            timeout_ms: jlong,
-            min_position: jlong,
-            flags: jint,
-            $($argument: jlong,)*
-        ) -> jlong {
-            call_library(|operation, detail| {
-                let call = options(timeout_ms, min_position, flags);
-                let (client, queue) = (client as *mut KmbClient, queue as *mut KmbQueue);
-                // SAFETY: client and queue are handles, and the outputs are valid.
-                unsafe {
-                    $function(
-                        client, queue, $($argument as u64,)* &call, tag as u64, operation, detail,
-                    )
-                }
-            })
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_streamInfo(
+    _: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    stream: jlong,
+) -> jlong {
+    call_library(|operation, detail| {
+        let call = options(timeout_ms, min_position, flags);
+        let (client, queue) = (client as *mut KmbClient, queue as *mut KmbQueue);
+        // SAFETY: client and queue are handles, and the outputs are valid.
+        unsafe {
+            kmb_submit_stream_info(
+                client,
+                queue,
+                stream as u64,
+                &call,
+                tag as u64,
+                operation,
+                detail,
+            )
         }
-    )*};
-}
-
-calls! {
-    Java_com_kimberlite_Native_listStreams() is kmb_submit_list_streams;
-    Java_com_kimberlite_Native_streamInfo(stream) is kmb_submit_stream_info;
-    Java_com_kimberlite_Native_openProducer() is kmb_submit_open_producer;
-    Java_com_kimberlite_Native_createTenant(tenant) is kmb_submit_create_tenant;
-    Java_com_kimberlite_Native_deleteTenant(tenant) is kmb_submit_delete_tenant;
-    Java_com_kimberlite_Native_listTenants() is kmb_submit_list_tenants;
-    Java_com_kimberlite_Native_listReaders() is kmb_submit_list_readers;
-    Java_com_kimberlite_Native_verify(stream) is kmb_submit_verify;
-    Java_com_kimberlite_Native_verifyLocally(stream) is kmb_submit_verify_locally;
+    })
 }
 
 /// Calls of a client, cursor, reader or subscription, or of the options that a client is made from.
@@ -143,45 +132,35 @@ pub extern "system" fn Java_com_kimberlite_Native_createStream(
     })
 }
 
-/// Calls whose own argument is a name.
-macro_rules! by_name {
-    ($($method:ident is $function:ident;)*) => {$(
-        #[unsafe(no_mangle)]
-        pub extern "system" fn $method(
-            env: *mut JNIEnv,
-            _: jclass,
-            client: jlong,
-            queue: jlong,
-            tag: jlong,
-            timeout_ms: jlong,
-            min_position: jlong,
-            flags: jint,
-            name: jbyteArray,
-        ) -> jlong {
-            call_library(|operation, detail| {
-                let name = Env::new(env).all_bytes(name);
-                let call = options(timeout_ms, min_position, flags);
-                // SAFETY: client and queue are handles, and the text has its length.
-                unsafe {
-                    $function(
-                        client as *mut KmbClient,
-                        queue as *mut KmbQueue,
-                        name.as_ptr().cast(),
-                        name.len(),
-                        &call,
-                        tag as u64,
-                        operation,
-                        detail,
-                    )
-                }
-            })
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_streamByName(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    name: jbyteArray,
+) -> jlong {
+    call_library(|operation, detail| {
+        let name = Env::new(env).all_bytes(name);
+        let call = options(timeout_ms, min_position, flags);
+        // SAFETY: client and queue are handles, and the text has its length.
+        unsafe {
+            kmb_submit_stream_by_name(
+                client as *mut KmbClient,
+                queue as *mut KmbQueue,
+                name.as_ptr().cast(),
+                name.len(),
+                &call,
+                tag as u64,
+                operation,
+                detail,
+            )
         }
-    )*};
-}
-
-by_name! {
-    Java_com_kimberlite_Native_streamByName is kmb_submit_stream_by_name;
-    Java_com_kimberlite_Native_deleteReader is kmb_submit_delete_reader;
+    })
 }
 
 /// Makes a client that acts for a person, and returns its handle.

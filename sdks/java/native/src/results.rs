@@ -300,23 +300,12 @@ pub extern "system" fn Java_com_kimberlite_Native_cursorSchema(
     })
 }
 
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_streamCount(
-    _: *mut JNIEnv,
-    _: jclass,
-    list: jlong,
-) -> jint {
-    // SAFETY: Java gives a list that was not freed yet.
-    unsafe { (*(list as *const KmbStreamList)).count as jint }
-}
-
-/// Returns the name of a stream in a list; its numbers and its head go to the arrays.
+/// Returns the name of the first stream in a list; its numbers and its head go to the arrays.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_com_kimberlite_Native_stream(
     env: *mut JNIEnv,
     _: jclass,
     list: jlong,
-    index: jint,
     out: jlongArray,
     head: jbyteArray,
 ) -> jbyteArray {
@@ -327,7 +316,7 @@ pub extern "system" fn Java_com_kimberlite_Native_stream(
             let list = &*(list as *const KmbStreamList);
             slice_of(list.streams, list.count)
         };
-        let Some(stream) = streams.get(index as usize) else {
+        let Some(stream) = streams.first() else {
             return std::ptr::null_mut();
         };
         let numbers = [
@@ -343,52 +332,6 @@ pub extern "system" fn Java_com_kimberlite_Native_stream(
         // SAFETY: the name has its length.
         env.new_bytes(unsafe { slice_of(stream.name.cast(), stream.name_len) })
     })
-}
-
-/// A verification's head and numbers: whether everything fits, the events, the first offset that
-/// does not fit, and the position.
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_verification(
-    env: *mut JNIEnv,
-    _: jclass,
-    verification: jlong,
-    out: jlongArray,
-    head: jbyteArray,
-) {
-    guard((), || {
-        let env = Env::new(env);
-        // SAFETY: Java gives one that was not freed yet.
-        let found = unsafe { &*(verification as *const KmbVerification) };
-        let numbers = [u64::from(found.valid), found.count, found.first_bad_offset, found.position];
-        env.put_longs(out, &numbers);
-        env.put_bytes(head, &found.head);
-    });
-}
-
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_tenantCount(
-    _: *mut JNIEnv,
-    _: jclass,
-    list: jlong,
-) -> jint {
-    // SAFETY: Java gives a list that was not freed yet.
-    unsafe { (*(list as *const KmbTenantList)).count as jint }
-}
-
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_tenants(
-    env: *mut JNIEnv,
-    _: jclass,
-    list: jlong,
-    out: jlongArray,
-) {
-    guard((), || {
-        // SAFETY: Java gives a list that was not freed yet, whose ids are as many as it says.
-        unsafe {
-            let list = &*(list as *const KmbTenantList);
-            Env::new(env).put_longs(out, slice_of(list.tenant_ids, list.count));
-        }
-    });
 }
 
 /// A transaction's position and time, then the first offset of each append.
@@ -408,47 +351,4 @@ pub extern "system" fn Java_com_kimberlite_Native_transacted(
         };
         Env::new(env).put_longs(out, &numbers);
     });
-}
-
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_namedReaderCount(
-    _: *mut JNIEnv,
-    _: jclass,
-    list: jlong,
-) -> jint {
-    // SAFETY: Java gives a list that was not freed yet.
-    unsafe { (*(list as *const KmbReaderList)).count as jint }
-}
-
-/// Returns the name and the principal of a named reader in a list, concatenated. The name's length,
-/// the place, the lag in events and in milliseconds, and whether it is active go to `out`.
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_namedReader(
-    env: *mut JNIEnv,
-    _: jclass,
-    list: jlong,
-    index: jint,
-    out: jlongArray,
-) -> jbyteArray {
-    guard(std::ptr::null_mut(), || {
-        let env = Env::new(env);
-        // SAFETY: Java gives a list that was not freed yet, whose texts have their lengths.
-        let (reader, name, principal) = unsafe {
-            let list = &*(list as *const KmbReaderList);
-            let reader = &slice_of(list.readers, list.count)[index as usize];
-            let name = slice_of(reader.name.cast::<u8>(), reader.name_len);
-            (reader, name, slice_of(reader.principal.cast(), reader.principal_len))
-        };
-        let numbers = [
-            name.len() as u64,
-            reader.position,
-            reader.stream_id,
-            reader.offset,
-            reader.lag_events,
-            reader.lag_ms,
-            u64::from(reader.is_active),
-        ];
-        env.put_longs(out, &numbers);
-        env.new_bytes(&[name, principal].concat())
-    })
 }

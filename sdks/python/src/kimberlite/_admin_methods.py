@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from kimberlite._events import StreamId
+    from kimberlite._results import ReaderInfo, StreamInfo, Verification
     from kimberlite.admin import (
         ClockConfirmation,
         ClockStatus,
@@ -537,7 +538,7 @@ class AdminMethods:
         from kimberlite._records import Invocation
         from kimberlite.admin import read_group_status
 
-        call = Invocation(41)
+        call = Invocation(32)
         call.text("name", name)
         operation = call.operation("group_status", self._handle, timeout_ms)
         return read_group_status(self._queue.run(operation))
@@ -563,7 +564,7 @@ class AdminMethods:
         from kimberlite._records import Invocation
         from kimberlite.admin import read_parked_result
 
-        call = Invocation(42)
+        call = Invocation(33)
         call.text("name", name)
         if stream is not _OMITTED:
             call.number("stream", stream)
@@ -593,7 +594,7 @@ class AdminMethods:
         from kimberlite._records import Invocation
         from kimberlite.admin import read_parked_result
 
-        call = Invocation(43)
+        call = Invocation(34)
         call.text("name", name)
         if stream is not _OMITTED:
             call.number("stream", stream)
@@ -620,9 +621,160 @@ class AdminMethods:
         from kimberlite._records import Invocation
         from kimberlite.admin import read_rewind_result
 
-        call = Invocation(44)
+        call = Invocation(35)
         call.text("name", name)
         if to_position is not _OMITTED:
             call.number("to_position", to_position)
         operation = call.operation("rewind_reader", self._handle, timeout_ms)
         return read_rewind_result(self._queue.run(operation))
+
+    def create_tenant(
+        self: Any,
+        tenant_id: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> bool:
+        """Creates a tenant; requires the admin role. Returns whether this call created it.
+
+        :param tenant_id:
+            The tenant.
+        """
+        from kimberlite._records import Invocation, Reader
+
+        call = Invocation(50)
+        call.number("tenant_id", tenant_id)
+        operation = call.operation("create_tenant", self._handle, timeout_ms)
+        return Reader.flag(self._queue.run(operation))
+
+    def delete_tenant(
+        self: Any,
+        tenant_id: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> None:
+        """Deletes a tenant permanently; requires the admin role. Its streams can no longer be
+        reached, and its number cannot be used again.
+
+        :param tenant_id:
+            The tenant.
+        """
+        from kimberlite._records import Invocation
+
+        call = Invocation(51)
+        call.number("tenant_id", tenant_id)
+        operation = call.operation("delete_tenant", self._handle, timeout_ms)
+        self._queue.run(operation)
+
+    def tenants(
+        self: Any,
+        *,
+        timeout_ms: int | None = None,
+    ) -> list[int]:
+        """Lists the tenants on which the caller is an admin, in order."""
+        from kimberlite._records import Invocation, Reader
+
+        call = Invocation(52)
+        operation = call.operation("list_tenants", self._handle, timeout_ms)
+        result: Reader = self._queue.run(operation)
+        return list(result.elements(Reader.number))
+
+    def streams(
+        self: Any,
+        *,
+        timeout_ms: int | None = None,
+    ) -> list[StreamInfo]:
+        """Lists the tenant's streams, ordered by id."""
+        from kimberlite._records import Invocation, Reader
+        from kimberlite._results import read_stream_info
+
+        call = Invocation(53)
+        operation = call.operation("list_streams", self._handle, timeout_ms)
+        result: Reader = self._queue.run(operation)
+        return list(result.elements(lambda r: read_stream_info(r.nested())))
+
+    def list_readers(
+        self: Any,
+        *,
+        timeout_ms: int | None = None,
+    ) -> list[ReaderInfo]:
+        """Lists the tenant's named readers by name, with how far each is behind."""
+        from kimberlite._records import Invocation, Reader
+        from kimberlite._results import read_reader_info
+
+        call = Invocation(54)
+        operation = call.operation("list_readers", self._handle, timeout_ms)
+        result: Reader = self._queue.run(operation)
+        return list(result.elements(lambda r: read_reader_info(r.nested())))
+
+    def delete_reader(
+        self: Any,
+        name: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> None:
+        """Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+
+        :param name:
+            The reader's name.
+        """
+        from kimberlite._records import Invocation
+
+        call = Invocation(55)
+        call.text("name", name)
+        operation = call.operation("delete_reader", self._handle, timeout_ms)
+        self._queue.run(operation)
+
+    def verify(
+        self: Any,
+        stream_id: StreamId,
+        *,
+        timeout_ms: int | None = None,
+    ) -> Verification:
+        """Verifies a stream's hash chain on the server. Damage is reported in the result.
+
+        :param stream_id:
+            The stream.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite._results import read_verification
+
+        call = Invocation(56)
+        call.number("stream_id", stream_id)
+        operation = call.operation("verify", self._handle, timeout_ms, stream_id)
+        return read_verification(self._queue.run(operation))
+
+    def verify_locally(
+        self: Any,
+        stream_id: StreamId,
+        *,
+        timeout_ms: int | None = None,
+    ) -> Verification:
+        """Reads a stream up to its current end and verifies its hash chain in this process. It
+        trusts the server only for the stream's name, class and head: the result is invalid if
+        events are withheld or if the chain ends with another head. The timeout applies to each
+        read.
+
+        :param stream_id:
+            The stream.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite._results import read_verification
+
+        call = Invocation(57)
+        call.number("stream_id", stream_id)
+        operation = call.operation("verify_locally", self._handle, timeout_ms, stream_id)
+        return read_verification(self._queue.run(operation))
+
+    def open_producer(
+        self: Any,
+        *,
+        timeout_ms: int | None = None,
+    ) -> int:
+        """Opens a producer for creating your own append keys, and returns its id. The caller
+        numbers the producer's appends from 1. Number n may be sent once the outcome of number n -
+        1024 is known, which the database then forgets."""
+        from kimberlite._records import Invocation, Reader
+
+        call = Invocation(58)
+        operation = call.operation("open_producer", self._handle, timeout_ms)
+        return Reader.number(self._queue.run(operation))

@@ -4,26 +4,21 @@ from __future__ import annotations
 
 import ctypes
 from functools import partial
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar
+from typing import Any, Callable, Literal, TypeVar
 
 from kimberlite._abi import (
     FROM_NOW,
     PLACE,
-    READER_INFO,
-    READER_LIST,
     SUBSCRIBE_ALL_STREAMS,
     SUBSCRIBE_OPTIONS,
 )
-from kimberlite._completions import Completion, Operation, adopted
+from kimberlite._completions import Operation, adopted
 from kimberlite._events import Event, Place
 from kimberlite._filters import Filter
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_options import Options, pack_subscribe
-from kimberlite._native import quick, string_at, u64, utf8
+from kimberlite._native import quick, u64, utf8
 from kimberlite._operations import address_of, call_options, nothing, stream_fields
-
-if TYPE_CHECKING:
-    from kimberlite._results import ReaderInfo
 
 T = TypeVar("T")
 
@@ -133,34 +128,3 @@ def place_of(subscription: int) -> Place | None:
     if quick.kmb_subscription_place(subscription, out, None):
         return None
     return Place._make(PLACE.unpack(out))
-
-
-def _reader_info(fields: tuple[Any, ...]) -> ReaderInfo:
-    from kimberlite._results import ReaderInfo
-
-    name, name_len, principal, principal_len, *place, lag_events, lag_ms, is_active, _ = fields
-    return ReaderInfo(
-        string_at(name, name_len).decode(),
-        string_at(principal, principal_len).decode(),
-        Place._make(place),
-        lag_events,
-        lag_ms,
-        bool(is_active),
-    )
-
-
-def _decode_readers(completion: Completion) -> list[ReaderInfo]:
-    address, count = READER_LIST.unpack(string_at(completion.result, READER_LIST.size))
-    raw = string_at(address, count * READER_INFO.size)
-    return list(map(_reader_info, READER_INFO.iter_unpack(raw)))
-
-
-def list_readers(client: int, timeout_ms: int | None) -> Operation[list[ReaderInfo]]:
-    arguments = (call_options(timeout_ms),)
-    return Operation(quick.kmb_submit_list_readers, client, arguments, _decode_readers)
-
-
-def delete_reader(client: int, name: str, timeout_ms: int | None) -> Operation[None]:
-    text = utf8(name, "name")
-    arguments = text, len(text), call_options(timeout_ms)
-    return Operation(quick.kmb_submit_delete_reader, client, arguments, nothing)

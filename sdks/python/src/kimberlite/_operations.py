@@ -1,4 +1,4 @@
-"""Operations on clients, streams and tenants, and what all operations share.
+"""Operations on clients and streams, and what all operations share.
 
 The blocking and the asyncio client run the same operations; they differ only in how they wait.
 """
@@ -16,14 +16,11 @@ from kimberlite._abi import (
     CALL_OPTIONS,
     CALL_STALE,
     CREATE_EXACT_NAME,
-    NO_OFFSET,
     STREAM_INFO,
     STREAM_LIST,
-    TENANT_LIST,
-    VERIFICATION,
 )
 from kimberlite._completions import Completion, Operation, adopted
-from kimberlite._events import Offset, Position, StreamId
+from kimberlite._events import Offset, StreamId
 from kimberlite._generated import (
     OPTION_DEFAULTS,
     DataClass,
@@ -34,7 +31,7 @@ from kimberlite._logging import log_by_default
 from kimberlite._native import check, quick, string_at, u64, utf8
 
 if TYPE_CHECKING:
-    from kimberlite._results import StreamInfo, Verification
+    from kimberlite._results import StreamInfo
 
 T = TypeVar("T")
 
@@ -82,7 +79,7 @@ def nothing(_completion: Completion) -> None:
     """Decodes a completion that has no value."""
 
 
-# Streams and tenants.
+# Streams.
 
 
 def create_stream(
@@ -101,106 +98,30 @@ def create_stream(
     )
 
 
-def _decode_streams(completion: Completion) -> list[StreamInfo]:
-    address, count = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
-    raw = string_at(address, count * STREAM_INFO.size)
-    return [_stream_info(*row) for row in STREAM_INFO.iter_unpack(raw)]
-
-
-def _stream_info(
-    stream_id: int,
-    next_offset: int,
-    created_ns: int,
-    last_timestamp_ns: int,
-    data_bytes: int,
-    name: int,
-    name_len: int,
-    data_class: int,
-    head: bytes,
-) -> StreamInfo:
+def _decode_stream(completion: Completion) -> StreamInfo:
     from kimberlite._results import StreamInfo
 
+    address, _ = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
+    fields = STREAM_INFO.unpack(string_at(address, STREAM_INFO.size))
+    stream_id, next_offset, created_ns, last_ns, data_bytes, name, size, data_class, head = fields
     return StreamInfo(
         StreamId(stream_id),
-        string_at(name, name_len).decode(),
+        string_at(name, size).decode(),
         DataClass(data_class),
         Offset(next_offset),
         created_ns,
-        last_timestamp_ns,
+        last_ns,
         data_bytes,
         head,
     )
 
 
-def list_streams(client: int, timeout_ms: int | None) -> Operation[list[StreamInfo]]:
-    return Operation(
-        quick.kmb_submit_list_streams, client, (call_options(timeout_ms),), _decode_streams
-    )
-
-
 def stream_info(client: int, stream: int | str, timeout_ms: int | None) -> Operation[StreamInfo]:
-    def decode(completion: Completion) -> StreamInfo:
-        return _decode_streams(completion)[0]
-
-    call = call_options(timeout_ms)
+    call, decode = call_options(timeout_ms), _decode_stream
     if isinstance(stream, str):
         text = utf8(stream, "stream")
         return Operation(quick.kmb_submit_stream_by_name, client, (text, len(text), call), decode)
     return Operation(quick.kmb_submit_stream_info, client, (u64(stream, "stream"), call), decode)
-
-
-def create_tenant(client: int, tenant_id: int, timeout_ms: int | None) -> Operation[bool]:
-    arguments = u64(tenant_id, "tenant_id"), call_options(timeout_ms)
-    return Operation(
-        quick.kmb_submit_create_tenant, client, arguments, lambda done: bool(done.value0)
-    )
-
-
-def delete_tenant(client: int, tenant_id: int, timeout_ms: int | None) -> Operation[None]:
-    arguments = u64(tenant_id, "tenant_id"), call_options(timeout_ms)
-    return Operation(quick.kmb_submit_delete_tenant, client, arguments, nothing)
-
-
-def _decode_tenants(completion: Completion) -> list[int]:
-    address, count = TENANT_LIST.unpack(string_at(completion.result, TENANT_LIST.size))
-    return memoryview(string_at(address, count * 8)).cast("Q").tolist()
-
-
-def list_tenants(client: int, timeout_ms: int | None) -> Operation[list[int]]:
-    return Operation(
-        quick.kmb_submit_list_tenants, client, (call_options(timeout_ms),), _decode_tenants
-    )
-
-
-def open_producer(client: int, timeout_ms: int | None) -> Operation[int]:
-    return Operation(
-        quick.kmb_submit_open_producer,
-        client,
-        (call_options(timeout_ms),),
-        lambda done: done.value0,
-    )
-
-
-# Verification.
-
-
-def _decode_verification(completion: Completion) -> Verification:
-    from kimberlite._results import Verification
-
-    raw = string_at(completion.result, VERIFICATION.size)
-    count, bad, position, valid, head = VERIFICATION.unpack(raw)
-    first_bad = None if bad == NO_OFFSET else Offset(bad)
-    return Verification(bool(valid), count, first_bad, head, Position(position))
-
-
-def verify(client: int, stream_id: int, timeout_ms: int | None) -> Operation[Verification]:
-    arguments = u64(stream_id, "stream_id"), call_options(timeout_ms)
-    return Operation(quick.kmb_submit_verify, client, arguments, _decode_verification)
-
-
-def verify_locally(client: int, stream_id: int, timeout_ms: int | None) -> Operation[Verification]:
-    arguments = u64(stream_id, "stream_id"), call_options(timeout_ms)
-    return Operation(quick.kmb_submit_verify_locally, client, arguments, _decode_verification)
 
 
 # Connecting and closing.

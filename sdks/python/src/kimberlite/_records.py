@@ -34,6 +34,9 @@ class Reader:
         self._at += 1 + self._record[self._at] + _VALUE.size
         return int(_VALUE.unpack_from(self._record, self._at - _VALUE.size)[1])
 
+    def flag(self) -> bool:
+        return self.number() != 0
+
     def data(self) -> bytes:
         length = self.number()
         self._at += length
@@ -68,9 +71,10 @@ class _OwnedRecord(Owned):
 
 
 class AdminOperation(Operation[Reader]):
-    """An administrative call, with its name for tracing."""
+    """An administrative call, with its name and stream for tracing."""
 
     name = ""
+    stream: int | None = None
 
 
 class Invocation:
@@ -103,12 +107,14 @@ class Invocation:
             raise TypeError(f"{name} must be a list of int, not {type(values).__name__}")
         self._record += _field(name, b"".join(_field("", u64(value, name)) for value in values))
 
-    def operation(self, name: str, client: int, timeout_ms: int | None) -> Operation[Reader]:
+    def operation(
+        self, name: str, client: int, timeout_ms: int | None, stream: int | None = None
+    ) -> Operation[Reader]:
         arguments = self._number, self._record, len(self._record), call_options(timeout_ms)
         operation = AdminOperation(
             quick.kmb_submit_invoke, client, arguments, lambda done: _copy(done.result)
         )
-        operation.name = name
+        operation.name, operation.stream = name, stream
         return operation
 
     def run_offline(self) -> Reader:

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
+from typing import TYPE_CHECKING
 
+from kimberlite._abi import NO_OFFSET
 from kimberlite._attributes import utc
 from kimberlite._events import Offset, Place, Position, StreamId
 from kimberlite._generated import DataClass
+
+if TYPE_CHECKING:
+    from kimberlite._records import Reader
 
 
 @dataclasses.dataclass(frozen=True)
@@ -105,3 +110,29 @@ class Column:
     """Its name or alias."""
     declared_type: str
     """INTEGER, REAL, TEXT or BLOB if it comes straight from a table; otherwise empty."""
+
+
+def read_reader_info(r: Reader) -> ReaderInfo:
+    name, principal, at = r.text(), r.text(), r.nested()
+    place = Place._make((at.number(), at.number(), at.number()))
+    is_active = r.flag()
+    return ReaderInfo(name, principal, place, r.number(), r.number(), is_active)
+
+
+def read_stream_info(r: Reader) -> StreamInfo:
+    return StreamInfo(
+        stream_id=StreamId(r.number()),
+        name=r.text(),
+        data_class=DataClass(r.number()),
+        next_offset=Offset(r.number()),
+        created_ns=r.number(),
+        last_timestamp_ns=r.number(),
+        data_bytes=r.number(),
+        head=r.data(),
+    )
+
+
+def read_verification(r: Reader) -> Verification:
+    valid, count, bad = r.flag(), r.number(), r.number()
+    first_bad = None if bad == NO_OFFSET else Offset(bad)
+    return Verification(valid, count, first_bad, r.data(), Position(r.number()))

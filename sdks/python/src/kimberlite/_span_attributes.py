@@ -36,7 +36,7 @@ _NAMES: Final = {
     "subscription_wait": None,
     "transact_with": "transact",
 }
-_STREAM_FIRST: Final = {"stream_append", "stream_info", "stream_read", "verify", "verify_locally"}
+_STREAM_FIRST: Final = {"stream_append", "stream_info", "stream_read"}
 
 
 def client_attributes(tenant_id: int, addresses: Sequence[str]) -> Attributes:
@@ -55,7 +55,7 @@ def stream_attributes(stream: object) -> Attributes:
 def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
     """Returns the name of an operation's span, if it has one, and its own attributes."""
     if isinstance(operation, AdminOperation):
-        return operation.name, {}
+        return operation.name, stream_attributes(operation.stream)
     function = operation.function.__name__.removeprefix("kmb_submit_")
     arguments: tuple[Any, ...] = operation.arguments
     if function == "subscription_open":

@@ -45,13 +45,7 @@ if TYPE_CHECKING:
     from kimberlite._attributes import Appendable
     from kimberlite._generated import ClientOptions
     from kimberlite._progress import ProgressChoice
-    from kimberlite._results import (
-        AppendResult,
-        ReaderInfo,
-        StreamInfo,
-        TransactResult,
-        Verification,
-    )
+    from kimberlite._results import AppendResult, StreamInfo, TransactResult
     from kimberlite._transfers import Source, PathOrFile, Transferred
     from kimberlite.types import Params
 
@@ -104,7 +98,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         client._addresses = tuple(addresses)
         return client
 
-    # Streams and tenants.
+    # Streams.
 
     def create_stream(
         self,
@@ -126,25 +120,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
             operations.create_stream(self._handle, name, data_class, exact_name, timeout_ms)
         )
 
-    def streams(self, *, timeout_ms: int | None = None) -> list[StreamInfo]:
-        """Lists the tenant's streams, ordered by id."""
-        return self._queue.run(operations.list_streams(self._handle, timeout_ms))
-
     def stream_info(self, stream: StreamId | str, *, timeout_ms: int | None = None) -> StreamInfo:
         """Returns information about a stream, given its id or its name."""
         return self._queue.run(operations.stream_info(self._handle, stream, timeout_ms))
-
-    def create_tenant(self, tenant_id: int, *, timeout_ms: int | None = None) -> bool:
-        """Creates a tenant; requires the admin role. Returns whether this call created it."""
-        return self._queue.run(operations.create_tenant(self._handle, tenant_id, timeout_ms))
-
-    def delete_tenant(self, tenant_id: int, *, timeout_ms: int | None = None) -> None:
-        """Deletes a tenant; requires the admin role. Its streams can no longer be reached."""
-        self._queue.run(operations.delete_tenant(self._handle, tenant_id, timeout_ms))
-
-    def tenants(self, *, timeout_ms: int | None = None) -> list[int]:
-        """Lists the tenants on which the caller is an admin."""
-        return self._queue.run(operations.list_tenants(self._handle, timeout_ms))
 
     # Appending.
 
@@ -230,14 +208,6 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
             self._handle, appends, unchanged, options, timeout_ms, lambda got: TransactResult(*got)
         )
         return self._queue.run(write)
-
-    def open_producer(self, *, timeout_ms: int | None = None) -> int:
-        """Opens a producer for creating your own ``AppendKey`` values.
-
-        The caller numbers the producer's appends from 1. Number n may be sent once the outcome of
-        number n - 1024 is known, which the database then forgets.
-        """
-        return self._queue.run(operations.open_producer(self._handle, timeout_ms))
 
     def import_events(
         self,
@@ -614,14 +584,6 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
             following.open_reader(self._handle, name, start, wanted, options, timeout_ms, opened)
         )
 
-    def list_readers(self, *, timeout_ms: int | None = None) -> list[ReaderInfo]:
-        """Lists the tenant's named readers by name, with how far each is behind."""
-        return self._queue.run(following.list_readers(self._handle, timeout_ms))
-
-    def delete_reader(self, name: str, *, timeout_ms: int | None = None) -> None:
-        """Deletes a named reader, if there is one. Its owner gets ReaderTakenError."""
-        self._queue.run(following.delete_reader(self._handle, name, timeout_ms))
-
     # Queries.
 
     @overload
@@ -733,21 +695,6 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         """
         opened = partial(Cursor, self, self._queue)
         return self._queue.run(queries.query_cursor(self._handle, sql, params, timeout_ms, opened))
-
-    # Verification.
-
-    def verify(self, stream_id: StreamId, *, timeout_ms: int | None = None) -> Verification:
-        """Verifies the stream's hash chain on the server."""
-        return self._queue.run(operations.verify(self._handle, stream_id, timeout_ms))
-
-    def verify_locally(self, stream_id: StreamId, *, timeout_ms: int | None = None) -> Verification:
-        """Reads the stream up to its current end and verifies its hash chain in this process.
-
-        It trusts the server only for the stream's name, class and head: the result is invalid if
-        events are withheld or if the chain ends with another head. The deadline applies to each
-        read.
-        """
-        return self._queue.run(operations.verify_locally(self._handle, stream_id, timeout_ms))
 
     # Closing.
 

@@ -8,10 +8,8 @@ use kimberlite_ffi::{
     KmbOptions, kmb_cancel, kmb_client_acting_for, kmb_client_close, kmb_completion_free,
     kmb_options_add_address, kmb_options_free, kmb_options_new, kmb_options_set_auth_token,
     kmb_options_set_string, kmb_options_set_tenant, kmb_options_set_u64, kmb_submit_close,
-    kmb_submit_connect, kmb_submit_create_tenant, kmb_submit_delete_tenant,
-    kmb_submit_list_streams, kmb_submit_list_tenants, kmb_submit_open_producer,
-    kmb_submit_stream_by_name, kmb_submit_stream_create, kmb_submit_stream_info, kmb_submit_verify,
-    kmb_submit_verify_locally,
+    kmb_submit_connect, kmb_submit_stream_by_name, kmb_submit_stream_create,
+    kmb_submit_stream_info,
 };
 use napi::bindgen_prelude::{Either, Function, Object};
 use napi::{Env, Result};
@@ -231,32 +229,6 @@ impl Queue {
         start!(self, kmb_submit_stream_create(client, text, length, data_class, flags), call, tag)
     }
 
-    /// Opens a producer.
-    #[napi]
-    pub fn open_producer(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
-        start!(self, kmb_submit_open_producer(client), deadline(timeout_ms), tag)
-    }
-
-    /// Verifies a stream, in the database or in this process.
-    #[napi]
-    pub fn verify(
-        &self,
-        client: U64,
-        stream_id: U64,
-        locally: bool,
-        timeout_ms: U64,
-        tag: u32,
-    ) -> Started {
-        let submit = if locally { kmb_submit_verify_locally } else { kmb_submit_verify };
-        start!(self, submit(client, stream_id.0), deadline(timeout_ms), tag)
-    }
-
-    /// Lists the tenant's streams.
-    #[napi]
-    pub fn list_streams(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
-        start!(self, kmb_submit_list_streams(client), deadline(timeout_ms), tag)
-    }
-
     /// Describes a stream, by its name or its id.
     #[napi]
     pub fn stream_info(&self, client: U64, stream: Stream, timeout_ms: U64, tag: u32) -> Started {
@@ -268,23 +240,5 @@ impl Queue {
             }
             None => start!(self, kmb_submit_stream_info(client, stream.id), call, tag),
         }
-    }
-
-    /// Creates a tenant.
-    #[napi]
-    pub fn create_tenant(&self, client: U64, id: U64, timeout_ms: U64, tag: u32) -> Started {
-        start!(self, kmb_submit_create_tenant(client, id.0), deadline(timeout_ms), tag)
-    }
-
-    /// Deletes a tenant.
-    #[napi]
-    pub fn delete_tenant(&self, client: U64, id: U64, timeout_ms: U64, tag: u32) -> Started {
-        start!(self, kmb_submit_delete_tenant(client, id.0), deadline(timeout_ms), tag)
-    }
-
-    /// Lists the tenants on which the caller is admin.
-    #[napi]
-    pub fn list_tenants(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
-        start!(self, kmb_submit_list_tenants(client), deadline(timeout_ms), tag)
     }
 }

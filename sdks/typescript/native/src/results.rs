@@ -6,13 +6,10 @@ use std::ptr::null_mut;
 
 use kimberlite_ffi::{
     KMB_COMPLETION_APPEND, KMB_COMPLETION_CONNECT, KMB_COMPLETION_CREATE_STREAM,
-    KMB_COMPLETION_CREATE_TENANT, KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_INVOKE,
-    KMB_COMPLETION_LIST_READERS, KMB_COMPLETION_LIST_STREAMS, KMB_COMPLETION_LIST_TENANTS,
-    KMB_COMPLETION_OPEN_PRODUCER, KMB_COMPLETION_QUERY, KMB_COMPLETION_QUERY_CURSOR,
-    KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT, KMB_COMPLETION_STREAM_INFO,
-    KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_TRANSACT, KMB_COMPLETION_VERIFY,
-    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbPlace, KmbReaderInfo, KmbReaderList, KmbRecord,
-    KmbStreamInfo, KmbStreamList, KmbTenantList, KmbTransacted, KmbVerification,
+    KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_INVOKE, KMB_COMPLETION_QUERY,
+    KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
+    KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_TRANSACT,
+    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbRecord, KmbStreamInfo, KmbStreamList, KmbTransacted,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
@@ -20,7 +17,6 @@ use napi_derive::napi;
 
 use crate::buffers::Bytes;
 use crate::failure::Failure;
-use crate::filters::Place;
 use crate::numbers::U64;
 use crate::pages::OwnedPage;
 use crate::query_rows;
@@ -48,23 +44,6 @@ pub struct StreamRecord {
     pub data_bytes: U64,
     /// The last hash of its chain, in a Buffer.
     pub head: Bytes,
-}
-
-/// A named reader's description.
-#[napi(object, object_from_js = false)]
-pub struct ReaderRecord {
-    /// Its name.
-    pub name: String,
-    /// Whose it is.
-    pub principal: String,
-    /// Where it goes on.
-    pub place: Place,
-    /// Whether an owner's lease lasts.
-    pub is_active: bool,
-    /// The events from its place on.
-    pub lag_events: U64,
-    /// How long ago the first of them was committed.
-    pub lag_ms: U64,
 }
 
 /// Reports a failure when JavaScript has no memory for a result, so that the caller does not wait
@@ -101,10 +80,7 @@ pub unsafe fn success(
             completion.result = null_mut();
             Ok(None)
         }
-        KMB_COMPLETION_CREATE_STREAM
-        | KMB_COMPLETION_APPEND
-        | KMB_COMPLETION_OPEN_PRODUCER
-        | KMB_COMPLETION_CREATE_TENANT => {
+        KMB_COMPLETION_CREATE_STREAM | KMB_COMPLETION_APPEND => {
             numbers[..3].copy_from_slice(&completion.values);
             Ok(None)
         }
@@ -119,18 +95,9 @@ pub unsafe fn success(
                 }
                 KMB_COMPLETION_QUERY => query_rows::rows(env, given.cast(), numbers, true),
                 KMB_COMPLETION_CURSOR_NEXT => query_rows::rows(env, given.cast(), numbers, false),
-                KMB_COMPLETION_VERIFY => verification(env, &*given.cast(), numbers),
-                KMB_COMPLETION_LIST_STREAMS | KMB_COMPLETION_STREAM_INFO => {
+                KMB_COMPLETION_STREAM_INFO => {
                     let list: &KmbStreamList = &*given.cast();
-                    array(env, list.streams, list.count, stream)
-                }
-                KMB_COMPLETION_LIST_TENANTS => {
-                    let list: &KmbTenantList = &*given.cast();
-                    array(env, list.tenant_ids, list.count, |&id| U64(id))
-                }
-                KMB_COMPLETION_LIST_READERS => {
-                    let list: &KmbReaderList = &*given.cast();
-                    array(env, list.readers, list.count, reader)
+                    StreamRecord::to_napi_value(env, stream(&*list.streams)).map(Some)
                 }
                 KMB_COMPLETION_INVOKE => {
                     Bytes::to_napi_value(env, record_bytes(&*given.cast())).map(Some)
@@ -145,19 +112,6 @@ pub unsafe fn success(
         },
     }
     .map(|payload| payload.filter(|value| !value.is_null()))
-}
-
-/// # Safety
-/// The environment must be live.
-unsafe fn verification(
-    env: sys::napi_env,
-    found: &KmbVerification,
-    numbers: &mut [u64],
-) -> Result<Option<sys::napi_value>> {
-    let header = [found.count, found.first_bad_offset, found.position, u64::from(found.valid)];
-    numbers[..4].copy_from_slice(&header);
-    // SAFETY: the caller's promise.
-    unsafe { Bytes::to_napi_value(env, Bytes(found.head.to_vec())) }.map(Some)
 }
 
 /// Copies the result of an administrative call.
@@ -204,20 +158,5 @@ fn stream(info: &KmbStreamInfo) -> StreamRecord {
         last_timestamp_ns: U64(info.last_timestamp_ns),
         data_bytes: U64(info.data_bytes),
         head: Bytes(info.head.to_vec()),
-    }
-}
-
-fn reader(info: &KmbReaderInfo) -> ReaderRecord {
-    let KmbReaderInfo { position, stream_id, offset, .. } = *info;
-    // SAFETY: the texts have that many bytes and live as long as the list.
-    let (name, principal) =
-        unsafe { (text(info.name, info.name_len), text(info.principal, info.principal_len)) };
-    ReaderRecord {
-        name,
-        principal,
-        place: KmbPlace { position, stream_id, offset }.into(),
-        is_active: info.is_active != 0,
-        lag_events: U64(info.lag_events),
-        lag_ms: U64(info.lag_ms),
     }
 }

@@ -5,9 +5,8 @@ use std::ptr::{null, null_mut};
 
 use kimberlite_ffi::{
     KMB_POLL_BUFFERED, KMB_SUBSCRIBE_ALL_STREAMS, KmbDelivery, KmbPlace, KmbSubscribeOptions,
-    kmb_submit_delete_reader, kmb_submit_list_readers, kmb_submit_named_reader_commit,
-    kmb_submit_subscription_open, kmb_submit_subscription_wait, kmb_subscription_close,
-    kmb_subscription_place, kmb_subscription_poll,
+    kmb_submit_named_reader_commit, kmb_submit_subscription_open, kmb_submit_subscription_wait,
+    kmb_subscription_close, kmb_subscription_place, kmb_subscription_poll,
 };
 use napi::bindgen_prelude::Either;
 use napi::{Env, Result, sys};
@@ -175,18 +174,5 @@ impl Queue {
     pub fn commit(&self, reader: U64, place: Place, timeout_ms: U64, tag: u32) -> Started {
         let place = KmbPlace::from(place);
         start!(self, kmb_submit_named_reader_commit(reader, &place), deadline(timeout_ms), tag)
-    }
-
-    /// Lists the tenant's named readers.
-    #[napi]
-    pub fn list_readers(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
-        start!(self, kmb_submit_list_readers(client), deadline(timeout_ms), tag)
-    }
-
-    /// Deletes a named reader.
-    #[napi]
-    pub fn delete_reader(&self, client: U64, name: String, timeout_ms: U64, tag: u32) -> Started {
-        let (text, length) = (name.as_ptr().cast(), name.len());
-        start!(self, kmb_submit_delete_reader(client, text, length), deadline(timeout_ms), tag)
     }
 }

@@ -24,7 +24,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
     required: [],
     optional: ["stream", "prefix", "keep_for_ms", "locked", "dry_run", "expire_after_ms", "whole_stream", "pack_blocks", "replace"],
     async run(given) {
-      const result = this.client(given).setPolicy(
+      const result = await this.client(given).setPolicy(
         {
           ...given.call,
           ...(given.has('stream') && { stream: this.streamOf(given.json("stream")) }),
@@ -38,14 +38,14 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('replace') && { replace: given.json("replace") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["streams", "position", "expiring", "shortens_retention"]);
+      return named(result, ["streams", "position", "expiring", "shortens_retention"]);
     },
   },
   place_hold: {
     required: ["name"],
     optional: ["stream", "subject"],
     async run(given) {
-      const result = this.client(given).placeHold(
+      const result = await this.client(given).placeHold(
         given.text("name", ''),
         {
           ...given.call,
@@ -53,54 +53,54 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('subject') && { subject: given.text("subject", '') }),
         },
       );
-      return named(await Promise.resolve(result), ["created", "position"]);
+      return named(result, ["created", "position"]);
     },
   },
   release_hold: {
     required: ["name"],
     optional: [],
     async run(given) {
-      const result = this.client(given).releaseHold(
+      const result = await this.client(given).releaseHold(
         given.text("name", ''),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["released", "position"]);
+      return named(result, ["released", "position"]);
     },
   },
   signed_checkpoint: {
     required: [],
     optional: ["since"],
     async run(given) {
-      const result = this.client(given).signedCheckpoint(
+      const result = await this.client(given).signedCheckpoint(
         {
           ...given.call,
           ...(given.has('since') && { since: given.text("since", '') }),
         },
       );
-      return named(await Promise.resolve(result), ["value", "first_line"]);
+      return named(result, ["value", "first_line"]);
     },
   },
   prove: {
     required: ["stream", "offset"],
     optional: [],
     async run(given) {
-      const result = this.client(given).prove(
+      const result = await this.client(given).prove(
         this.streamOf(given.json("stream")),
         Number(given.number("offset")),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["value", "first_line"]);
+      return named(result, ["value", "first_line"]);
     },
   },
   issue_proof: {
     required: ["stream", "offset"],
     optional: ["single_subject"],
     async run(given) {
-      const result = this.client(given).issueProof(
+      const result = await this.client(given).issueProof(
         this.streamOf(given.json("stream")),
         Number(given.number("offset")),
         {
@@ -108,21 +108,21 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('single_subject') && { singleSubject: given.json("single_subject") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["proof", "other_events", "other_subjects"]);
+      return named(result, ["proof", "other_events", "other_subjects"]);
     },
   },
   verify_history: {
     required: ["checkpoint", "public_key"],
     optional: [],
     async run(given) {
-      const result = this.client(given).verifyHistory(
+      const result = await this.client(given).verifyHistory(
         given.text("checkpoint", ''),
         given.text("public_key", ''),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"]);
+      return named(result, ["origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"]);
     },
   },
   verify_proof: {
@@ -153,7 +153,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
     required: ["reference"],
     optional: ["subject", "stream", "prefix", "offsets", "dry_run"],
     async run(given) {
-      const result = this.client(given).erase(
+      const result = await this.client(given).erase(
         given.text("reference", ''),
         {
           ...given.call,
@@ -164,14 +164,14 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
+      return named(result, ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
     },
   },
   erase_subject: {
     required: ["reference", "subject"],
     optional: ["stream", "prefix", "dry_run"],
     async run(given) {
-      const result = this.client(given).eraseSubject(
+      const result = await this.client(given).eraseSubject(
         given.text("reference", ''),
         given.text("subject", ''),
         {
@@ -181,14 +181,14 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
+      return named(result, ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
     },
   },
   erase_offsets: {
     required: ["reference", "stream", "offsets"],
     optional: ["dry_run"],
     async run(given) {
-      const result = this.client(given).eraseOffsets(
+      const result = await this.client(given).eraseOffsets(
         given.text("reference", ''),
         this.streamOf(given.json("stream")),
         given.list("offsets").map(Number),
@@ -197,14 +197,14 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
+      return named(result, ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
     },
   },
   erase_stream: {
     required: ["reference", "stream"],
     optional: ["dry_run"],
     async run(given) {
-      const result = this.client(given).eraseStream(
+      const result = await this.client(given).eraseStream(
         given.text("reference", ''),
         this.streamOf(given.json("stream")),
         {
@@ -212,49 +212,49 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
+      return named(result, ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
     },
   },
   expire: {
     required: [],
     optional: ["deleted_tenant", "dry_run"],
     async run(given) {
-      const result = this.client(given).expire(
+      const result = await this.client(given).expire(
         {
           ...given.call,
           ...(given.has('deleted_tenant') && { deletedTenant: Number(given.number("deleted_tenant")) }),
           ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["expired", "bytes", "kept", "ranges", "truncated", "readers", "position"]);
+      return named(result, ["expired", "bytes", "kept", "ranges", "truncated", "readers", "position"]);
     },
   },
   removal_status: {
     required: [],
     optional: ["reference", "compact"],
     async run(given) {
-      const result = this.client(given).removalStatus(
+      const result = await this.client(given).removalStatus(
         {
           ...given.call,
           ...(given.has('reference') && { reference: given.text("reference", '') }),
           ...(given.has('compact') && { compact: given.json("compact") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"]);
+      return named(result, ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"]);
     },
   },
   settle_erasure: {
     required: ["reference", "reason"],
     optional: [],
     async run(given) {
-      const result = this.client(given).settleErasure(
+      const result = await this.client(given).settleErasure(
         given.text("reference", ''),
         given.text("reason", ''),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["calls", "kept"]);
+      return named(result, ["calls", "kept"]);
     },
   },
   parse_removal_notice: {
@@ -271,58 +271,58 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
     required: ["token"],
     optional: [],
     async run(given) {
-      const result = this.client(given).setToken(
+      const result = await this.client(given).setToken(
         given.text("token", ''),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["principal", "role"]);
+      return named(result, ["principal", "role"]);
     },
   },
   clock_status: {
     required: [],
     optional: [],
     async run(given) {
-      const result = this.client(given).clockStatus(
+      const result = await this.client(given).clockStatus(
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["clock_ns", "log_ns", "warning", "suspension"]);
+      return named(result, ["clock_ns", "log_ns", "warning", "suspension"]);
     },
   },
   confirm_clock: {
     required: ["date"],
     optional: [],
     async run(given) {
-      const result = this.client(given).confirmClock(
+      const result = await this.client(given).confirmClock(
         given.text("date", ''),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["accepted_jump", "resumed"]);
+      return named(result, ["accepted_jump", "resumed"]);
     },
   },
   group_status: {
     required: ["name"],
     optional: [],
     async run(given) {
-      const result = this.client(given).groupStatus(
+      const result = await this.client(given).groupStatus(
         given.text("name", ''),
         {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"]);
+      return named(result, ["name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"]);
     },
   },
   replay_parked: {
     required: ["name"],
     optional: ["stream", "offsets"],
     async run(given) {
-      const result = this.client(given).replayParked(
+      const result = await this.client(given).replayParked(
         given.text("name", ''),
         {
           ...given.call,
@@ -330,14 +330,14 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('offsets') && { offsets: given.list("offsets").map(Number) }),
         },
       );
-      return named(await Promise.resolve(result), ["events", "position"]);
+      return named(result, ["events", "position"]);
     },
   },
   discard_parked: {
     required: ["name"],
     optional: ["stream", "offsets"],
     async run(given) {
-      const result = this.client(given).discardParked(
+      const result = await this.client(given).discardParked(
         given.text("name", ''),
         {
           ...given.call,
@@ -345,21 +345,134 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('offsets') && { offsets: given.list("offsets").map(Number) }),
         },
       );
-      return named(await Promise.resolve(result), ["events", "position"]);
+      return named(result, ["events", "position"]);
     },
   },
   rewind_reader: {
     required: ["name"],
     optional: ["to_position"],
     async run(given) {
-      const result = this.client(given).rewindReader(
+      const result = await this.client(given).rewindReader(
         given.text("name", ''),
         {
           ...given.call,
           ...(given.has('to_position') && { toPosition: Number(given.number("to_position")) }),
         },
       );
-      return named(await Promise.resolve(result), ["position"]);
+      return named(result, ["position"]);
+    },
+  },
+  create_tenant: {
+    required: ["tenant"],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).createTenant(
+        Number(given.number("tenant")),
+        {
+          ...given.call,
+        },
+      );
+      return named([result], ["created"]);
+    },
+  },
+  delete_tenant: {
+    required: ["tenant"],
+    optional: [],
+    async run(given) {
+      await this.client(given).deleteTenant(
+        Number(given.number("tenant")),
+        {
+          ...given.call,
+        },
+      );
+      return named([], []);
+    },
+  },
+  list_tenants: {
+    required: [],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).tenants(
+        {
+          ...given.call,
+        },
+      );
+      return named([result], ["tenants"]);
+    },
+  },
+  list_streams: {
+    required: [],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).streams(
+        {
+          ...given.call,
+        },
+      );
+      return named([result.length, result.map((e) => e.name), result.map((e) => e.nextOffset), result.map((e) => e.dataBytes), result.map((e) => e.head)], ["count", "names", "next_offsets", "data_bytes", "heads"]);
+    },
+  },
+  list_readers: {
+    required: [],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).readers(
+        {
+          ...given.call,
+        },
+      );
+      return named([result.map((e) => e.name), result.map((e) => e.isActive), result.map((e) => e.lagEvents)], ["names", "active", "lag_events"]);
+    },
+  },
+  delete_reader: {
+    required: ["name"],
+    optional: [],
+    async run(given) {
+      await this.client(given).deleteReader(
+        given.text("name", ''),
+        {
+          ...given.call,
+        },
+      );
+      return named([], []);
+    },
+  },
+  verify: {
+    required: ["stream"],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).verify(
+        this.streamOf(given.json("stream")),
+        {
+          ...given.call,
+        },
+      );
+      return named([result.valid, result.count, result.head], ["valid", "count", "head"]);
+    },
+  },
+  verify_locally: {
+    required: ["stream"],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).verifyLocally(
+        this.streamOf(given.json("stream")),
+        {
+          ...given.call,
+        },
+      );
+      return named([result.valid, result.count, result.head], ["valid", "count", "head"]);
+    },
+  },
+  open_producer: {
+    required: [],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).openProducer(
+        {
+          ...given.call,
+        },
+      );
+      return named([result], ["producer_id"]);
     },
   },
 };

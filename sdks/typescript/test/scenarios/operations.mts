@@ -315,11 +315,6 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
     optional: [...ATTRIBUTES, ...CHECKS, 'expected_offset'],
     run: append,
   },
-  open_producer: {
-    async run(given) {
-      return { producer_id: integer(await this.client(given).openProducer(given.call)) };
-    },
-  },
   read: {
     required: ['stream'],
     optional: [...RANGE, 'max_events', 'max_bytes', 'min_position'],
@@ -454,23 +449,6 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
       return {};
     },
   },
-  list_readers: {
-    async run(given) {
-      const readers = await this.client(given).readers(given.call);
-      return {
-        names: readers.map((reader) => reader.name),
-        active: readers.map((reader) => reader.isActive),
-        lag_events: readers.map((reader) => reader.lagEvents),
-      };
-    },
-  },
-  delete_reader: {
-    required: ['name'],
-    async run(given) {
-      await this.client(given).deleteReader(given.text('name', ''), given.call);
-      return {};
-    },
-  },
   transact: {
     required: ['streams', 'counts', 'events'],
     optional: [
@@ -564,19 +542,6 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
       };
     },
   },
-  verify: {
-    required: ['stream'],
-    async run(given) {
-      const found = await this.client(given).verify(this.stream(given), given.call);
-      return { valid: found.valid, count: integer(found.count), head: blob(found.head) };
-    },
-  },
-  list_streams: {
-    async run(given) {
-      const streams = await this.client(given).streams(given.call);
-      return { count: streams.length, names: streams.map((info) => info.name) };
-    },
-  },
   stream_info: {
     optional: ['stream', 'name'],
     async run(given) {
@@ -592,25 +557,6 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         last_timestamp_ns: integer(info.lastTimestampNs),
         head: blob(info.head),
       };
-    },
-  },
-  create_tenant: {
-    required: ['tenant'],
-    async run(given) {
-      await this.client(given).createTenant(numberOf(given.json('tenant')), given.call);
-      return {};
-    },
-  },
-  delete_tenant: {
-    required: ['tenant'],
-    async run(given) {
-      await this.client(given).deleteTenant(numberOf(given.json('tenant')), given.call);
-      return {};
-    },
-  },
-  list_tenants: {
-    async run(given) {
-      return { tenants: (await this.client(given).tenants(given.call)).map(integer) };
     },
   },
 };

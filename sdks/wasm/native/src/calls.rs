@@ -14,7 +14,7 @@ use crate::generated_options;
 use crate::handles::{self, Exclusive, Handle};
 use crate::message::{Arguments, write};
 use crate::response::{CallResponse, CallResult};
-use crate::results::{of_page, of_readers, of_rows, of_streams, of_verification, with_columns};
+use crate::results::{of_page, of_rows, of_stream, with_columns};
 use crate::tasks;
 use crate::values::{
     Stream, at, batch, data_class, filter, options, parameters, place, read_options, stream,
@@ -77,14 +77,12 @@ async fn call(operation: CompletionKind, a: &mut Arguments) -> CallResult {
 async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
     let client = handles::client(a.number())?;
     let options = options(a);
-    let numbers = |numbers: &[u64]| Ok(CallResponse::of(numbers, Vec::new()));
     match operation {
         CompletionKind::CreateStream => {
             let class = data_class(a)?;
             let (id, _) = client.create_stream_with(&a.text()?, class, a.flag(), &options).await?;
-            numbers(&[id.0])
+            Ok(CallResponse::of(&[id.0], Vec::new()))
         }
-        CompletionKind::OpenProducer => numbers(&[client.open_producer(&options).await?]),
         CompletionKind::ReadPage => {
             let (stream, read) = (stream(a)?, read_options(a)?);
             Ok(of_page(&match stream {
@@ -104,34 +102,10 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
             let number = handles::add(Handle::Cursor(Exclusive::new(cursor).into()));
             with_columns(CallResponse::of(&[number, schema.position()], Vec::new()), &schema)
         }
-        CompletionKind::Verify => {
-            let (stream, locally) = (StreamId(a.number()), a.flag());
-            Ok(of_verification(&if locally {
-                client.verify_locally(stream, &options).await?
-            } else {
-                client.verify(stream, &options).await?
-            }))
-        }
-        CompletionKind::ListStreams => Ok(of_streams(&client.list_streams(&options).await?)),
-        CompletionKind::StreamInfo => Ok(of_streams(&[match stream(a)? {
+        CompletionKind::StreamInfo => Ok(of_stream(&match stream(a)? {
             Stream::Id(id) => client.stream_info(id, &options).await?,
             Stream::Name(name) => client.stream_by_name(&name, &options).await?,
-        }])),
-        CompletionKind::ListReaders => Ok(of_readers(&client.list_readers(&options).await?)),
-        CompletionKind::DeleteReader => {
-            client.delete_reader(&a.text()?, &options).await?;
-            numbers(&[])
-        }
-        CompletionKind::CreateTenant => {
-            numbers(&[u64::from(client.create_tenant(a.number(), &options).await?)])
-        }
-        CompletionKind::DeleteTenant => {
-            client.delete_tenant(a.number(), &options).await?;
-            numbers(&[])
-        }
-        CompletionKind::ListTenants => {
-            Ok(CallResponse::of(&[], write(&client.list_tenants(&options).await?, &[])))
-        }
+        })),
         CompletionKind::Invoke => {
             let (number, arguments) = (a.number() as u32, a.bytes());
             Ok(of_record(&kimberlite_client::invoke(&client, number, &arguments, &options).await?))

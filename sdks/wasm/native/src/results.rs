@@ -1,6 +1,6 @@
 //! The results of operations, in the form in which the native addon gives them to JavaScript.
 
-use kimberlite_client::{PackedCells, Page, QueryResult, ReaderInfo, StreamInfo, VerifyResponse};
+use kimberlite_client::{PackedCells, Page, QueryResult, StreamInfo};
 
 use crate::message::write;
 use crate::response::{CallResponse, CallResult};
@@ -61,36 +61,17 @@ pub fn with_columns(mut response: CallResponse, result: &QueryResult) -> CallRes
     Ok(response)
 }
 
-pub fn of_streams(streams: &[StreamInfo]) -> CallResponse {
-    let numbers: Vec<u64> = streams
-        .iter()
-        .flat_map(|stream| {
-            [
-                stream.stream_id,
-                u64::from(stream.data_class),
-                stream.next_offset,
-                stream.created_ns,
-                stream.last_timestamp_ns,
-                stream.data_bytes,
-            ]
-        })
-        .collect();
-    let pieces: Vec<&[u8]> =
-        streams.iter().flat_map(|stream| [stream.name.as_bytes(), &stream.head]).collect();
-    CallResponse::of(&[], write(&numbers, &pieces))
-}
-
-pub fn of_verification(found: &VerifyResponse) -> CallResponse {
-    let numbers = [found.count, found.first_bad_offset, found.position, u64::from(found.valid)];
-    CallResponse::of(&numbers, write(&[], &[&found.head]))
-}
-
-pub fn of_readers(readers: &[ReaderInfo]) -> CallResponse {
-    let (mut numbers, mut pieces) = (Vec::new(), Vec::new());
-    for ReaderInfo { name, principal, place, is_active, lag_events, lag_ms } in readers {
-        numbers.extend_from_slice(&[place.position, place.stream_id, place.offset]);
-        numbers.extend_from_slice(&[u64::from(*is_active), *lag_events, *lag_ms]);
-        pieces.extend_from_slice(&[name.as_bytes(), principal.as_bytes()]);
-    }
-    CallResponse::of(&[], write(&numbers, &pieces))
+/// A stream's description. The second message is its head.
+pub fn of_stream(stream: &StreamInfo) -> CallResponse {
+    let numbers = [
+        stream.stream_id,
+        u64::from(stream.data_class),
+        stream.next_offset,
+        stream.created_ns,
+        stream.last_timestamp_ns,
+        stream.data_bytes,
+    ];
+    let mut response = CallResponse::of(&[], write(&numbers, &[stream.name.as_bytes()]));
+    response.more = write(&[], &[&stream.head]);
+    response
 }

@@ -50,7 +50,6 @@ const NUMBERS: Kind = List(&Number);
 const EVENTS: Kind = List(&Data);
 const VALUES: Kind = List(&Value);
 const ROWS: Kind = List(&VALUES);
-const TENANTS: Kind = List(&Tenant);
 
 /// Arguments that every operation takes.
 pub const COMMON: &[Key] = &[("client", Text), ("timeout_ms", Number)];
@@ -110,7 +109,7 @@ pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
     ("follow", "skip_expired", "follow_retained"),
 ];
 
-/// Every operation except the administrative calls.
+/// Every operation except the calls of the contract.
 pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "connect",
@@ -147,12 +146,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("condition_offsets", NUMBERS),
         ],
         results: APPENDED,
-    },
-    Shape {
-        name: "open_producer",
-        shows: "open_producer",
-        arguments: &[],
-        results: &[("producer_id", Number)],
     },
     Shape {
         name: "append_with_key",
@@ -260,18 +253,6 @@ pub const OPERATIONS: &[Shape] = &[
         ],
     },
     Shape {
-        name: "verify",
-        shows: "verify",
-        arguments: &[("stream", Stream)],
-        results: &[("valid", Bool), ("count", Number), ("head", Data)],
-    },
-    Shape {
-        name: "list_streams",
-        shows: "list_streams",
-        arguments: &[],
-        results: &[("count", Number), ("names", TEXTS)],
-    },
-    Shape {
         name: "stream_info",
         shows: "stream_info",
         arguments: &[("stream", Stream), ("name", Text)],
@@ -285,24 +266,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("last_timestamp_ns", Number),
             ("head", Data),
         ],
-    },
-    Shape {
-        name: "create_tenant",
-        shows: "create_tenant",
-        arguments: &[("tenant", Tenant)],
-        results: &[],
-    },
-    Shape {
-        name: "delete_tenant",
-        shows: "delete_tenant",
-        arguments: &[("tenant", Tenant)],
-        results: &[],
-    },
-    Shape {
-        name: "list_tenants",
-        shows: "list_tenants",
-        arguments: &[],
-        results: &[("tenants", TENANTS)],
     },
     Shape { name: "from_cloud_events", shows: "", arguments: &[("json", Text)], results: PAGE },
     Shape {
@@ -392,18 +355,6 @@ pub const OPERATIONS: &[Shape] = &[
         arguments: &[("subscription", Text), ("event", Number)],
         results: &[],
     },
-    Shape {
-        name: "list_readers",
-        shows: "list_readers",
-        arguments: &[],
-        results: &[("names", TEXTS), ("active", List(&Bool)), ("lag_events", NUMBERS)],
-    },
-    Shape {
-        name: "delete_reader",
-        shows: "delete_reader",
-        arguments: &[("name", Text)],
-        results: &[],
-    },
     // Runners never see it: it is rendered as a connect.
     Shape { name: "cluster", shows: "", arguments: &[("do", Text)], results: &[] },
 ];
@@ -428,8 +379,9 @@ impl Shape {
         OPERATIONS.iter().chain(calls::CALLS).find(|shape| shape.name == name)
     }
 
+    /// Whether it is an administrative call. Basic calls name the operation that they show.
     pub fn is_administrative(&self) -> bool {
-        calls::CALLS.iter().any(|call| call.name == self.name)
+        self.shows.is_empty() && calls::CALLS.iter().any(|call| call.name == self.name)
     }
 
     /// What this key means in a step of this operation.

@@ -1001,9 +1001,10 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in
-        [6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 40, 12, 13, 14, 41, 42, 43, 44]
-    {
+    for number in [
+        6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 40, 12, 13, 14, 32, 33, 34, 35, 50,
+        51, 52, 53, 54, 55, 56, 57, 58,
+    ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

@@ -16,7 +16,8 @@ abstract class AdminMethods extends LegacyClient {
     public SetPolicyResult setPolicy(SetPolicyOptions options) {
         Invocation call = new Invocation(6);
         options.addTo(call);
-        return Waiting.run(call.operation("set_policy", operations(), SetPolicyResult::read));
+        return Waiting.run(
+                call.operation("set_policy", 0, operations(), SetPolicyResult::read));
     }
 
     /**
@@ -31,7 +32,8 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(7);
         call.add("name", name);
         options.addTo(call);
-        return Waiting.run(call.operation("place_hold", operations(), PlaceHoldResult::read));
+        return Waiting.run(
+                call.operation("place_hold", 0, operations(), PlaceHoldResult::read));
     }
 
     /**
@@ -43,7 +45,8 @@ abstract class AdminMethods extends LegacyClient {
     public ReleaseHoldResult releaseHold(String name) {
         Invocation call = new Invocation(8);
         call.add("name", name);
-        return Waiting.run(call.operation("release_hold", operations(), ReleaseHoldResult::read));
+        return Waiting.run(
+                call.operation("release_hold", 0, operations(), ReleaseHoldResult::read));
     }
 
     /**
@@ -64,7 +67,8 @@ abstract class AdminMethods extends LegacyClient {
     public String signedCheckpoint(SignedCheckpointOptions options) {
         Invocation call = new Invocation(1);
         options.addTo(call);
-        return Waiting.run(call.operation("signed_checkpoint", operations(), Invocation.Reader::text));
+        return Waiting.run(
+                call.operation("signed_checkpoint", 0, operations(), Invocation.Reader::text));
     }
 
     /**
@@ -79,7 +83,8 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
-        return Waiting.run(call.operation("prove", operations(), Invocation.Reader::text));
+        return Waiting.run(
+                call.operation("prove", 0, operations(), Invocation.Reader::text));
     }
 
     /**
@@ -106,7 +111,8 @@ abstract class AdminMethods extends LegacyClient {
         call.add("stream", stream);
         call.add("offset", offset);
         options.addTo(call);
-        return Waiting.run(call.operation("issue_proof", operations(), IssuedProof::read));
+        return Waiting.run(
+                call.operation("issue_proof", 0, operations(), IssuedProof::read));
     }
 
     /**
@@ -122,7 +128,8 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
-        return Waiting.run(call.operation("verify_history", operations(), HistoryReport::read));
+        return Waiting.run(
+                call.operation("verify_history", 0, operations(), HistoryReport::read));
     }
 
     /**
@@ -139,7 +146,8 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(9);
         call.add("reference", reference);
         options.addTo(call);
-        return Waiting.run(call.operation("erase", operations(), ErasureReceipt::read));
+        return Waiting.run(
+                call.operation("erase", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -157,7 +165,8 @@ abstract class AdminMethods extends LegacyClient {
         call.add("reference", reference);
         call.add("subject", subject);
         options.addTo(call);
-        return Waiting.run(call.operation("erase_subject", operations(), ErasureReceipt::read));
+        return Waiting.run(
+                call.operation("erase_subject", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -191,7 +200,8 @@ abstract class AdminMethods extends LegacyClient {
         call.add("stream", stream);
         call.add("offsets", offsets);
         options.addTo(call);
-        return Waiting.run(call.operation("erase_offsets", operations(), ErasureReceipt::read));
+        return Waiting.run(
+                call.operation("erase_offsets", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -222,7 +232,8 @@ abstract class AdminMethods extends LegacyClient {
         call.add("reference", reference);
         call.add("stream", stream);
         options.addTo(call);
-        return Waiting.run(call.operation("erase_stream", operations(), ErasureReceipt::read));
+        return Waiting.run(
+                call.operation("erase_stream", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -235,7 +246,8 @@ abstract class AdminMethods extends LegacyClient {
     public ExpireResult expire(ExpireOptions options) {
         Invocation call = new Invocation(10);
         options.addTo(call);
-        return Waiting.run(call.operation("expire", operations(), ExpireResult::read));
+        return Waiting.run(
+                call.operation("expire", 0, operations(), ExpireResult::read));
     }
 
     /**
@@ -256,7 +268,8 @@ abstract class AdminMethods extends LegacyClient {
     public RemovalStatus removalStatus(RemovalStatusOptions options) {
         Invocation call = new Invocation(11);
         options.addTo(call);
-        return Waiting.run(call.operation("removal_status", operations(), RemovalStatus::read));
+        return Waiting.run(
+                call.operation("removal_status", 0, operations(), RemovalStatus::read));
     }
 
     /**
@@ -272,7 +285,8 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(19);
         call.add("reference", reference);
         call.add("reason", reason);
-        return Waiting.run(call.operation("settle_erasure", operations(), ErasureSettlement::read));
+        return Waiting.run(
+                call.operation("settle_erasure", 0, operations(), ErasureSettlement::read));
     }
 
     /**
@@ -285,7 +299,8 @@ abstract class AdminMethods extends LegacyClient {
     public TokenIdentity setToken(String token) {
         Invocation call = new Invocation(12);
         call.add("token", token);
-        return Waiting.run(call.operation("set_token", operations(), TokenIdentity::read));
+        return Waiting.run(
+                call.operation("set_token", 0, operations(), TokenIdentity::read));
     }
 
     /**
@@ -295,7 +310,8 @@ abstract class AdminMethods extends LegacyClient {
      */
     public ClockStatus clockStatus() {
         Invocation call = new Invocation(13);
-        return Waiting.run(call.operation("clock_status", operations(), ClockStatus::read));
+        return Waiting.run(
+                call.operation("clock_status", 0, operations(), ClockStatus::read));
     }
 
     /**
@@ -308,7 +324,8 @@ abstract class AdminMethods extends LegacyClient {
     public ClockConfirmation confirmClock(String date) {
         Invocation call = new Invocation(14);
         call.add("date", date);
-        return Waiting.run(call.operation("confirm_clock", operations(), ClockConfirmation::read));
+        return Waiting.run(
+                call.operation("confirm_clock", 0, operations(), ClockConfirmation::read));
     }
 
     /**
@@ -319,9 +336,10 @@ abstract class AdminMethods extends LegacyClient {
      * @return the result
      */
     public GroupStatus groupStatus(String name) {
-        Invocation call = new Invocation(41);
+        Invocation call = new Invocation(32);
         call.add("name", name);
-        return Waiting.run(call.operation("group_status", operations(), GroupStatus::read));
+        return Waiting.run(
+                call.operation("group_status", 0, operations(), GroupStatus::read));
     }
 
     /**
@@ -333,10 +351,11 @@ abstract class AdminMethods extends LegacyClient {
      * @return the result
      */
     public ParkedResult replayParked(String name, ReplayParkedOptions options) {
-        Invocation call = new Invocation(42);
+        Invocation call = new Invocation(33);
         call.add("name", name);
         options.addTo(call);
-        return Waiting.run(call.operation("replay_parked", operations(), ParkedResult::read));
+        return Waiting.run(
+                call.operation("replay_parked", 0, operations(), ParkedResult::read));
     }
 
     /**
@@ -348,10 +367,11 @@ abstract class AdminMethods extends LegacyClient {
      * @return the result
      */
     public ParkedResult discardParked(String name, DiscardParkedOptions options) {
-        Invocation call = new Invocation(43);
+        Invocation call = new Invocation(34);
         call.add("name", name);
         options.addTo(call);
-        return Waiting.run(call.operation("discard_parked", operations(), ParkedResult::read));
+        return Waiting.run(
+                call.operation("discard_parked", 0, operations(), ParkedResult::read));
     }
 
     /**
@@ -363,9 +383,122 @@ abstract class AdminMethods extends LegacyClient {
      * @return the result
      */
     public RewindResult rewindReader(String name, RewindReaderOptions options) {
-        Invocation call = new Invocation(44);
+        Invocation call = new Invocation(35);
         call.add("name", name);
         options.addTo(call);
-        return Waiting.run(call.operation("rewind_reader", operations(), RewindResult::read));
+        return Waiting.run(
+                call.operation("rewind_reader", 0, operations(), RewindResult::read));
+    }
+
+    /**
+     * Creates a tenant; requires the admin role. Returns whether this call created it.
+     *
+     * @param tenantId The tenant.
+     * @return the result
+     */
+    public boolean createTenant(long tenantId) {
+        Invocation call = new Invocation(50);
+        call.add("tenant_id", tenantId);
+        return Waiting.run(
+                call.operation("create_tenant", 0, operations(), r -> r.number() != 0));
+    }
+
+    /**
+     * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
+     * and its number cannot be used again.
+     *
+     * @param tenantId The tenant.
+     */
+    public void deleteTenant(long tenantId) {
+        Invocation call = new Invocation(51);
+        call.add("tenant_id", tenantId);
+        Waiting.run(
+                call.operation("delete_tenant", 0, operations(), r -> null));
+    }
+
+    /**
+     * Lists the tenants on which the caller is an admin, in order.
+     *
+     * @return the result
+     */
+    public java.util.List<Long> tenants() {
+        Invocation call = new Invocation(52);
+        return Waiting.run(
+                call.operation("list_tenants", 0, operations(), r -> r.elements(Invocation.Reader::number)));
+    }
+
+    /**
+     * Lists the tenant's streams, ordered by id.
+     *
+     * @return the result
+     */
+    public java.util.List<StreamInfo> streams() {
+        Invocation call = new Invocation(53);
+        return Waiting.run(
+                call.operation("list_streams", 0, operations(), r -> r.elements(e -> StreamInfo.read(e.nested()))));
+    }
+
+    /**
+     * Lists the tenant's named readers by name, with how far each is behind.
+     *
+     * @return the result
+     */
+    public java.util.List<ReaderInfo> readers() {
+        Invocation call = new Invocation(54);
+        return Waiting.run(
+                call.operation("list_readers", 0, operations(), r -> r.elements(e -> ReaderInfo.read(e.nested()))));
+    }
+
+    /**
+     * Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+     *
+     * @param name The reader's name.
+     */
+    public void deleteReader(String name) {
+        Invocation call = new Invocation(55);
+        call.add("name", name);
+        Waiting.run(
+                call.operation("delete_reader", 0, operations(), r -> null));
+    }
+
+    /**
+     * Verifies a stream's hash chain on the server. Damage is reported in the result.
+     *
+     * @param stream The stream.
+     * @return the result
+     */
+    public Verification verify(StreamId stream) {
+        Invocation call = new Invocation(56);
+        call.add("stream_id", stream);
+        return Waiting.run(
+                call.operation("verify", stream.value(), operations(), Verification::read));
+    }
+
+    /**
+     * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
+     * the server only for the stream's name, class and head: the result is invalid if events are
+     * withheld or if the chain ends with another head. The timeout applies to each read.
+     *
+     * @param stream The stream.
+     * @return the result
+     */
+    public Verification verifyLocally(StreamId stream) {
+        Invocation call = new Invocation(57);
+        call.add("stream_id", stream);
+        return Waiting.run(
+                call.operation("verify_locally", stream.value(), operations(), Verification::read));
+    }
+
+    /**
+     * Opens a producer for creating your own append keys, and returns its id. The caller numbers
+     * the producer's appends from 1. Number n may be sent once the outcome of number n - 1024 is
+     * known, which the database then forgets.
+     *
+     * @return the result
+     */
+    public long openProducer() {
+        Invocation call = new Invocation(58);
+        return Waiting.run(
+                call.operation("open_producer", 0, operations(), Invocation.Reader::number));
     }
 }

@@ -18,7 +18,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<SetPolicyResult> setPolicy(SetPolicyOptions options) {
         Invocation call = new Invocation(6);
         options.addTo(call);
-        return start(call.operation("set_policy", operations(), SetPolicyResult::read));
+        return start(
+                call.operation("set_policy", 0, operations(), SetPolicyResult::read));
     }
 
     /**
@@ -33,7 +34,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(7);
         call.add("name", name);
         options.addTo(call);
-        return start(call.operation("place_hold", operations(), PlaceHoldResult::read));
+        return start(
+                call.operation("place_hold", 0, operations(), PlaceHoldResult::read));
     }
 
     /**
@@ -45,7 +47,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ReleaseHoldResult> releaseHold(String name) {
         Invocation call = new Invocation(8);
         call.add("name", name);
-        return start(call.operation("release_hold", operations(), ReleaseHoldResult::read));
+        return start(
+                call.operation("release_hold", 0, operations(), ReleaseHoldResult::read));
     }
 
     /**
@@ -66,7 +69,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<String> signedCheckpoint(SignedCheckpointOptions options) {
         Invocation call = new Invocation(1);
         options.addTo(call);
-        return start(call.operation("signed_checkpoint", operations(), Invocation.Reader::text));
+        return start(
+                call.operation("signed_checkpoint", 0, operations(), Invocation.Reader::text));
     }
 
     /**
@@ -81,7 +85,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
-        return start(call.operation("prove", operations(), Invocation.Reader::text));
+        return start(
+                call.operation("prove", 0, operations(), Invocation.Reader::text));
     }
 
     /**
@@ -108,7 +113,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("stream", stream);
         call.add("offset", offset);
         options.addTo(call);
-        return start(call.operation("issue_proof", operations(), IssuedProof::read));
+        return start(
+                call.operation("issue_proof", 0, operations(), IssuedProof::read));
     }
 
     /**
@@ -124,7 +130,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
-        return start(call.operation("verify_history", operations(), HistoryReport::read));
+        return start(
+                call.operation("verify_history", 0, operations(), HistoryReport::read));
     }
 
     /**
@@ -141,7 +148,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(9);
         call.add("reference", reference);
         options.addTo(call);
-        return start(call.operation("erase", operations(), ErasureReceipt::read));
+        return start(
+                call.operation("erase", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -159,7 +167,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("reference", reference);
         call.add("subject", subject);
         options.addTo(call);
-        return start(call.operation("erase_subject", operations(), ErasureReceipt::read));
+        return start(
+                call.operation("erase_subject", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -193,7 +202,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("stream", stream);
         call.add("offsets", offsets);
         options.addTo(call);
-        return start(call.operation("erase_offsets", operations(), ErasureReceipt::read));
+        return start(
+                call.operation("erase_offsets", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -224,7 +234,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("reference", reference);
         call.add("stream", stream);
         options.addTo(call);
-        return start(call.operation("erase_stream", operations(), ErasureReceipt::read));
+        return start(
+                call.operation("erase_stream", 0, operations(), ErasureReceipt::read));
     }
 
     /**
@@ -237,7 +248,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ExpireResult> expire(ExpireOptions options) {
         Invocation call = new Invocation(10);
         options.addTo(call);
-        return start(call.operation("expire", operations(), ExpireResult::read));
+        return start(
+                call.operation("expire", 0, operations(), ExpireResult::read));
     }
 
     /**
@@ -258,7 +270,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<RemovalStatus> removalStatus(RemovalStatusOptions options) {
         Invocation call = new Invocation(11);
         options.addTo(call);
-        return start(call.operation("removal_status", operations(), RemovalStatus::read));
+        return start(
+                call.operation("removal_status", 0, operations(), RemovalStatus::read));
     }
 
     /**
@@ -274,7 +287,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(19);
         call.add("reference", reference);
         call.add("reason", reason);
-        return start(call.operation("settle_erasure", operations(), ErasureSettlement::read));
+        return start(
+                call.operation("settle_erasure", 0, operations(), ErasureSettlement::read));
     }
 
     /**
@@ -287,7 +301,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<TokenIdentity> setToken(String token) {
         Invocation call = new Invocation(12);
         call.add("token", token);
-        return start(call.operation("set_token", operations(), TokenIdentity::read));
+        return start(
+                call.operation("set_token", 0, operations(), TokenIdentity::read));
     }
 
     /**
@@ -297,7 +312,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      */
     public CompletableFuture<ClockStatus> clockStatus() {
         Invocation call = new Invocation(13);
-        return start(call.operation("clock_status", operations(), ClockStatus::read));
+        return start(
+                call.operation("clock_status", 0, operations(), ClockStatus::read));
     }
 
     /**
@@ -310,7 +326,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ClockConfirmation> confirmClock(String date) {
         Invocation call = new Invocation(14);
         call.add("date", date);
-        return start(call.operation("confirm_clock", operations(), ClockConfirmation::read));
+        return start(
+                call.operation("confirm_clock", 0, operations(), ClockConfirmation::read));
     }
 
     /**
@@ -321,9 +338,10 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * @return the result
      */
     public CompletableFuture<GroupStatus> groupStatus(String name) {
-        Invocation call = new Invocation(41);
+        Invocation call = new Invocation(32);
         call.add("name", name);
-        return start(call.operation("group_status", operations(), GroupStatus::read));
+        return start(
+                call.operation("group_status", 0, operations(), GroupStatus::read));
     }
 
     /**
@@ -335,10 +353,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * @return the result
      */
     public CompletableFuture<ParkedResult> replayParked(String name, ReplayParkedOptions options) {
-        Invocation call = new Invocation(42);
+        Invocation call = new Invocation(33);
         call.add("name", name);
         options.addTo(call);
-        return start(call.operation("replay_parked", operations(), ParkedResult::read));
+        return start(
+                call.operation("replay_parked", 0, operations(), ParkedResult::read));
     }
 
     /**
@@ -350,10 +369,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * @return the result
      */
     public CompletableFuture<ParkedResult> discardParked(String name, DiscardParkedOptions options) {
-        Invocation call = new Invocation(43);
+        Invocation call = new Invocation(34);
         call.add("name", name);
         options.addTo(call);
-        return start(call.operation("discard_parked", operations(), ParkedResult::read));
+        return start(
+                call.operation("discard_parked", 0, operations(), ParkedResult::read));
     }
 
     /**
@@ -365,9 +385,124 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * @return the result
      */
     public CompletableFuture<RewindResult> rewindReader(String name, RewindReaderOptions options) {
-        Invocation call = new Invocation(44);
+        Invocation call = new Invocation(35);
         call.add("name", name);
         options.addTo(call);
-        return start(call.operation("rewind_reader", operations(), RewindResult::read));
+        return start(
+                call.operation("rewind_reader", 0, operations(), RewindResult::read));
+    }
+
+    /**
+     * Creates a tenant; requires the admin role. Returns whether this call created it.
+     *
+     * @param tenantId The tenant.
+     * @return the result
+     */
+    public CompletableFuture<Boolean> createTenant(long tenantId) {
+        Invocation call = new Invocation(50);
+        call.add("tenant_id", tenantId);
+        return start(
+                call.operation("create_tenant", 0, operations(), r -> r.number() != 0));
+    }
+
+    /**
+     * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
+     * and its number cannot be used again.
+     *
+     * @param tenantId The tenant.
+     * @return the result
+     */
+    public CompletableFuture<Void> deleteTenant(long tenantId) {
+        Invocation call = new Invocation(51);
+        call.add("tenant_id", tenantId);
+        return start(
+                call.operation("delete_tenant", 0, operations(), r -> null));
+    }
+
+    /**
+     * Lists the tenants on which the caller is an admin, in order.
+     *
+     * @return the result
+     */
+    public CompletableFuture<java.util.List<Long>> tenants() {
+        Invocation call = new Invocation(52);
+        return start(
+                call.operation("list_tenants", 0, operations(), r -> r.elements(Invocation.Reader::number)));
+    }
+
+    /**
+     * Lists the tenant's streams, ordered by id.
+     *
+     * @return the result
+     */
+    public CompletableFuture<java.util.List<StreamInfo>> streams() {
+        Invocation call = new Invocation(53);
+        return start(
+                call.operation("list_streams", 0, operations(), r -> r.elements(e -> StreamInfo.read(e.nested()))));
+    }
+
+    /**
+     * Lists the tenant's named readers by name, with how far each is behind.
+     *
+     * @return the result
+     */
+    public CompletableFuture<java.util.List<ReaderInfo>> readers() {
+        Invocation call = new Invocation(54);
+        return start(
+                call.operation("list_readers", 0, operations(), r -> r.elements(e -> ReaderInfo.read(e.nested()))));
+    }
+
+    /**
+     * Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
+     *
+     * @param name The reader's name.
+     * @return the result
+     */
+    public CompletableFuture<Void> deleteReader(String name) {
+        Invocation call = new Invocation(55);
+        call.add("name", name);
+        return start(
+                call.operation("delete_reader", 0, operations(), r -> null));
+    }
+
+    /**
+     * Verifies a stream's hash chain on the server. Damage is reported in the result.
+     *
+     * @param stream The stream.
+     * @return the result
+     */
+    public CompletableFuture<Verification> verify(StreamId stream) {
+        Invocation call = new Invocation(56);
+        call.add("stream_id", stream);
+        return start(
+                call.operation("verify", stream.value(), operations(), Verification::read));
+    }
+
+    /**
+     * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
+     * the server only for the stream's name, class and head: the result is invalid if events are
+     * withheld or if the chain ends with another head. The timeout applies to each read.
+     *
+     * @param stream The stream.
+     * @return the result
+     */
+    public CompletableFuture<Verification> verifyLocally(StreamId stream) {
+        Invocation call = new Invocation(57);
+        call.add("stream_id", stream);
+        return start(
+                call.operation("verify_locally", stream.value(), operations(), Verification::read));
+    }
+
+    /**
+     * Opens a producer for creating your own append keys, and returns its id. The caller numbers
+     * the producer's appends from 1. Number n may be sent once the outcome of number n - 1024 is
+     * known, which the database then forgets.
+     *
+     * @return the result
+     */
+    public CompletableFuture<Long> openProducer() {
+        Invocation call = new Invocation(58);
+        return start(
+                call.operation("open_producer", 0, operations(), Invocation.Reader::number));
     }
 }

@@ -89,15 +89,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     }
 
     /**
-     * Like {@link KimberliteClient#streams}.
-     *
-     * @return the tenant's streams, by id
-     */
-    public CompletableFuture<List<StreamInfo>> streams() {
-        return start(operations.streams());
-    }
-
-    /**
      * Like {@link KimberliteClient#stream(StreamId)}.
      *
      * @param stream the stream's id
@@ -115,35 +106,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      */
     public CompletableFuture<StreamInfo> stream(String name) {
         return start(operations.stream(name));
-    }
-
-    /**
-     * Like {@link KimberliteClient#createTenant}.
-     *
-     * @param tenantId the tenant's number
-     * @return whether this call created it
-     */
-    public CompletableFuture<Boolean> createTenant(long tenantId) {
-        return start(operations.createTenant(tenantId));
-    }
-
-    /**
-     * Like {@link KimberliteClient#deleteTenant}.
-     *
-     * @param tenantId the tenant's number
-     * @return a future that completes when the tenant is deleted
-     */
-    public CompletableFuture<Void> deleteTenant(long tenantId) {
-        return start(operations.deleteTenant(tenantId));
-    }
-
-    /**
-     * Like {@link KimberliteClient#tenants}.
-     *
-     * @return the tenants' numbers
-     */
-    public CompletableFuture<List<Long>> tenants() {
-        return start(operations.tenants());
     }
 
     /**
@@ -237,15 +199,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     }
 
     /**
-     * Like {@link KimberliteClient#openProducer}.
-     *
-     * @return the producer's id
-     */
-    public CompletableFuture<Long> openProducer() {
-        return start(operations.openProducer());
-    }
-
-    /**
      * Like {@link KimberliteClient#read(StreamId, ReadOptions)}.
      *
      * @param stream the stream
@@ -303,25 +256,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     @Override
     public CompletableFuture<AsyncNamedReader> reader(String name, SubscribeOptions options) {
         return start(operations.namedReader(name, options, AsyncNamedReader::new));
-    }
-
-    /**
-     * Like {@link KimberliteClient#readers}.
-     *
-     * @return the readers, ordered by name
-     */
-    public CompletableFuture<List<ReaderInfo>> readers() {
-        return start(operations.namedReaders());
-    }
-
-    /**
-     * Like {@link KimberliteClient#deleteReader}.
-     *
-     * @param name the reader's name
-     * @return a future that completes when the reader is deleted
-     */
-    public CompletableFuture<Void> deleteReader(String name) {
-        return start(operations.deleteReader(name));
     }
 
     /**
@@ -436,25 +370,5 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     public <R extends Record> CompletableFuture<QueryResult<R>> queryAt(
             At at, String sql, Map<String, ?> params, Class<R> rowType) {
         return queryAt(at, sql, Params.named(params), rowType);
-    }
-
-    /**
-     * Like {@link KimberliteClient#verify}.
-     *
-     * @param stream the stream
-     * @return the result of the verification
-     */
-    public CompletableFuture<Verification> verify(StreamId stream) {
-        return start(operations.verify(stream));
-    }
-
-    /**
-     * Like {@link KimberliteClient#verifyLocally}.
-     *
-     * @param stream the stream
-     * @return the result of the verification
-     */
-    public CompletableFuture<Verification> verifyLocally(StreamId stream) {
-        return start(operations.verifyLocally(stream));
     }
 }

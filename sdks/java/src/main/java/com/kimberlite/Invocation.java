@@ -58,8 +58,9 @@ final class Invocation {
         putBytes(name, list.arguments.toByteArray());
     }
 
-    <T> Operation<T> operation(String name, Operations client, Function<Reader, T> read) {
-        return new Request<>(client.connection(), name) {
+    <T> Operation<T> operation(
+            String name, long stream, Operations client, Function<Reader, T> read) {
+        return new Request<>(client.connection(), name, stream) {
             @Override
             public long start(long queue, long tag) {
                 return Native.invoke(

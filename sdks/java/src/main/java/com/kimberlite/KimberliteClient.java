@@ -146,7 +146,7 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
         return new AsyncKimberliteClient(operations);
     }
 
-    // Streams and tenants.
+    // Streams.
 
     /**
      * Creates a stream, or returns the id of the existing one with the same name and class.
@@ -173,15 +173,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
     }
 
     /**
-     * Lists the tenant's streams.
-     *
-     * @return the streams, ordered by id
-     */
-    public List<StreamInfo> streams() {
-        return Waiting.run(operations.streams());
-    }
-
-    /**
      * Returns information about a stream.
      *
      * @param stream its id
@@ -199,34 +190,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      */
     public StreamInfo stream(String name) {
         return Waiting.run(operations.stream(name));
-    }
-
-    /**
-     * Creates a tenant; requires the admin role.
-     *
-     * @param tenantId its number
-     * @return whether this call created it
-     */
-    public boolean createTenant(long tenantId) {
-        return Waiting.run(operations.createTenant(tenantId));
-    }
-
-    /**
-     * Deletes a tenant; requires the admin role. Its streams can no longer be reached.
-     *
-     * @param tenantId its number
-     */
-    public void deleteTenant(long tenantId) {
-        Waiting.run(operations.deleteTenant(tenantId));
-    }
-
-    /**
-     * Lists the tenants on which the caller is an admin.
-     *
-     * @return their numbers, in order
-     */
-    public List<Long> tenants() {
-        return Waiting.run(operations.tenants());
     }
 
     // Appending.
@@ -326,17 +289,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
     public TransactResult transact(
             List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
         return Waiting.run(operations.transact(appends, unchanged, options));
-    }
-
-    /**
-     * Opens a producer for {@link AppendOptions#withKey}, so that the caller can retry an append
-     * even after its own crash. The caller numbers the producer's appends from 1. Number n may be
-     * sent once the outcome of number n - 1024 is known, which the database then forgets.
-     *
-     * @return the producer's id, for {@link AppendKey}
-     */
-    public long openProducer() {
-        return Waiting.run(operations.openProducer());
     }
 
     // Reading.
@@ -444,25 +396,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
     @Override
     public NamedReader reader(String name, SubscribeOptions options) {
         return Waiting.run(operations.namedReader(name, options, NamedReader::new));
-    }
-
-    /**
-     * Lists the tenant's named readers, with how far each is behind.
-     *
-     * @return the readers, ordered by name
-     */
-    public List<ReaderInfo> readers() {
-        return Waiting.run(operations.namedReaders());
-    }
-
-    /**
-     * Forgets a named reader, if there is one, so that it begins anew. Its owner gets {@link
-     * ReaderTakenException}.
-     *
-     * @param name the reader's name
-     */
-    public void deleteReader(String name) {
-        Waiting.run(operations.deleteReader(name));
     }
 
     // Queries.
@@ -637,29 +570,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
     public <R extends Record> RowCursor<R> queryCursor(
             String sql, Map<String, ?> params, Class<R> rowType) {
         return queryCursor(sql, Params.named(params), rowType);
-    }
-
-    // Verification.
-
-    /**
-     * Verifies a stream's hash chain on the server.
-     *
-     * @param stream the stream
-     * @return the result, also if something was altered
-     */
-    public Verification verify(StreamId stream) {
-        return Waiting.run(operations.verify(stream));
-    }
-
-    /**
-     * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
-     * the server only for the stream's name, class and head.
-     *
-     * @param stream the stream
-     * @return the result, also if something was altered
-     */
-    public Verification verifyLocally(StreamId stream) {
-        return Waiting.run(operations.verifyLocally(stream));
     }
 
     /**

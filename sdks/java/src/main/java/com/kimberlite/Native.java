@@ -79,9 +79,6 @@ final class Native {
             int dataClass,
             int createFlags);
 
-    static native long listStreams(
-            long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
-
     static native long streamInfo(
             long client,
             long queue,
@@ -144,9 +141,6 @@ final class Native {
             long[] options,
             byte[] subjects);
 
-    static native long openProducer(
-            long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
-
     static native long read(
             long client,
             long queue,
@@ -201,45 +195,6 @@ final class Native {
             int atKind,
             long at);
 
-    static native long verify(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            long stream);
-
-    static native long verifyLocally(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            long stream);
-
-    static native long createTenant(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            long tenant);
-
-    static native long deleteTenant(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            long tenant);
-
-    static native long listTenants(
-            long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
-
     // Administrative calls.
 
     static native long invoke(
@@ -269,18 +224,6 @@ final class Native {
             long position,
             long stream,
             long offset);
-
-    static native long listReaders(
-            long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
-
-    static native long deleteReader(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            byte[] name);
 
     // Readers, cursors and subscriptions.
 
@@ -350,21 +293,8 @@ final class Native {
 
     static native long resultCells(long result, byte[] types, long[] values, byte[] heap);
 
-    static native int streamCount(long list);
-
     /** Returns a stream's name, and writes its numbers and head to the arrays. */
-    static native byte[] stream(long list, int index, long[] numbers, byte[] head);
-
-    static native void verification(long verification, long[] numbers, byte[] head);
+    static native byte[] stream(long list, long[] numbers, byte[] head);
 
     static native void transacted(long transacted, long[] numbers);
-
-    static native int namedReaderCount(long list);
-
-    /** Returns a reader's name and principal, concatenated, and writes its numbers to the array. */
-    static native byte[] namedReader(long list, int index, long[] numbers);
-
-    static native int tenantCount(long list);
-
-    static native void tenants(long list, long[] ids);
 }

@@ -1,12 +1,8 @@
 package com.kimberlite;
 
 import java.lang.ref.Reference;
-import java.util.ArrayList;
-import java.util.Arrays;
-import java.util.Collections;
 import java.util.List;
 import java.util.function.Function;
-import java.util.stream.IntStream;
 
 /** The operations of both clients, each with its arguments, ready to be run or started. */
 final class Operations {
@@ -42,7 +38,7 @@ final class Operations {
         return new Operations(connection.actingFor(user, purpose), call);
     }
 
-    // Streams and tenants.
+    // Streams.
 
     Operation<StreamId> createStream(String name, int dataClass) {
         return createStream(name, dataClass, 0);
@@ -64,25 +60,6 @@ final class Operations {
         };
     }
 
-    Operation<List<StreamInfo>> streams() {
-        return new Request<>(connection, "list_streams") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.listStreams(client, queue, tag, timeout, position, flags);
-            }
-
-            @Override
-            public List<StreamInfo> decode(Completion completion) {
-                int count = Native.streamCount(completion.result());
-                List<StreamInfo> streams = new ArrayList<>(count);
-                for (int i = 0; i < count; i++) {
-                    streams.add(new StreamInfo(completion.result(), i));
-                }
-                return Collections.unmodifiableList(streams);
-            }
-        };
-    }
-
     Operation<StreamInfo> stream(StreamId stream) {
         long id = stream.value();
         return new Request<>(connection, "stream_info", id) {
@@ -93,7 +70,7 @@ final class Operations {
 
             @Override
             public StreamInfo decode(Completion completion) {
-                return new StreamInfo(completion.result(), 0);
+                return new StreamInfo(completion.result());
             }
         };
     }
@@ -108,46 +85,7 @@ final class Operations {
 
             @Override
             public StreamInfo decode(Completion completion) {
-                return new StreamInfo(completion.result(), 0);
-            }
-        };
-    }
-
-    Operation<Boolean> createTenant(long tenant) {
-        return new Request<>(connection, "create_tenant") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.createTenant(client, queue, tag, timeout, position, flags, tenant);
-            }
-
-            @Override
-            public Boolean decode(Completion completion) {
-                return completion.first() != 0;
-            }
-        };
-    }
-
-    Operation<Void> deleteTenant(long tenant) {
-        return new Request<>(connection, "delete_tenant") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.deleteTenant(client, queue, tag, timeout, position, flags, tenant);
-            }
-        };
-    }
-
-    Operation<List<Long>> tenants() {
-        return new Request<>(connection, "list_tenants") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.listTenants(client, queue, tag, timeout, position, flags);
-            }
-
-            @Override
-            public List<Long> decode(Completion completion) {
-                long[] ids = new long[Native.tenantCount(completion.result())];
-                Native.tenants(completion.result(), ids);
-                return Arrays.stream(ids).boxed().toList();
+                return new StreamInfo(completion.result());
             }
         };
     }
@@ -247,20 +185,6 @@ final class Operations {
             @Override
             public TransactResult decode(Completion completion) {
                 return packed.result(completion);
-            }
-        };
-    }
-
-    Operation<Long> openProducer() {
-        return new Request<>(connection, "open_producer") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.openProducer(client, queue, tag, timeout, position, flags);
-            }
-
-            @Override
-            public Long decode(Completion completion) {
-                return completion.first();
             }
         };
     }
@@ -387,32 +311,6 @@ final class Operations {
         };
     }
 
-    Operation<List<ReaderInfo>> namedReaders() {
-        return new Request<>(connection, "list_readers") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.listReaders(client, queue, tag, timeout, position, flags);
-            }
-
-            @Override
-            public List<ReaderInfo> decode(Completion completion) {
-                return IntStream.range(0, Native.namedReaderCount(completion.result()))
-                        .mapToObj(i -> ReaderInfo.copy(completion.result(), i))
-                        .toList();
-            }
-        };
-    }
-
-    Operation<Void> deleteReader(String name) {
-        byte[] text = Text.utf8(name, "name");
-        return new Request<>(connection, "delete_reader") {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.deleteReader(client, queue, tag, timeout, position, flags, text);
-            }
-        };
-    }
-
     // Queries.
 
     Operation<QueryResult<Row>> query(String sql, List<?> params, At at) {
@@ -483,38 +381,6 @@ final class Operations {
             @Override
             public boolean adopts() {
                 return true;
-            }
-        };
-    }
-
-    // Verification.
-
-    Operation<Verification> verify(StreamId stream) {
-        long id = stream.value();
-        return new Request<>(connection, "verify", id) {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.verify(client, queue, tag, timeout, position, flags, id);
-            }
-
-            @Override
-            public Verification decode(Completion completion) {
-                return new Verification(completion.result());
-            }
-        };
-    }
-
-    Operation<Verification> verifyLocally(StreamId stream) {
-        long id = stream.value();
-        return new Request<>(connection, "verify_locally", id) {
-            @Override
-            public long start(long queue, long tag) {
-                return Native.verifyLocally(client, queue, tag, timeout, position, flags, id);
-            }
-
-            @Override
-            public Verification decode(Completion completion) {
-                return new Verification(completion.result());
             }
         };
     }

@@ -1,7 +1,6 @@
 package com.kimberlite;
 
 import java.time.Duration;
-import java.util.Arrays;
 
 /**
  * Information about a named reader.
@@ -15,19 +14,13 @@ import java.util.Arrays;
  */
 public record ReaderInfo(
         String name, String principal, Place place, long lagEvents, Duration lag, boolean active) {
-    private static final int NUMBERS = 7;
-
-    /** Copies one reader of a list of the library. */
-    static ReaderInfo copy(long list, int index) {
-        long[] numbers = new long[NUMBERS];
-        byte[] text = Native.namedReader(list, index, numbers);
-        int nameEnd = (int) numbers[0];
+    static ReaderInfo read(Invocation.Reader r) {
+        String name = r.text();
+        String principal = r.text();
+        Invocation.Reader at = r.nested();
+        Place place = new Place(at.number(), new StreamId(at.number()), at.number());
+        boolean active = r.number() != 0;
         return new ReaderInfo(
-                Text.of(Arrays.copyOf(text, nameEnd)),
-                Text.of(Arrays.copyOfRange(text, nameEnd, text.length)),
-                new Place(numbers[1], new StreamId(numbers[2]), numbers[3]),
-                numbers[4],
-                Duration.ofMillis(numbers[5]),
-                numbers[6] != 0);
+                name, principal, place, r.number(), Duration.ofMillis(r.number()), active);
     }
 }

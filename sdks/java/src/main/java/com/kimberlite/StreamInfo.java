@@ -20,17 +20,32 @@ public final class StreamInfo {
     private final long dataBytes;
     private final byte[] head;
 
-    /** Reads an entry of a list in the library's memory. */
-    StreamInfo(long list, int index) {
+    /** Reads the only entry of a list in the library's memory. */
+    StreamInfo(long list) {
         long[] numbers = new long[NUMBERS];
         head = new byte[Abi.HASH_BYTES];
-        name = Text.of(Native.stream(list, index, numbers, head));
+        name = Text.of(Native.stream(list, numbers, head));
         id = new StreamId(numbers[0]);
         dataClass = DataClass.of((int) numbers[1]);
         nextOffset = numbers[2];
         createdNs = numbers[3];
         lastTimestampNs = numbers[4];
         dataBytes = numbers[5];
+    }
+
+    private StreamInfo(Invocation.Reader r) {
+        id = new StreamId(r.number());
+        name = r.text();
+        dataClass = DataClass.of((int) r.number());
+        nextOffset = r.number();
+        createdNs = r.number();
+        lastTimestampNs = r.number();
+        dataBytes = r.number();
+        head = r.data();
+    }
+
+    static StreamInfo read(Invocation.Reader r) {
+        return new StreamInfo(r);
     }
 
     /**

@@ -9,22 +9,22 @@ import java.util.OptionalLong;
 
 /** The result of verifying a stream's hash chain. */
 public final class Verification {
-    private static final int NUMBERS = 4;
-
     private final boolean valid;
     private final long count;
     private final long firstBadOffset;
     private final long position;
     private final byte[] head;
 
-    Verification(long verification) {
-        long[] numbers = new long[NUMBERS];
-        head = new byte[Abi.HASH_BYTES];
-        Native.verification(verification, numbers, head);
-        valid = numbers[0] != 0;
-        count = numbers[1];
-        firstBadOffset = numbers[2];
-        position = numbers[3];
+    private Verification(Invocation.Reader r) {
+        valid = r.number() != 0;
+        count = r.number();
+        firstBadOffset = r.number();
+        head = r.data();
+        position = r.number();
+    }
+
+    static Verification read(Invocation.Reader r) {
+        return new Verification(r);
     }
 
     /**

@@ -286,6 +286,56 @@ final class ScenarioAdmin {
                 var result = scenario.of(client, c -> c.rewindReader(name, options), c -> c.rewindReader(name, options));
                 return named(result, "position");
             }
+            case "create_tenant" -> {
+                var tenantId = given.number("tenant");
+                given.done();
+                var result = scenario.of(client, c -> c.createTenant(tenantId), c -> c.createTenant(tenantId));
+                return named(List.of(result), "created");
+            }
+            case "delete_tenant" -> {
+                var tenantId = given.number("tenant");
+                given.done();
+                scenario.<Void>of(client, c -> { c.deleteTenant(tenantId); return null; }, c -> c.deleteTenant(tenantId));
+                return named(List.of());
+            }
+            case "list_tenants" -> {
+                given.done();
+                var result = scenario.of(client, c -> c.tenants(), c -> c.tenants());
+                return named(List.of(result), "tenants");
+            }
+            case "list_streams" -> {
+                given.done();
+                var result = scenario.of(client, c -> c.streams(), c -> c.streams());
+                return named(List.of((long) result.size(), result.stream().map(e -> e.name()).toList(), result.stream().map(e -> e.nextOffset()).toList(), result.stream().map(e -> e.dataBytes()).toList(), result.stream().map(e -> e.head()).toList()), "count", "names", "next_offsets", "data_bytes", "heads");
+            }
+            case "list_readers" -> {
+                given.done();
+                var result = scenario.of(client, c -> c.readers(), c -> c.readers());
+                return named(List.of(result.stream().map(e -> e.name()).toList(), result.stream().map(e -> e.active()).toList(), result.stream().map(e -> e.lagEvents()).toList()), "names", "active", "lag_events");
+            }
+            case "delete_reader" -> {
+                var name = given.text("name");
+                given.done();
+                scenario.<Void>of(client, c -> { c.deleteReader(name); return null; }, c -> c.deleteReader(name));
+                return named(List.of());
+            }
+            case "verify" -> {
+                var streamId = scenario.stream(given.any("stream"));
+                given.done();
+                var result = scenario.of(client, c -> c.verify(streamId), c -> c.verify(streamId));
+                return named(List.of(result.valid(), result.count(), result.head()), "valid", "count", "head");
+            }
+            case "verify_locally" -> {
+                var streamId = scenario.stream(given.any("stream"));
+                given.done();
+                var result = scenario.of(client, c -> c.verifyLocally(streamId), c -> c.verifyLocally(streamId));
+                return named(List.of(result.valid(), result.count(), result.head()), "valid", "count", "head");
+            }
+            case "open_producer" -> {
+                given.done();
+                var result = scenario.of(client, c -> c.openProducer(), c -> c.openProducer());
+                return named(List.of(result), "producer_id");
+            }
             default -> throw new ScenarioValues.ScenarioException("unknown operation " + call);
         }
     }

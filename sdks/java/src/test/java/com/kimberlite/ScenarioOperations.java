@@ -48,17 +48,6 @@ final class ScenarioOperations implements AutoCloseable {
             case "close" -> close(arguments);
             case "create_stream" -> createStream(arguments);
             case "append", "append_with_key" -> append(arguments);
-            case "open_producer" -> {
-                KimberliteClient client = client(arguments);
-                arguments.done();
-                yield Map.of(
-                        "producer_id",
-                        unsigned(
-                                of(
-                                        client,
-                                        KimberliteClient::openProducer,
-                                        AsyncKimberliteClient::openProducer)));
-            }
             case "read" -> read(arguments, false);
             case "read_all" -> readAll(arguments);
             case "read_filtered" -> read(arguments, true);
@@ -67,18 +56,13 @@ final class ScenarioOperations implements AutoCloseable {
             case "follow", "reader" -> follow(operation, arguments);
             case "place" -> place(arguments);
             case "commit" -> commit(arguments);
-            case "list_readers" -> listReaders(arguments);
-            case "delete_reader" -> deleteReader(arguments);
             case "subscribe" -> subscribe(arguments);
             case "take" -> take(arguments);
             case "next" -> next(arguments);
             case "from_cloud_events" -> fromCloudEvents(arguments);
             case "to_cloud_events" -> toCloudEvents(arguments);
             case "query" -> query(arguments);
-            case "verify" -> verify(arguments);
-            case "list_streams" -> listStreams(arguments);
             case "stream_info" -> streamInfo(arguments);
-            case "create_tenant", "delete_tenant", "list_tenants" -> tenants(operation, arguments);
             default -> ScenarioAdmin.run(operation, this, arguments);
         };
     }
@@ -445,29 +429,6 @@ final class ScenarioOperations implements AutoCloseable {
         return Map.of();
     }
 
-    private Map<String, Object> listReaders(ScenarioArguments arguments) {
-        KimberliteClient client = client(arguments);
-        arguments.done();
-        List<ReaderInfo> all =
-                of(client, KimberliteClient::readers, AsyncKimberliteClient::readers);
-        return Map.of(
-                "names", all.stream().map(ReaderInfo::name).toList(),
-                "active", all.stream().map(ReaderInfo::active).toList(),
-                "lag_events", all.stream().map(reader -> unsigned(reader.lagEvents())).toList());
-    }
-
-    private Map<String, Object> deleteReader(ScenarioArguments arguments) {
-        KimberliteClient client = client(arguments);
-        String name = arguments.text("name");
-        arguments.done();
-        if (async) {
-            joined(client.async().deleteReader(name));
-        } else {
-            client.deleteReader(name);
-        }
-        return Map.of();
-    }
-
     private Map<String, Object> query(ScenarioArguments arguments) {
         long minPosition = arguments.number("min_position", 0);
         KimberliteClient client = client(arguments).withMinPosition(minPosition);
@@ -522,27 +483,6 @@ final class ScenarioOperations implements AutoCloseable {
         return cells;
     }
 
-    private Map<String, Object> verify(ScenarioArguments arguments) {
-        KimberliteClient client = client(arguments);
-        StreamId stream = stream(arguments.any("stream"));
-        arguments.done();
-        Verification found = of(client, c -> c.verify(stream), c -> c.verify(stream));
-        return Map.of(
-                "valid", found.valid(),
-                "count", unsigned(found.count()),
-                "head", bytes(found.head()));
-    }
-
-    private Map<String, Object> listStreams(ScenarioArguments arguments) {
-        KimberliteClient client = client(arguments);
-        arguments.done();
-        List<StreamInfo> all =
-                of(client, KimberliteClient::streams, AsyncKimberliteClient::streams);
-        return Map.of(
-                "count", BigInteger.valueOf(all.size()),
-                "names", all.stream().map(StreamInfo::name).toList());
-    }
-
     private Map<String, Object> streamInfo(ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
         String name = arguments.text("name", null);
@@ -567,25 +507,6 @@ final class ScenarioOperations implements AutoCloseable {
                 "created_ns", unsigned(info.createdNs()),
                 "last_timestamp_ns", unsigned(info.lastTimestampNs()),
                 "head", bytes(info.head()));
-    }
-
-    private Map<String, Object> tenants(String operation, ScenarioArguments arguments) {
-        KimberliteClient client = client(arguments);
-        if (operation.equals("list_tenants")) {
-            arguments.done();
-            List<Long> all = of(client, KimberliteClient::tenants, AsyncKimberliteClient::tenants);
-            return Map.of("tenants", all.stream().map(ScenarioValues::unsigned).toList());
-        }
-        long tenant = arguments.number("tenant");
-        arguments.done();
-        if (operation.equals("create_tenant")) {
-            of(client, c -> c.createTenant(tenant), c -> c.createTenant(tenant));
-        } else if (async) {
-            joined(client.async().deleteTenant(tenant));
-        } else {
-            client.deleteTenant(tenant);
-        }
-        return Map.of();
     }
 
     @Override
