@@ -812,6 +812,24 @@ scenarios:
       - next: {subscription: anew, expected_events: [d]}
       - reader: {name: "", expected_error: INVALID_ARGUMENT}
 
+  - name: rewind_reader
+    doc: A rewound reader has its backlog again, and its previous owner cannot commit.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c]}
+    steps:
+      - reader: {name: billing}
+      - next: {wanted: 3, expected_events: [a, b, c]}
+      - commit: {event: 1}
+      - group_status: {name: billing, expected_lag_events: 1}
+      - rewind_reader: {name: billing}
+      - commit: {event: 2, expected_error: READER_TAKEN}
+      - group_status: {name: billing, expected_lag_events: 3}
+      - rewind_reader: {name: billing, to_position: 1000000000, expected_error: OFFSET_OUT_OF_RANGE}
+      - rewind_reader: {name: missing, expected_error: INVALID_ARGUMENT}
+      - replay_parked: {name: billing, expected_error: INVALID_ARGUMENT}
+      - discard_parked: {name: missing, expected_error: INVALID_ARGUMENT}
+
   - name: named_reader_has_one_owner
     setup: [{reader: {name: billing, prefix: order-}}]
     steps:
