@@ -192,6 +192,16 @@ impl Subscription {
         block_on(self.inner.commit(place))
     }
 
+    /// See [`crate::Subscription::settle`].
+    pub fn settle(&self, error_type: Option<&str>) -> Result<(), Error> {
+        self.inner.settle(error_type)
+    }
+
+    /// See [`crate::Subscription::leave`].
+    pub fn leave(&self, options: &CallOptions) -> Result<(), Error> {
+        block_on(self.inner.leave(options))
+    }
+
     /// See [`crate::Subscription::close`].
     pub fn close(&self) {
         self.inner.close();

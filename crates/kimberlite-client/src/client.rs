@@ -29,7 +29,7 @@ use crate::read::page::Page;
 use crate::read::pages::Pages;
 use crate::read::verify::{ChainWalk, genesis_of};
 use crate::subscription::Subscription;
-use crate::subscription::lease::Leases;
+use crate::subscription::leases::Leases;
 use crate::subscription::options::SubscribeOptions;
 use crate::transaction::{Transacted, Transaction};
 use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
@@ -678,8 +678,8 @@ impl Client {
     /// Closes the client and every clone of it: each pending call, subscription and cursor ends
     /// with CLOSED at once. Waits up to `timeout_ms` until the sockets are closed and, for the last
     /// client of an embedded database, until the database is closed. TIMEOUT if that takes longer;
-    /// it then continues in the background. Closing twice has no effect. Named readers are released
-    /// first, which takes a second at most.
+    /// it then continues in the background. Closing twice has no effect. Named readers and workers
+    /// are released first, which takes a second at most.
     pub async fn close(&self, timeout_ms: u64) -> Result<(), Error> {
         crate::process::check()?;
         if self.backend.actor().is_some() {

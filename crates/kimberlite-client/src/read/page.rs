@@ -102,6 +102,27 @@ impl Page {
         self
     }
 
+    /// A copy of one event of a page that has origins.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn select(&self, index: usize) -> Page {
+        let (mut buffers, data) = (take_buffers(), self.data_of(index));
+        buffers.data.extend_from_slice(data);
+        buffers.ends.push(data.len() as u32);
+        buffers.lens.push(data.len() as u32);
+        buffers.timestamps.push(self.buffers.timestamps[index]);
+        let first_offset = self.origins.offsets()[index];
+        Page {
+            buffers,
+            attributes: self.attributes.select(index, self.count()),
+            origins: self.origins.select(index),
+            first_offset,
+            next_offset: first_offset + 1,
+            position: self.origins.positions()[index],
+            end_offset: 0,
+            credit: None,
+        }
+    }
+
     /// The position that the page reflects. For a subscription, this is the position of the last
     /// event, or 0 for an unfiltered single stream, whose events have no positions.
     pub fn position(&self) -> u64 {

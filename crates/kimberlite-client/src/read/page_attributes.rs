@@ -40,6 +40,18 @@ impl AttributeColumns {
         }
     }
 
+    /// The columns of one of `count` events.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) fn select(&self, index: usize, count: usize) -> AttributeColumns {
+        let mut one = AttributeColumns { set: self.set, ..AttributeColumns::default() };
+        for at in (index..self.ends.len()).step_by(count) {
+            let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
+            one.data.extend_from_slice(&self.data[start as usize..self.ends[at] as usize]);
+            one.ends.push(one.data.len() as u32);
+        }
+        one
+    }
+
     /// Those of an event that the page has.
     pub(super) fn of(&self, index: usize) -> Attributes<'_> {
         if self.set == 0 {

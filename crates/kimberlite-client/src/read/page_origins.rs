@@ -88,6 +88,24 @@ impl OriginColumns {
         })
     }
 
+    /// The columns of one event.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) fn select(&self, index: usize) -> OriginColumns {
+        let source = self.sources[index];
+        let mut one = OriginColumns {
+            offsets: vec![self.offsets[index]],
+            positions: vec![self.positions[index]],
+            sources: vec![0],
+            stream_ids: vec![self.stream_ids[source as usize]],
+            ..OriginColumns::default()
+        };
+        for text in self.texts(source) {
+            one.text.push_str(text);
+            one.text_ends.push(one.text.len() as u32);
+        }
+        one
+    }
+
     /// The place after an event.
     pub(crate) fn place_after(&self, index: usize) -> Option<Place> {
         let stream_id = self.stream_ids[*self.sources.get(index)? as usize];

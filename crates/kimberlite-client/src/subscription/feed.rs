@@ -18,6 +18,11 @@ pub(crate) trait Feed: Send {
     /// The request for all that follows what it has received.
     fn request(&self, credit_bytes: u32) -> Request;
 
+    /// How many bytes it prefetches.
+    fn window_bytes(&self, configured: u64) -> u64 {
+        configured
+    }
+
     /// Begins a response. Returns the place at which the subscription has caught up.
     fn opened(&mut self, body: &Response) -> Result<Place, Error>;
 

@@ -28,8 +28,10 @@ struct Evidence {
 impl SeenHistory {
     /// Notes a later place and the commit time before it, unless that is unknown.
     pub(super) fn advance(&self, place: Place, timestamp_ns: u64) {
-        if timestamp_ns != 0 {
-            *lock(&self.0) = Evidence { place, timestamp_ns };
+        let mut evidence = lock(&self.0);
+        // A worker reads earlier places again, but its commits depend on the latest.
+        if timestamp_ns != 0 && place >= evidence.place {
+            *evidence = Evidence { place, timestamp_ns };
         }
     }
 

@@ -27,7 +27,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_millis(READER_LEASE_MS / 4);
 /// The pause between two attempts to claim a reader that has another owner.
 const CLAIM_PAUSE_MS: u64 = 100;
 /// How long a release may take. Without it the lease ends by itself.
-const RELEASE_TIMEOUT_MS: u64 = 1_000;
+pub(super) const RELEASE_TIMEOUT_MS: u64 = 1_000;
 /// How often a release checks whether earlier commits have finished.
 const COMMIT_POLL: Duration = Duration::from_millis(2);
 
@@ -264,7 +264,7 @@ impl ReaderLease {
     }
 
     /// Waits for pending commits, then lets the next owner begin.
-    async fn release(&self, deadline_ms: u64) {
+    pub(super) async fn release(&self, deadline_ms: u64) {
         lock(&self.state).is_closing = true;
         while lock(&self.state).pending_commits > 0 {
             if now_ms() >= deadline_ms || sleep(COMMIT_POLL).await.is_err() {
@@ -294,7 +294,7 @@ async fn renew_until_ended(lease: Weak<ReaderLease>) {
 }
 
 /// Whether no later renewal can succeed.
-fn is_final(error: &Error) -> bool {
+pub(super) fn is_final(error: &Error) -> bool {
     use ErrorCode::{AuthFailed, Closed, PermissionDenied, ReaderTaken, TenantNotFound};
     matches!(
         error.code,
@@ -305,25 +305,4 @@ fn is_final(error: &Error) -> bool {
             | AuthFailed
             | TenantNotFound
     )
-}
-
-/// The leases of one client, so that its close can release them.
-#[derive(Default)]
-pub(crate) struct Leases(Mutex<Vec<Weak<ReaderLease>>>);
-
-impl Leases {
-    pub(crate) fn add(&self, lease: &Arc<ReaderLease>) {
-        let mut leases = lock(&self.0);
-        leases.retain(|lease| lease.strong_count() > 0);
-        leases.push(Arc::downgrade(lease));
-    }
-
-    /// Releases all within about a second, or within `timeout_ms` if that is less.
-    pub(crate) async fn release(&self, timeout_ms: u64) {
-        let leases = std::mem::take(&mut *lock(&self.0));
-        let deadline_ms = now_ms() + timeout_ms.min(RELEASE_TIMEOUT_MS);
-        for lease in leases.iter().filter_map(Weak::upgrade) {
-            lease.release(deadline_ms).await;
-        }
-    }
 }

@@ -4,12 +4,15 @@
 
 mod feed;
 pub(crate) mod history;
-pub(crate) mod lease;
+mod lease;
+pub(crate) mod leases;
 pub(crate) mod options;
 mod receiver;
 mod saved_start;
 pub(crate) mod shared;
 mod start;
+#[cfg(not(target_family = "wasm"))]
+mod worker;
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,10 +21,11 @@ use std::time::Duration;
 use kimberlite_wire::{Error, Place, SubscriptionState};
 
 use self::feed::{BlockFeed, Feed, RunFeed};
-use self::lease::{LeaseGuard, Leases, PendingCommit};
+use self::lease::{LeaseGuard, PendingCommit};
+use self::leases::Leases;
 use self::options::SubscribeOptions;
 use self::receiver::SubscriptionReceiver;
-use self::shared::{Delivery, SharedSubscription, Waiter};
+use self::shared::{Delivery, PageSource, SharedSubscription, Waiter};
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::process;
@@ -35,7 +39,9 @@ use crate::wait::timeout::within;
 /// is safe from every thread; dropping it ends it.
 pub struct Subscription {
     stream: StreamId,
-    shared: Arc<SharedSubscription<SubscriptionReceiver>>,
+    shared: Arc<SharedSubscription<dyn PageSource>>,
+    #[cfg(not(target_family = "wasm"))]
+    worker: Option<Arc<worker::Membership>>,
 }
 
 impl Subscription {
@@ -46,11 +52,14 @@ impl Subscription {
         call: &CallOptions,
     ) -> Result<Subscription, Error> {
         options.check()?;
-        if options.is_worker {
-            return Err(Error::invalid("this build has no worker groups"));
-        }
         let started_ms = now_ms();
         let source = start::resolve(backend, &mut options, call).await?;
+        if options.is_worker {
+            #[cfg(not(target_family = "wasm"))]
+            return Subscription::join(backend, leases, options, call, started_ms).await;
+            #[cfg(target_family = "wasm")]
+            return Err(Error::invalid("this build has no worker groups"));
+        }
         let SubscribeOptions { stream, mut from, filter, name, skip_expired, .. } = options.clone();
         let is_plain = stream.is_some() && filter.is_none();
         let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
@@ -58,7 +67,7 @@ impl Subscription {
         if let Some(name) = name {
             let (held, place) =
                 LeaseGuard::claim(backend, &name, from.position, &filter, call).await?;
-            leases.add(&held.lease);
+            leases.readers.add(&held.lease);
             (guard, from) = (Some(held), place);
         }
         let feed: Box<dyn Feed> = match is_plain {
@@ -74,8 +83,14 @@ impl Subscription {
         let mut receiver = SubscriptionReceiver::new(source, feed, guard, opening);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
         saved_start::check(backend, options, call, started_ms).await?;
+        let receiver: Box<dyn PageSource> = Box::new(receiver);
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone(), lease));
-        Ok(Subscription { stream, shared })
+        Ok(Subscription {
+            stream,
+            shared,
+            #[cfg(not(target_family = "wasm"))]
+            worker: None,
+        })
     }
 
     /// The stream; 0 if it follows many.
@@ -124,17 +139,6 @@ impl Subscription {
         commit?.send(place, options).await
     }
 
-    /// Reports the outcome of a worker's last page: `None` for success, or the name of the error's
-    /// type, which is stored if the event is parked and so must not contain personal data.
-    pub fn settle(&self, _error_type: Option<&str>) -> Result<(), Error> {
-        Err(Error::invalid("only a worker can settle an event"))
-    }
-
-    /// Closes a worker, and waits until its progress is durable and its partitions are released.
-    pub async fn leave(&self, _options: &CallOptions) -> Result<(), Error> {
-        Err(Error::invalid("only a worker can leave a group"))
-    }
-
     /// The next page, as soon as it has an event; `None` if none comes within `timeout`. Without a
     /// timeout it waits forever. CLOSED after a close. Any error ends the subscription, and later
     /// calls return it again. A lost connection is not an error.
@@ -181,6 +185,54 @@ impl Subscription {
         if !process::is_forked() {
             self.shared.close();
         }
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+impl Subscription {
+    async fn join(
+        backend: &Arc<Backend>,
+        leases: &Leases,
+        options: SubscribeOptions,
+        call: &CallOptions,
+        started_ms: u64,
+    ) -> Result<Subscription, Error> {
+        saved_start::check(backend, options.clone(), call, started_ms).await?;
+        let call = history::remaining(backend, call, started_ms)?;
+        let source = worker::WorkerSource::join(backend, options, call).await?;
+        leases.workers.add(&source.membership);
+        let worker = Some(Arc::clone(&source.membership));
+        let source: Box<dyn PageSource> = Box::new(source);
+        let shared = Arc::new(SharedSubscription::new(source, backend.closed().clone(), None));
+        Ok(Subscription { stream: StreamId(0), shared, worker })
+    }
+
+    /// Whether it is a worker of a group.
+    pub fn is_worker(&self) -> bool {
+        self.worker.is_some()
+    }
+
+    fn membership(&self) -> Result<&worker::Membership, Error> {
+        process::check()?;
+        self.worker.as_deref().ok_or_else(|| Error::invalid("the subscription is not a worker"))
+    }
+
+    /// Reports the outcome of a worker's last page: `None` for success, or the name of the error's
+    /// type, which is stored if the event is parked and so must not contain personal data. The
+    /// worker delivers nothing more until then, and commits in the background.
+    pub fn settle(&self, error_type: Option<&str>) -> Result<(), Error> {
+        self.membership()?.settle(error_type)
+    }
+
+    /// Closes a worker, and waits until its progress is durable and its partitions are released.
+    /// It waits no longer than a lease lasts. An unsettled event is delivered again.
+    pub async fn leave(&self, options: &CallOptions) -> Result<(), Error> {
+        let membership = self.membership()?;
+        let timeout_ms = membership.backend.timeout_ms(options)?;
+        self.close();
+        membership
+            .leave(now_ms() + timeout_ms.min(kimberlite_wire::constant::READER_LEASE_MS))
+            .await
     }
 }
 

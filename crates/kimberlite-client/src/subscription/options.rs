@@ -169,7 +169,7 @@ impl SubscribeOptions {
         {
             return Err(Error::invalid("from_now and another start are both set; use one of them"));
         }
-        if self.last_position().is_some() && self.stream.is_some() {
+        if self.last_position().is_some() && (self.stream.is_some() || self.is_worker) {
             return Err(Error::invalid(
                 "until_now and until_position do not apply to one stream or to a worker group",
             ));

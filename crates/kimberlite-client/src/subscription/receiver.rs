@@ -79,14 +79,25 @@ impl SubscriptionReceiver {
         options: CallOptions,
     ) -> SubscriptionReceiver {
         let history = lease.as_ref().map(|guard| guard.lease.history.clone()).unwrap_or_default();
+        SubscriptionReceiver { lease, ..Self::with_history(backend, feed, history, options) }
+    }
+
+    /// A receiver that also detects the loss of a history that earlier ones have seen.
+    pub(super) fn with_history(
+        backend: Arc<Backend>,
+        feed: Box<dyn Feed>,
+        history: Arc<SeenHistory>,
+        options: CallOptions,
+    ) -> SubscriptionReceiver {
+        let window_bytes = feed.window_bytes(backend.options().subscription_buffer_bytes);
         SubscriptionReceiver {
             state: ReceiverState::Opening(open(Arc::clone(&backend), &*feed, &history, options)),
             history,
-            credit: Arc::new(CreditWindow::new(backend.options().subscription_buffer_bytes)),
+            credit: Arc::new(CreditWindow::new(window_bytes)),
             backend,
             place: feed.place(),
             feed,
-            lease,
+            lease: None,
             // The caller's deadline is for the first response, which it waits for.
             options: CallOptions { timeout_ms: None, ..options },
             backlog_end: Place::default(),
@@ -285,7 +296,7 @@ fn open(
     history: &Arc<SeenHistory>,
     options: CallOptions,
 ) -> Opening {
-    let window_bytes = backend.options().subscription_buffer_bytes;
+    let window_bytes = feed.window_bytes(backend.options().subscription_buffer_bytes);
     let request = feed.request(u32::try_from(window_bytes).unwrap_or(u32::MAX));
     let (from, history) = (feed.place(), Arc::clone(history));
     Box::pin(async move {
@@ -299,7 +310,7 @@ fn open(
 
 /// Whether a later attempt may succeed. Subscribing changes nothing, so that it can be repeated
 /// after a timeout too, unlike an append.
-fn is_temporary(error: &Error) -> bool {
+pub(super) fn is_temporary(error: &Error) -> bool {
     error.is_retryable() || error.code == ErrorCode::Timeout
 }
 

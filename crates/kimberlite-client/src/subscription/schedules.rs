@@ -60,7 +60,7 @@ fn subscription() -> (Arc<SharedSubscription<TestPages>>, JoinHandle<()>) {
             waker.into_iter().for_each(Waker::wake);
         }
     });
-    (Arc::new(SharedSubscription::new(pages, ClosedFlag::default(), None)), sender)
+    (Arc::new(SharedSubscription::new(Box::new(pages), ClosedFlag::default(), None)), sender)
 }
 
 fn next(shared: &Arc<SharedSubscription<TestPages>>) -> Result<Page, Error> {

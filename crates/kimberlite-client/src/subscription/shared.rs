@@ -50,13 +50,21 @@ pub(super) trait PageSource: Send + 'static {
     /// The state at that place.
     fn state(&self) -> SubscriptionState;
 
+    /// Whether its last page, which no consumer has taken yet, must be discarded.
+    fn withdraw(&mut self) -> bool {
+        false
+    }
+
+    /// Notes that a consumer has taken its last page.
+    fn mark_delivered(&mut self) {}
+
     /// Whether it has returned its last page.
     fn is_finished(&self) -> bool {
         false
     }
 }
 
-pub(super) struct SharedSubscription<S> {
+pub(super) struct SharedSubscription<S: ?Sized> {
     progress: Mutex<Progress<S>>,
     /// The waiting calls. They have their own lock, so that a wake-up needs no other.
     waiters: Mutex<Waiters>,
@@ -65,7 +73,7 @@ pub(super) struct SharedSubscription<S> {
     pub(super) lease: Option<Weak<ReaderLease>>,
 }
 
-pub(super) struct Progress<S> {
+pub(super) struct Progress<S: ?Sized> {
     /// The place and the state after the returned pages.
     pub(super) place: Place,
     state: SubscriptionState,
@@ -85,7 +93,7 @@ pub(super) struct Progress<S> {
     pub(super) ended: Option<Error>,
 }
 
-impl<S> Progress<S> {
+impl<S: PageSource + ?Sized> Progress<S> {
     fn take_page(&mut self, lease_ms: u64) -> Result<Option<Page>, Error> {
         let page;
         (page, self.place, self.state) = match self.next.take_if(|_| lease_ms > 0) {
@@ -99,6 +107,9 @@ impl<S> Progress<S> {
             }
         };
         self.ticket += 1;
+        if let Some(source) = &mut self.source {
+            source.mark_delivered();
+        }
         Ok(Some(page))
     }
 
@@ -138,15 +149,15 @@ struct Waiters {
     wakers: Vec<(u64, Waker)>,
 }
 
-impl<S: PageSource> Wake for SharedSubscription<S> {
+impl<S: PageSource + ?Sized> Wake for SharedSubscription<S> {
     fn wake(self: Arc<Self>) {
         self.wake_waiters(None);
     }
 }
 
-impl<S: PageSource> SharedSubscription<S> {
+impl<S: PageSource + ?Sized> SharedSubscription<S> {
     pub(super) fn new(
-        source: S,
+        source: Box<S>,
         client_closed: ClosedFlag,
         lease: Option<Weak<ReaderLease>>,
     ) -> SharedSubscription<S> {
@@ -155,7 +166,7 @@ impl<S: PageSource> SharedSubscription<S> {
             state: source.state(),
             announced: SubscriptionState::CatchingUp,
             ticket: 0,
-            source: Some(Box::new(source)),
+            source: Some(source),
             missed: false,
             is_finished: false,
             next: None,
@@ -246,6 +257,11 @@ impl<S: PageSource> SharedSubscription<S> {
     /// Polls the source, unless its last result has not been taken yet.
     fn fetch(&self, waker: &Waker) {
         let mut progress = self.progress();
+        if matches!(progress.next, Some(Ok(_)))
+            && progress.source.as_mut().is_some_and(|source| source.withdraw())
+        {
+            progress.next = None;
+        }
         if progress.next.is_some() || progress.is_finished {
             return;
         }
@@ -279,12 +295,12 @@ impl<S: PageSource> SharedSubscription<S> {
 }
 
 /// One waiting call, which is woken with the others until it is dropped.
-pub(super) struct Waiter<'a, S: PageSource> {
+pub(super) struct Waiter<'a, S: PageSource + ?Sized> {
     shared: &'a Arc<SharedSubscription<S>>,
     id: Option<u64>,
 }
 
-impl<'a, S: PageSource> Waiter<'a, S> {
+impl<'a, S: PageSource + ?Sized> Waiter<'a, S> {
     pub(super) fn new(shared: &'a Arc<SharedSubscription<S>>) -> Waiter<'a, S> {
         Waiter { shared, id: None }
     }
@@ -325,7 +341,7 @@ impl<'a, S: PageSource> Waiter<'a, S> {
     }
 }
 
-impl<S: PageSource> Drop for Waiter<'_, S> {
+impl<S: PageSource + ?Sized> Drop for Waiter<'_, S> {
     fn drop(&mut self) {
         if let Some(id) = self.id {
             self.shared.waiters().wakers.retain(|(other, _)| *other != id);

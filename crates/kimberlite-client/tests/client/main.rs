@@ -26,3 +26,6 @@ mod threads;
 mod tls;
 mod tombstones;
 mod waiting;
+#[cfg(unix)]
+mod worker_faults;
+mod workers;

@@ -50,6 +50,7 @@ impl SubscriptionState {
         drop(turn);
         if delivery.page.is_some()
             && delivery.state == CatchingUp
+            && !self.subscription.is_worker()
             && let Ok(runtime) = runtime::handle()
         {
             drop(runtime.spawn_blocking(move || {

@@ -198,6 +198,18 @@ pub fn of_client(t: &mut Table) {
         follower.commit(Place::default())
     });
     let reader = block_on(c.0.reader("r", 0, EventFilter::default(), &NONE)).expect("opens");
+    t.refused("Subscription::settle", "no worker", INVALID, &["not a worker"], || {
+        reader.settle(None)
+    });
+    t.refused("Subscription::leave", "no worker", INVALID, &["not a worker"], || {
+        block_on(reader.leave(&NONE))
+    });
+    t.refused("blocking::Subscription::settle", "no worker", INVALID, &["not a worker"], || {
+        follower.settle(None)
+    });
+    t.refused("blocking::Subscription::leave", "no worker", INVALID, &["not a worker"], || {
+        follower.leave(&NONE)
+    });
     t.refused("Subscription::commit", "a later place", INVALID, &["beyond"], || {
         block_on(reader.commit(Place::before(99)))
     });
@@ -262,6 +274,17 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
             ErrorCode::OffsetOutOfRange,
             "last_timestamp_ns is 7",
         ),
+        ("group", SubscribeOptions::group(""), INVALID, "name"),
+        ("worker", SubscribeOptions::all_streams(0).worker(true), INVALID, "name of its group"),
+        (
+            "partitions",
+            SubscribeOptions::group("g").partitions(1 << 32),
+            ErrorCode::LimitExceeded,
+            "1024",
+        ),
+        ("max_attempts", SubscribeOptions::all_streams(0).max_attempts(1), INVALID, "a worker"),
+        ("backoff_ms", SubscribeOptions::group("g").backoff_ms(u64::MAX), INVALID, "backoff_ms"),
+        ("max_backoff_ms", SubscribeOptions::group("g").max_backoff_ms(!0), INVALID, "at most"),
         ("reader", SubscribeOptions::reader("", 0), INVALID, "name"),
         ("stream_named", SubscribeOptions::stream_named("", 0_u64), INVALID, "name is empty"),
         ("from_now", SubscribeOptions::all_streams(1).from_now(true), INVALID, "another start"),
