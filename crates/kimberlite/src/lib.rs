@@ -40,6 +40,7 @@
 mod admin;
 pub mod blocking;
 mod client;
+mod consumer;
 mod generated_blocking;
 mod params;
 #[cfg(feature = "embedded")]
@@ -49,6 +50,7 @@ mod types;
 
 pub use admin::*;
 pub use client::Client;
+pub use consumer::{ConsumedEvent, Consumer, Message};
 pub use kimberlite_client::constant::FROM_NOW;
 pub use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, Attributes, BlockView, Blocks, CallOptions,

@@ -3,6 +3,8 @@
 mod attributes;
 #[cfg(feature = "embedded")]
 mod bad_input;
+#[cfg(feature = "embedded")]
+mod consume;
 mod examples;
 mod friendly;
 mod layers;

@@ -2,7 +2,7 @@
 
 use kimberlite::core::block_on;
 use kimberlite::typed::{Aggregate, EventCodec};
-use kimberlite::{Error, ErrorCode, Event, blocking};
+use kimberlite::{Consumer, Error, ErrorCode, Event, SubscribeOptions, blocking};
 use serde::{Deserialize, Serialize};
 
 use super::table::Table;
@@ -36,4 +36,15 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
     row("Aggregate::execute", "Measured", executed.map(drop));
     let executed = count().execute_blocking(blocking, source, decide);
     row("Aggregate::execute_blocking", "Measured", executed.map(drop));
+
+    let plain = Consumer::new(SubscribeOptions::group(""));
+    let typed = Consumer::typed(SubscribeOptions::all_streams(0), codec());
+    for (function, result) in [
+        ("Consumer::new", blocking.consume(&plain, |_| Err(()))),
+        ("Consumer::typed", block_on(client.consume(&typed, async |_| Err(())))),
+        ("Client::consume", block_on(client.consume(&plain, async |_| Err(())))),
+        ("blocking::Client::consume", blocking.consume(&typed, |_| Err(()))),
+    ] {
+        table.refused(function, "no name", ErrorCode::InvalidArgument, &["name"], || result);
+    }
 }
