@@ -51,6 +51,8 @@ pub enum Experiment {
     Sdks,
     /// Transactions, and following many streams.
     Follow,
+    /// Four workers of a group versus one.
+    Workers,
     /// Starts, memory and cold reads against the size of the log; writes 20 GB.
     Logs,
     /// Three members beside a single node and other clusters, near each other and far apart.

@@ -19,6 +19,7 @@ mod sdks;
 mod sizes;
 mod sql;
 mod streams;
+mod workers;
 
 use std::fmt;
 
@@ -56,6 +57,8 @@ pub enum Experiment {
     Sdks,
     /// Transactions, and following many streams.
     Follow,
+    /// Four workers of a group versus one.
+    Workers,
     /// Startup, memory and cold reads by the size of the log.
     Logs,
     /// Three members beside a single node and other clusters, near each other and far apart.
@@ -92,6 +95,7 @@ impl Experiment {
             Experiment::Index => index::run(context),
             Experiment::Sdks => sdks::run(context),
             Experiment::Follow => follow::run(context),
+            Experiment::Workers => workers::run(context),
             Experiment::Logs => logs::run(context),
             Experiment::Cluster => cluster::run(context),
             Experiment::Join => join::run(context),
