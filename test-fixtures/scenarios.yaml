@@ -1650,6 +1650,55 @@ scenarios:
       - erase: {reference: r1, subject: p7, expected_erased: 3, expected_erased_earlier: 2, expected_kept: 0, save_position: p}
       - removal_status: {reference: r1, expected_is_backed_up: false, expected_position_at_least: $p+1}
 
+  - name: removal_notices
+    doc: Every kind of subscription can receive notices in order, and an erasure waits for a reader's commit.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], subjects: [p7, p9]}
+      - subscribe: {stream: s, from_offset: 2, subscription: plain}
+      - reader: {name: model, subscription: named, removal_notices: true}
+      - next: {subscription: named, wanted: 2, expected_events: [a, b]}
+    steps:
+      - erase: {reference: r, subject: p7}
+      - append: {stream: s, events: [c], types: [t]}
+      - next: {subscription: plain, expected_events: [c]}
+      - next: {subscription: named, wanted: 2, expected_types: [kimberlite.removal, t], expected_streams: [s, s], expected_subjects: [null, null]}
+      - removal_status: {reference: r, expected_readers: [model]}
+      - commit: {subscription: named, event: 0}
+      - removal_status: {reference: r, expected_readers: []}
+      - close: {subscription: named}
+      - reader: {name: model, subscription: again, removal_notices: true}
+      - next: {subscription: again, expected_events: [c]}
+      - subscribe: {stream: s, subscription: one, removal_notices: true}
+      - next: {subscription: one, wanted: 4, expected_offsets: [0, 1, 1, 2], expected_types: [kimberlite.erased, null, kimberlite.removal, t]}
+      - follow: {with_types: [t], removal_notices: true}
+      - take: {wanted: 2, expected_offsets: [1, 2]}
+      - append: {stream: s, events: [x], types: [kimberlite.removal], expected_error: INVALID_ARGUMENT}
+      - parse_removal_notice:
+          {json: '{"kind":"erased","ranges":[[0,1],[4,6]],"reference":"r","stream":"s","stream_id":3}',
+           expected_kind: erased, expected_reference: r, expected_stream: s, expected_ranges: [[3, 0, 1], [3, 4, 6]]}
+      - parse_removal_notice: {json: "{}", expected_error: INVALID_ARGUMENT}
+
+  - name: removal_notices_across_a_failover
+    doc: A new leader neither repeats nor loses a notice.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b]}
+      - subscribe: {stream: s, from_offset: 2, subscription: one, removal_notices: true}
+      - follow: {from_now: true, removal_notices: true}
+    steps:
+      - erase: {reference: r1, stream: s, offsets: [0]}
+      - next: {subscription: one, expected_types: [kimberlite.removal]}
+      - next: {expected_types: [kimberlite.removal]}
+      - cluster: {do: kill_leader}
+      - erase: {reference: r2, stream: s, offsets: [1]}
+      - append: {stream: s, events: [c]}
+      - next: {subscription: one, wanted: 2, expected_types: [kimberlite.removal, null]}
+      - next: {wanted: 2, expected_types: [kimberlite.removal, null]}
+      - cluster: {do: restart}
+
   - name: erasure_by_offset
     doc: An empty selection never widens an erasure, and an embedded database compacts within the call.
     backends: [embedded]

@@ -1219,6 +1219,9 @@ type RemovalStatus struct {
 	// The number of events that any call with the reference had to keep, and that are still
 	// readable.
 	Kept uint64
+	// The named readers and worker groups that have yet to commit the removal notices of the
+	// reference.
+	Readers []string
 }
 
 func readRemovalStatus(r record) (result RemovalStatus) {
@@ -1231,6 +1234,9 @@ func readRemovalStatus(r record) (result RemovalStatus) {
 	result.Position = Position(r.number())
 	result.Erased = r.number()
 	result.Kept = r.number()
+	result.Readers = readList(r.data(), func(r *record) string {
+		return string(r.data())
+	})
 	return result
 }
 

@@ -160,7 +160,8 @@ func (c *Client) subscribe(
 	}
 	s := &Subscription{
 		client: c, handle: call.Adopt(),
-		hasOrigins: filter != nil, hasLease: options.Name != 0, onState: params.OnState,
+		hasOrigins: filter != nil || params.RemovalNotices,
+		hasLease:   options.Name != 0, onState: params.OnState,
 	}
 	s.refreshPlace()
 	runtime.SetFinalizer(s, (*Subscription).forgotten)

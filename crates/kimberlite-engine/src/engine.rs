@@ -517,6 +517,9 @@ impl Engine {
                 let (caller, backup) = (caller.clone(), self.backup_progress());
                 Box::pin(removal::removal_status(removals(), caller, request, backup, deadline))
             }
+            Request::PendingReaders(request) => {
+                Box::pin(removal::pending_readers(removals(), caller.clone(), request, deadline))
+            }
             Request::ClockStatus(_) => ready(removal::clock_status(self.removals(), caller)),
             Request::ConfirmClock(request) => {
                 Box::pin(removal::confirm_clock(removals(), caller.clone(), request, deadline))

@@ -367,6 +367,7 @@ pub fn run(
                     "position",
                     "erased",
                     "kept",
+                    "readers",
                 ],
                 &result.to_json(),
             ))
@@ -729,6 +730,7 @@ impl ToJson for kimberlite_client::RemovalStatus {
             self.position.to_json(),
             self.erased.to_json(),
             self.kept.to_json(),
+            self.readers.to_json(),
         ])
     }
 }

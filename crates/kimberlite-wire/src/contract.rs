@@ -1516,6 +1516,8 @@ pub enum Operation {
     ResolveParked = 51,
     /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
     RewindReader = 52,
+    /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
+    PendingReaders = 60,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1533,7 +1535,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 52] = [
+    pub const ALL: [Operation; 53] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1586,6 +1588,7 @@ impl Operation {
         Operation::DescribeGroup,
         Operation::ResolveParked,
         Operation::RewindReader,
+        Operation::PendingReaders,
     ];
 
     /// The operation with this number, if there is one.
@@ -1643,6 +1646,7 @@ impl Operation {
             50 => Some(Operation::DescribeGroup),
             51 => Some(Operation::ResolveParked),
             52 => Some(Operation::RewindReader),
+            60 => Some(Operation::PendingReaders),
             _ => None,
         }
     }
@@ -1707,6 +1711,7 @@ impl Operation {
             Operation::DescribeGroup => "describe_group",
             Operation::ResolveParked => "resolve_parked",
             Operation::RewindReader => "rewind_reader",
+            Operation::PendingReaders => "pending_readers",
         }
     }
 
@@ -1765,6 +1770,7 @@ impl Operation {
             Operation::DescribeGroup => Role::Reader,
             Operation::ResolveParked => Role::Reader,
             Operation::RewindReader => Role::Reader,
+            Operation::PendingReaders => Role::Admin,
         }
     }
 
@@ -1823,6 +1829,7 @@ impl Operation {
             Operation::DescribeGroup => SentTwice::Same,
             Operation::ResolveParked => SentTwice::Same,
             Operation::RewindReader => SentTwice::Same,
+            Operation::PendingReaders => SentTwice::Read,
         }
     }
 }

@@ -4274,6 +4274,48 @@ impl RewindReaderResponse {
     }
 }
 
+/// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PendingReadersRequest {
+    /// The erasure's reference.
+    pub reference: String,
+}
+
+impl PendingReadersRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.reference.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<PendingReadersRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(PendingReadersRequest { reference: reader.field("reference")? })
+    }
+}
+
+/// The answer to [`PendingReadersRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PendingReadersResponse {
+    /// Those that have not committed all of its removal notices, ordered by name.
+    pub readers: Vec<String>,
+}
+
+impl PendingReadersResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.readers.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<PendingReadersResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(PendingReadersResponse { readers: reader.required("readers")? })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -4381,6 +4423,8 @@ pub enum Request {
     ResolveParked(ResolveParkedRequest),
     /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
     RewindReader(RewindReaderRequest),
+    /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
+    PendingReaders(PendingReadersRequest),
 }
 
 impl Request {
@@ -4439,6 +4483,7 @@ impl Request {
             Request::DescribeGroup(_) => Operation::DescribeGroup,
             Request::ResolveParked(_) => Operation::ResolveParked,
             Request::RewindReader(_) => Operation::RewindReader,
+            Request::PendingReaders(_) => Operation::PendingReaders,
         }
     }
 
@@ -4497,6 +4542,7 @@ impl Request {
             Request::DescribeGroup(body) => body.encode(out),
             Request::ResolveParked(body) => body.encode(out),
             Request::RewindReader(body) => body.encode(out),
+            Request::PendingReaders(body) => body.encode(out),
         }
     }
 
@@ -4561,6 +4607,9 @@ impl Request {
             Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest::decode(body)?),
             Operation::ResolveParked => Request::ResolveParked(ResolveParkedRequest::decode(body)?),
             Operation::RewindReader => Request::RewindReader(RewindReaderRequest::decode(body)?),
+            Operation::PendingReaders => {
+                Request::PendingReaders(PendingReadersRequest::decode(body)?)
+            }
         })
     }
 }
@@ -4672,6 +4721,8 @@ pub enum Response {
     ResolveParked(ResolveParkedResponse),
     /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
     RewindReader(RewindReaderResponse),
+    /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
+    PendingReaders(PendingReadersResponse),
 }
 
 impl Response {
@@ -4730,6 +4781,7 @@ impl Response {
             Response::DescribeGroup(_) => Operation::DescribeGroup,
             Response::ResolveParked(_) => Operation::ResolveParked,
             Response::RewindReader(_) => Operation::RewindReader,
+            Response::PendingReaders(_) => Operation::PendingReaders,
         }
     }
 
@@ -4788,6 +4840,7 @@ impl Response {
             Response::DescribeGroup(body) => body.encode(out),
             Response::ResolveParked(body) => body.encode(out),
             Response::RewindReader(body) => body.encode(out),
+            Response::PendingReaders(body) => body.encode(out),
         }
     }
 
@@ -4868,6 +4921,9 @@ impl Response {
                 Response::ResolveParked(ResolveParkedResponse::decode(body)?)
             }
             Operation::RewindReader => Response::RewindReader(RewindReaderResponse::decode(body)?),
+            Operation::PendingReaders => {
+                Response::PendingReaders(PendingReadersResponse::decode(body)?)
+            }
         })
     }
 }

@@ -201,6 +201,8 @@ inline Json fields_of(const kimberlite::RemovalStatus &r) {
   fields.push_back(integer(r.position));
   fields.push_back(integer(r.erased));
   fields.push_back(integer(r.kept));
+  fields.push_back(Json::array());
+  for (const auto &e : r.readers) fields.back().push_back(e);
   return fields;
 }
 
@@ -416,7 +418,7 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("reference")) options.reference = given.at("reference").get<std::string>();
     if (given.contains("compact")) options.compact = given.at("compact").get<bool>();
     const auto result = client.removal_status(options);
-    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" });
+    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers" });
   }
   if (call == "settle_erasure") {
     kimberlite::CallOptions options;

@@ -303,7 +303,7 @@ class AdminOperations(Operations):
         if compact is not None:
             given["compact"] = plain(compact)
         result = await self.of(self.clients[client].removal_status(**given))
-        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept")
+        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers")
 
     async def op_settle_erasure(
         self,

@@ -718,6 +718,11 @@ export interface RemovalStatus {
    * The number of events that any call with the reference had to keep, and that are still readable.
    */
   readonly kept: number;
+  /**
+   * The named readers and worker groups that have yet to commit the removal notices of the
+   * reference. The SDK always sets it.
+   */
+  readonly readers?: readonly string[];
 }
 
 function readRemovalStatus(r: RecordReader): RemovalStatus {
@@ -729,6 +734,7 @@ function readRemovalStatus(r: RecordReader): RemovalStatus {
     position: r.number(),
     erased: r.number(),
     kept: r.number(),
+    readers: r.nested().elements((r) => r.text()),
   });
 }
 

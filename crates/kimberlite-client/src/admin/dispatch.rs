@@ -613,6 +613,7 @@ impl ToRecord for RemovalStatus {
             ("position", &self.position),
             ("erased", &self.erased),
             ("kept", &self.kept),
+            ("readers", &self.readers),
         ])
     }
 }

@@ -673,6 +673,9 @@ pub struct RemovalStatus {
     /// The number of events that any call with the reference had to keep, and that are still
     /// readable.
     pub kept: u64,
+    /// The named readers and worker groups that have yet to commit the removal notices of the
+    /// reference.
+    pub readers: Vec<String>,
 }
 
 /// Tells a subscriber to delete its copies of some events of one stream.

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use kimberlite_wire::run_batch::RunBatch;
 use kimberlite_wire::runs::{RawRun, RunView};
-use kimberlite_wire::{Error, Place};
+use kimberlite_wire::system_event_type::REMOVAL;
+use kimberlite_wire::{Attribute, Error, Place};
 
 use super::page::PageBuilder;
 use crate::chunks::ChunkAssembler;
@@ -24,6 +25,8 @@ struct RunOrder {
     place: Place,
     /// The runs of later positions are ignored.
     last_position: u64,
+    /// For one stream with removal notices, the commit time and position of the last notice.
+    last_notice: Option<(u64, u64)>,
     /// The newest place for which the server has stated the preceding commit time, and that time.
     evidence: (Place, u64),
     /// The runs of the newest position. More of them may follow until a later position arrives.
@@ -101,6 +104,19 @@ impl RunOrder {
             ..run.place
         };
         let (first, place) = (at(run.offsets().next()), self.place);
+        if let Some(last) = &mut self.last_notice
+            && is_notice(run)
+            && first.stream_id == place.stream_id
+            && first.offset + 1 >= place.offset
+        {
+            // A notice shares the previous event's offset, so a resumed response repeats it.
+            if *last < (run.timestamp_ns, run.place.position) {
+                *last = (run.timestamp_ns, run.place.position);
+                page.add_run(run)?;
+            }
+            self.place.offset = first.offset + 1;
+            return Ok(());
+        }
         if first < place || ![0, first.stream_id].contains(&self.stream_id) {
             let detail = format!("the response goes on at {first:?}, but it was at {place:?}");
             return Err(Error::protocol(detail));
@@ -114,6 +130,11 @@ impl RunOrder {
         }
         Ok(())
     }
+}
+
+fn is_notice(run: &RawRun<'_>) -> bool {
+    let first_type = run.attributes.column(Attribute::Type).and_then(|mut types| types.next());
+    run.events.count() == 1 && first_type == Some(REMOVAL.as_bytes())
 }
 
 /// The length of the leading runs that are complete and have this position.
@@ -135,12 +156,18 @@ impl RunAssembler {
             stream_id,
             place,
             last_position: u64::MAX,
+            last_notice: None,
             evidence: (place, 0),
             withheld,
             withheld_position: 0,
             withheld_bytes: 0,
         };
         RunAssembler { chunks: ChunkAssembler::default(), order }
+    }
+
+    /// Accepts one stream's removal notices, except those that an earlier response has delivered.
+    pub(crate) fn continue_notices(&mut self, earlier: &RunAssembler) {
+        self.order.last_notice = Some(earlier.order.last_notice.unwrap_or_default());
     }
 
     /// Ignores the events after a position.

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use kimberlite_wire::block::{BlockHeader, BlockView, Hash};
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, ErrorCode, EventFilter, FollowRequest, FollowRetainedRequest, Place, Request, Response,
-    SubscribeRequest,
+    Error, ErrorCode, EventFilter, FollowRequest, FollowRetainedRequest, FollowWithRequest, Place,
+    Request, Response, SubscribeRequest,
 };
 
 use crate::read::block_assembler::BlockAssembler;
@@ -146,6 +146,7 @@ pub(crate) struct RunFeed {
     /// The position after which it ends; 0 until the first response states the current one.
     last_position: Option<u64>,
     skip_expired: bool,
+    removal_notices: bool,
     /// Until then it uses `follow`, which servers of every release have.
     has_met_expired: bool,
 }
@@ -163,8 +164,13 @@ impl RunFeed {
             runs: RunAssembler::new(stream_id, from),
             last_position: None,
             skip_expired,
+            removal_notices: false,
             has_met_expired: false,
         }
+    }
+
+    pub(crate) fn removal_notices(self, removal_notices: bool) -> RunFeed {
+        RunFeed { removal_notices, ..self }
     }
 
     pub(crate) fn until(self, last_position: Option<u64>) -> RunFeed {
@@ -181,6 +187,15 @@ impl Feed for RunFeed {
         let (stream_id, filter) = (self.stream_id, self.filter.clone());
         let from = self.place();
         match self.has_met_expired {
+            _ if self.removal_notices => Request::FollowWith(FollowWithRequest {
+                stream_id,
+                from,
+                filter,
+                credit_bytes,
+                skip_expired: self.skip_expired,
+                removal_notices: true,
+                ..FollowWithRequest::default()
+            }),
             false => Request::Follow(FollowRequest { stream_id, from, filter, credit_bytes }),
             true => Request::FollowRetained(FollowRetainedRequest {
                 stream_id,
@@ -203,6 +218,7 @@ impl Feed for RunFeed {
         let (offset, position) = match body {
             Response::Follow(opened) => (opened.next_offset, opened.position),
             Response::FollowRetained(opened) => (opened.next_offset, opened.position),
+            Response::FollowWith(opened) => (opened.next_offset, opened.position),
             other => return Err(unexpected_response(other)),
         };
         let now = Place::before(position.saturating_add(1));
@@ -210,7 +226,10 @@ impl Feed for RunFeed {
             Place { position: FROM_NOW, .. } => now,
             place => place,
         };
-        self.runs = RunAssembler::new(self.stream_id, from);
+        let earlier = std::mem::replace(&mut self.runs, RunAssembler::new(self.stream_id, from));
+        if self.removal_notices && self.stream_id != 0 {
+            self.runs.continue_notices(&earlier);
+        }
         if let Some(last) = &mut self.last_position {
             // The server reports progress only for matching streams, so waiting could be endless.
             if *last > position {

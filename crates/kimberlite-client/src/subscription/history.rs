@@ -5,7 +5,8 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, Place, Request, Response,
+    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, FollowResponse,
+    FollowWithResponse, Place, Request, Response,
 };
 
 use crate::backend::Backend;
@@ -44,8 +45,11 @@ impl SeenHistory {
         options: &CallOptions,
     ) -> Result<(), Error> {
         let from = match opened {
-            Response::Follow(now) if from.position == FROM_NOW => {
-                Place::before(now.position.saturating_add(1))
+            Response::Follow(FollowResponse { position, .. })
+            | Response::FollowWith(FollowWithResponse { position, .. })
+                if from.position == FROM_NOW =>
+            {
+                Place::before(position.saturating_add(1))
             }
             _ => from,
         };

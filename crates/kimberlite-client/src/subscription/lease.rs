@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{
-    CheckReaderRequest, ClaimReaderRequest, CommitCheckedRequest, CommitReaderRequest, Error,
-    ErrorCode, EventFilter, Place, Request, Response,
+    CheckReaderRequest, ClaimReaderRequest, ClaimWithRequest, CommitCheckedRequest,
+    CommitReaderRequest, Error, ErrorCode, EventFilter, Place, Request, Response,
 };
 
 use super::history::SeenHistory;
@@ -91,11 +91,20 @@ impl LeaseGuard {
         name: &str,
         from_position: u64,
         filter: &EventFilter,
+        removal_notices: bool,
         options: &CallOptions,
     ) -> Result<(LeaseGuard, Place), Error> {
-        let (name, owner) = (name.to_string(), random().max(1));
-        let claim =
-            ClaimReaderRequest { name: name.clone(), owner, from_position, filter: filter.clone() };
+        let (name, owner, filter) = (name.to_string(), random().max(1), filter.clone());
+        let claim = match name.clone() {
+            name if removal_notices => Request::ClaimWith(ClaimWithRequest {
+                name,
+                owner,
+                from_position,
+                filter,
+                removal_notices,
+            }),
+            name => Request::ClaimReader(ClaimReaderRequest { name, owner, from_position, filter }),
+        };
         let (deadline_ms, mut refusal) = (now_ms() + backend.timeout_ms(options)?, None);
         let state = Mutex::default();
         let lease = Arc::new(ReaderLease {
@@ -107,12 +116,13 @@ impl LeaseGuard {
         });
         let mut guard = LeaseGuard { lease: Arc::clone(&lease), claim: None, may_own: false };
         let (sent_ms, place) = loop {
-            let (sent_ms, request) = (now_ms(), Request::ClaimReader(claim.clone()));
+            let (sent_ms, request) = (now_ms(), claim.clone());
             guard.may_own = true;
             let result = guard.claim.insert(lease.request(request, deadline_ms)).await;
             (guard.claim, guard.may_own) = (None, !result.as_ref().is_err_and(Error::is_refusal));
             match result {
                 Ok(Response::ClaimReader(claimed)) => break (sent_ms, claimed.place),
+                Ok(Response::ClaimWith(claimed)) => break (sent_ms, claimed.place),
                 Ok(other) => return Err(unexpected_response(&other)),
                 Err(e) if e.code == ErrorCode::ReaderTaken => refusal = Some(e),
                 Err(e) if e.code == ErrorCode::Timeout => return Err(refusal.unwrap_or(e)),

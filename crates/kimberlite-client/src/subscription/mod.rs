@@ -61,19 +61,22 @@ impl Subscription {
             return Err(Error::invalid("this build has no worker groups"));
         }
         let SubscribeOptions { stream, mut from, filter, name, skip_expired, .. } = options.clone();
-        let is_plain = stream.is_some() && filter.is_none();
+        let is_plain = stream.is_some() && filter.is_none() && !options.removal_notices;
         let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
         let mut guard = None;
         if let Some(name) = name {
+            let (position, notices) = (from.position, options.removal_notices);
             let (held, place) =
-                LeaseGuard::claim(backend, &name, from.position, &filter, call).await?;
+                LeaseGuard::claim(backend, &name, position, &filter, notices, call).await?;
             leases.readers.add(&held.lease);
             (guard, from) = (Some(held), place);
         }
         let feed: Box<dyn Feed> = match is_plain {
             true => Box::new(BlockFeed::new(stream, from.offset, skip_expired)),
             false => Box::new(
-                RunFeed::new(stream.0, from, filter, skip_expired).until(options.last_position()),
+                RunFeed::new(stream.0, from, filter, skip_expired)
+                    .until(options.last_position())
+                    .removal_notices(options.removal_notices),
             ),
         };
         let lease = guard.as_ref().map(|guard| Arc::downgrade(&guard.lease));

@@ -176,7 +176,7 @@ impl SubscribeOptions {
         }
         match &self.filter {
             Some(filter) => filter.check(self.stream.is_some())?,
-            None if self.from_now => {}
+            None if self.from_now || self.removal_notices => {}
             None => return Ok(()),
         }
         // In the request, 0 would select all streams.

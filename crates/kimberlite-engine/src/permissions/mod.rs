@@ -143,7 +143,7 @@ fn can_concern_audit(operation: Operation) -> bool {
     matches!(operation, Operation::Query | Operation::StreamInfo | Operation::Verify)
         || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger)
         || matches!(operation, Operation::RemovalStatus | Operation::ClockStatus)
-        || operation == Operation::DescribePermissions
+        || matches!(operation, Operation::DescribePermissions | Operation::PendingReaders)
 }
 
 /// Whether the caller may create this tenant.
@@ -327,6 +327,7 @@ mod tests {
                     | Operation::Prove
                     | Operation::ReadLedger
                     | Operation::RemovalStatus
+                    | Operation::PendingReaders
                     | Operation::ClockStatus
                     | Operation::DescribePermissions
                     | Operation::DescribeGroup

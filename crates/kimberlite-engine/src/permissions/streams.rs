@@ -26,9 +26,8 @@ pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(
         }
         CreateTenant | DeleteTenant | ListTenants | ReadLog | CopyLog | CopyRemovals
         | ClusterStatus | ChangeCluster | SetPolicy | PlaceHold | ReleaseHold | Erase | Expire
-        | ReportBackup | RemovalStatus | ClockStatus | ConfirmClock | SettleErasure => {
-            (false, "an admin token without grants")
-        }
+        | ReportBackup | RemovalStatus | PendingReaders | ClockStatus | ConfirmClock
+        | SettleErasure => (false, "an admin token without grants"),
     };
     if is_allowed { Ok(()) } else { Err(denied(caller, operation.name(), needed)) }
 }

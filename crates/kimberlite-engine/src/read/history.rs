@@ -4,12 +4,15 @@
 //! The copy reuses positions and offsets, but at other commit times. Those are equal on all
 //! members, and the index keeps them through erasure, expiry and compaction.
 
+use std::ops::Range;
+
 use kimberlite_wire::{
     CheckHistoryRequest, CheckHistoryResponse, CommitCheckedRequest, CommitCheckedResponse,
     CommitReaderRequest, Error, ErrorCode, Operation, Place, Response,
 };
 
 use super::read_path::ReadPath;
+use super::removal_records::visit_removals;
 use crate::caller::Caller;
 use crate::response::{BoxFuture, EngineResponse, OperationResult};
 use crate::state::{Stream, check_position};
@@ -36,7 +39,12 @@ pub(super) fn check_place(
         Err(_) => caller.grants().is_some(),
         Ok(stream) => {
             match [position - 1, position].map(|p| stream.end_at(reads.loader.index(), p)) {
-                [Ok(first), Ok(end)] => first < end && (first..=end).contains(&offset),
+                [Ok(first), Ok(end)] if first < end => (first..=end).contains(&offset),
+                // These places are before and after a removal notice.
+                [Ok(_), Ok(end)] => {
+                    [offset, offset + 1].contains(&end)
+                        && has_removal(reads, &stream, position..position + 1)?
+                }
                 // The subscription reports a lost segment if it needs it.
                 _ => true,
             }
@@ -50,6 +58,19 @@ pub(super) fn check_place(
          or the database was restored from an older backup or copy; subscribe from an earlier position"
     );
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(position))
+}
+
+/// Whether events of the stream were removed at any of these positions.
+fn has_removal(reads: &ReadPath, stream: &Stream, positions: Range<u64>) -> Result<bool, Error> {
+    let (identity, mut found) = (&stream.identity, false);
+    let ledger = reads.applied.catalogue().ledger(identity.tenant_id).cloned();
+    if let Some(ledger) = ledger.filter(|_| stream.has_removals()) {
+        visit_removals(&reads.loader, &ledger, positions, None, |removal| {
+            found = removal.ranges().first().is_some_and(|(id, _)| *id == identity.stream_id);
+            !found
+        })?;
+    }
+    Ok(found)
 }
 
 pub(crate) fn check_history(
@@ -145,6 +166,13 @@ fn place_after_commit(
     };
     if time_before(reads, stream, place)? == timestamp_ns {
         return Ok(place);
+    }
+    // The last event may have been a removal notice.
+    if let Some(stream) = stream {
+        let before = reads.applied.position_at(index, timestamp_ns - 1)?;
+        if has_removal(reads, stream, before + 1..position + 1)? {
+            return Ok(place);
+        }
     }
     let detail = format!(
         "last_timestamp_ns is {timestamp_ns}, but the {scope} has no commit at that time, so the \

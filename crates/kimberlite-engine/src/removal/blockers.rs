@@ -7,6 +7,7 @@ use kimberlite_wire::{Attribute, BackupState, Error};
 
 use super::backup_report::{known_backups, member_reports};
 use super::members::MemberProgress;
+use super::pending_readers::NotifiedReaders;
 use super::removal_path::RemovalPath;
 use super::request::{RequestState, audit_record};
 use super::rules::Rules;
@@ -43,7 +44,9 @@ impl ErasureSource for RemovalPath {
             let of_stream = holds.entry(hold.stream_id).or_default();
             of_stream.entry(hold.subject.as_bytes()).or_default().push(name);
         }
-        let situation = Situation { reads, tenant_id, rules, holds, members, backups, check };
+        let readers = NotifiedReaders::load(reads, tenant_id);
+        let situation =
+            Situation { reads, tenant_id, rules, holds, readers, members, backups, check };
         let mut rows = Vec::new();
         for (reference_hash, mut state) in requests {
             check()?;
@@ -77,6 +80,7 @@ struct Situation<'a> {
     rules: &'a Rules,
     /// By stream; 0 for all streams.
     holds: HashMap<u64, HoldNames<'a>>,
+    readers: NotifiedReaders,
     members: Vec<MemberProgress>,
     backups: Vec<BackupState>,
     /// Fails once the query must stop.
@@ -108,6 +112,13 @@ impl Situation<'_> {
             let detail = "a call recorded only how many events it kept; repeat that call, then \
                           run `kimberlite removals settle`";
             all.push(Blocker { events, ..Blocker::new("unknown", detail) });
+        }
+        for name in self.readers.pending(self.reads, state)? {
+            let detail = format!(
+                "reader {name:?} has not committed the removal notice; run it, or delete it and \
+                 its copies"
+            );
+            all.push(Blocker { name, ..Blocker::new("reader", detail) });
         }
         let pending = self.members.iter().filter(|m| m.compacted_through < state.position);
         for MemberProgress { name, obstacle, .. } in pending {

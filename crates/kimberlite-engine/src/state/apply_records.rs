@@ -33,6 +33,9 @@ impl EngineStateMachine {
             if is_expiry || matches!(record, LedgerRecord::Erase(_)) {
                 if catalogue.removals.last_of(tenant_id).any < position {
                     self.producers.forget_digests(tenant_id);
+                    if let Some(tenant) = catalogue.tenant(tenant_id) {
+                        tenant.changes.subscribers.note_removal(position);
+                    }
                 }
                 self.applied.block_cache.clear();
                 catalogue.removals.note_record(tenant_id, position, is_expiry);

@@ -31,6 +31,9 @@ const MAX_PROGRESS_MS: u64 = 10_000;
 /// The value in a key that matches every event.
 const ANY_VALUE: u64 = 0;
 
+/// The scope of subscribers to removal notices. No stream has this id.
+const REMOVALS: u64 = 0;
+
 /// Calls a waker at a given time.
 pub(crate) type Timer = Arc<dyn Fn(Instant, &Waker) + Send + Sync>;
 
@@ -127,6 +130,11 @@ impl Subscribers {
             registry.note(prefix_scope(identity.data_class, prefix), block, position);
             shortest = length + 1;
         }
+    }
+
+    /// Finds the subscribers to removal notices, for a removal that is being applied.
+    pub(super) fn note_removal(&self, position: u64) {
+        lock(&self.registry).take_keys(REMOVALS, [ANY_VALUE; 2], None, position);
     }
 
     /// Wakes the subscribers of the blocks that have become visible, and the others later.
@@ -249,6 +257,15 @@ impl Entry {
 }
 
 impl Subscriber {
+    /// Also matches each of the tenant's removals. Call it before [`Subscriber::take_matches`].
+    pub(crate) fn match_removals(&mut self) {
+        let key = (REMOVALS, ANY_VALUE, self.id);
+        self.keys.push(key);
+        if let Some(entry) = lock(&self.all.registry).entries.get_mut(&self.id) {
+            entry.removed_keys.push(key);
+        }
+    }
+
     /// Call this before checking for new entries, so that none is missed.
     pub(crate) fn set_waker(&self, waker: &Waker) {
         if let Some(entry) = lock(&self.all.registry).entries.get_mut(&self.id) {

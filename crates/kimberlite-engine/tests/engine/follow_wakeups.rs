@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use kimberlite_engine::PayloadStream;
 use kimberlite_testbed::wait_until;
+use kimberlite_wire::runs::RawRun;
 use kimberlite_wire::*;
 
 use crate::follow_small_blocks::runs_in;
@@ -21,7 +22,7 @@ impl Wake for Woken {
     }
 }
 
-struct Sleeper {
+pub struct Sleeper {
     payload: Box<dyn PayloadStream>,
     woken: Arc<Woken>,
     place: Place,
@@ -30,27 +31,38 @@ struct Sleeper {
 impl Sleeper {
     fn new(client: &Client, stream_id: u64, filter: EventFilter) -> Sleeper {
         let request = Request::Follow(FollowRequest { stream_id, filter, ..Default::default() });
-        let payload = client.call(request).unwrap().payload.unwrap();
-        let mut sleeper = Sleeper { payload, woken: Arc::default(), place: Place::default() };
+        let mut sleeper = Sleeper::open(client, request);
         sleeper.drain().unwrap();
         sleeper
     }
 
-    fn is_woken(&self) -> bool {
+    pub fn open(client: &Client, request: Request) -> Sleeper {
+        let payload = client.call(request).unwrap().payload.unwrap();
+        Sleeper { payload, woken: Arc::default(), place: Place::default() }
+    }
+
+    pub fn is_woken(&self) -> bool {
         self.woken.0.load(Ordering::SeqCst)
     }
 
     /// Counts the events until it sleeps again.
     fn drain(&mut self) -> Result<u32, ErrorCode> {
-        let (waker, mut events) = (Waker::from(self.woken.clone()), 0);
+        let mut events = 0;
+        self.visit_runs(|run| events += run.events.count())?;
+        Ok(events)
+    }
+
+    pub fn visit_runs(&mut self, mut visit: impl FnMut(&RawRun<'_>)) -> Result<(), ErrorCode> {
+        let waker = Waker::from(self.woken.clone());
         loop {
             self.woken.0.store(false, Ordering::SeqCst);
             match self.payload.poll_chunk(&mut Context::from_waker(&waker), usize::MAX) {
                 Poll::Pending if self.is_woken() => {}
-                Poll::Pending => return Ok(events),
+                Poll::Pending => return Ok(()),
                 Poll::Ready(chunk) => {
                     for run in runs_in(&chunk.unwrap().map_err(|error| error.code)?) {
-                        (events, self.place) = (events + run.events.count(), run.place);
+                        self.place = run.place;
+                        visit(&run);
                     }
                 }
             }

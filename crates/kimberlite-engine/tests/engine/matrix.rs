@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 45] = [
+const OPERATIONS: [(Operation, Role); 46] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -68,6 +68,7 @@ const OPERATIONS: [(Operation, Role); 45] = [
     (Operation::SettleErasure, Role::Admin),
     (Operation::Expire, Role::Admin),
     (Operation::RemovalStatus, Role::Admin),
+    (Operation::PendingReaders, Role::Admin),
     (Operation::ClockStatus, Role::Admin),
     (Operation::ConfirmClock, Role::Admin),
     (Operation::FollowRetained, Role::Reader),
@@ -272,6 +273,9 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::ConfirmClock => Request::ConfirmClock(ConfirmClockRequest::default()),
         Operation::SettleErasure => Request::SettleErasure(Default::default()),
         Operation::Expire => Request::Expire(ExpireRequest::default()),
+        Operation::PendingReaders => {
+            Request::PendingReaders(PendingReadersRequest { reference: "r".into() })
+        }
         Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::default()),
         Operation::ReportBackup => Request::ReportBackup(ReportBackupRequest {
             backup: BackupState { location: name, ..Default::default() },
@@ -293,7 +297,8 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         }
         (
             Role::Admin | Role::Auditor,
-            SignLedger | ReadLedger | RemovalStatus | ClockStatus | DescribePermissions,
+            SignLedger | ReadLedger | RemovalStatus | PendingReaders | ClockStatus
+            | DescribePermissions,
             _,
         ) if target != Target::Missing => {
             return Ok;

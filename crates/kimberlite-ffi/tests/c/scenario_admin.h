@@ -145,6 +145,7 @@ static cJSON *json_of_RemovalStatus(KmbField record) {
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "erased", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "kept", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_string, field_of(record, "readers", NULL)));
   return fields;
 }
 
@@ -408,7 +409,7 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
       {"reference", false},
       {"compact", false},
       {NULL, false}};
-  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" };
+  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers" };
   const AdminCall call = {KMB_INVOKE_REMOVAL_STATUS, false, parameters, names,
                           json_of_RemovalStatus};
   return run_admin(&call, a, result);

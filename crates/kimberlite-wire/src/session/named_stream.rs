@@ -66,6 +66,7 @@ pub(super) fn stream_field(request: &mut Request) -> Option<&mut u64> {
         Request::Subscribe(open) => Some(&mut open.stream_id),
         Request::Follow(open) => Some(&mut open.stream_id),
         Request::FollowRetained(open) => Some(&mut open.stream_id),
+        Request::FollowWith(open) => Some(&mut open.stream_id),
         Request::Append(append) => Some(&mut append.stream_id),
         Request::AppendIf(append) if !append.is_transaction => {
             append.appends.first_mut().map(|only| &mut only.stream_id)

@@ -208,3 +208,29 @@ fn removal_records_are_copied_by_position() {
     assert!(!backup.report_backup(state, call).unwrap());
     assert!(client.removal_status(&RemovalStatusOptions::default()).unwrap().is_backed_up);
 }
+
+/// A notice decodes to the receipt's ranges. A program that saves its place and time can resume.
+#[test]
+fn a_subscription_resumes_after_a_notice() {
+    let server = server();
+    for client in clients(&server) {
+        let stream = visit(&client, "visits", "a b a");
+        let open = |options: SubscribeOptions| client.subscribe_with(options.removal_notices(true));
+        let live = open(SubscribeOptions::all_streams(FROM_NOW)).unwrap();
+        let receipt = client.erase("r \"1\"", &EraseOptions::default().subject("a")).unwrap();
+        let page = live.next(Some(TIMEOUT)).unwrap().unwrap();
+        let (event, _, source) = page.events_with_sources().next().unwrap();
+        let notice = parse_removal_notice(std::str::from_utf8(event.data).unwrap()).unwrap();
+        assert_eq!((&*notice.kind, &*notice.reference), ("erased", "r \"1\""));
+        assert_eq!((offsets(&notice.ranges), source.written_by), (offsets(&receipt.ranges), None));
+        visit(&client, "visits", "c");
+        let all = SubscribeOptions::all_streams(source.next_place);
+        let one = SubscribeOptions::stream(stream, event.offset + 1);
+        for (options, first) in [(all, &b"c"[..]), (one, event.data)] {
+            let resumed = open(options.last_timestamp_ns(event.timestamp_ns)).unwrap();
+            assert_eq!(resumed.next(Some(TIMEOUT)).unwrap().unwrap().event(0), Some(first));
+        }
+        let error = open(SubscribeOptions::stream(StreamId(0), 0_u64)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::InvalidArgument);
+    }
+}

@@ -371,6 +371,9 @@ struct RemovalStatus {
   /// The number of events that any call with the reference had to keep, and that are still
   /// readable.
   std::uint64_t kept{};
+  /// The named readers and worker groups that have yet to commit the removal notices of the
+  /// reference.
+  std::vector<std::string> readers{};
 };
 
 /// Tells a subscriber to delete its copies of some events of one stream.
@@ -626,6 +629,7 @@ inline RemovalStatus read_removal_status(RecordReader r) {
   result.position = r.number();
   result.erased = r.number();
   result.kept = r.number();
+  result.readers = r.nested().elements([](RecordReader &e) { return std::string(e.data()); });
   return result;
 }
 

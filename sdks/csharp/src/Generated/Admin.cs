@@ -1545,6 +1545,10 @@ namespace Kimberlite.Client
         /// still readable.</summary>
         public long Kept { get; init; }
 
+        /// <summary>The named readers and worker groups that have yet to commit the removal notices
+        /// of the reference.</summary>
+        public IReadOnlyList<string> Readers { get; init; } = Array.Empty<string>();
+
         internal static RemovalStatus Read(RecordReader r) => new RemovalStatus
         {
             IsRemoved = r.Number() != 0,
@@ -1554,6 +1558,7 @@ namespace Kimberlite.Client
             Position = r.Number(),
             Erased = r.Number(),
             Kept = r.Number(),
+            Readers = r.Nested().Elements(r => r.Text()),
         };
     }
 

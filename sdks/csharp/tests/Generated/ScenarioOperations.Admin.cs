@@ -188,7 +188,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (given.Has("compact")) options.Compact = given.Need("compact") is true;
                 given.Done();
                 var result = await client.RemovalStatusAsync(options);
-                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
+                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers");
             }
             if (call == "settle_erasure")
             {
@@ -345,7 +345,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ErasureReceipt r => FieldValue(new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof }),
             ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
             MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),
-            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept }),
+            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept, r.Readers }),
             RemovalNotice r => FieldValue(new object[] { r.Kind, r.Reference, r.Stream, r.StreamId, r.Ranges }),
             TokenIdentity r => FieldValue(new object[] { r.Principal, r.Role }),
             ClockStatus r => FieldValue(new object[] { r.ClockNs, r.LogNs, r.Warning, r.Suspension }),

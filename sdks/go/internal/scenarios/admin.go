@@ -299,7 +299,7 @@ func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, a
 	result, err := client.RemovalStatus(ctx,
 		options,
 	)
-	return namedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
+	return namedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers"), err
 }
 
 func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {

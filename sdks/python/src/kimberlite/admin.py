@@ -386,6 +386,9 @@ class RemovalStatus:
     kept: int
     """The number of events that any call with the reference had to keep, and that are still
     readable."""
+    readers: tuple[str, ...] = ()
+    """The named readers and worker groups that have yet to commit the removal notices of the
+    reference."""
 
 
 def read_removal_status(r: Reader) -> RemovalStatus:
@@ -397,6 +400,7 @@ def read_removal_status(r: Reader) -> RemovalStatus:
         position=Position(r.number()),
         erased=r.number(),
         kept=r.number(),
+        readers=r.nested().elements(lambda r: r.text()),
     )
 
 

@@ -475,7 +475,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         )
         # /generated
         wanted = packed_filter(types, subjects)
-        opened = self._opener(Subscription, wanted is not None, on_state)
+        opened = self._opener(Subscription, wanted is not None or removal_notices, on_state)
         return self._queue.run(
             following.subscribe(
                 self._handle, stream_id, from_offset, wanted, options, timeout_ms, opened

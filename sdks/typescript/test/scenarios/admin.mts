@@ -240,7 +240,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('compact') && { compact: given.json("compact") === true }),
         },
       );
-      return named(result, ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"]);
+      return named(result, ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers"]);
     },
   },
   settle_erasure: {

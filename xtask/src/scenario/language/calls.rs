@@ -220,6 +220,7 @@ pub const CALLS: &[Shape] = &[
             ("position", Number),
             ("erased", Number),
             ("kept", Number),
+            ("readers", List(&Text)),
         ],
     },
     Shape {

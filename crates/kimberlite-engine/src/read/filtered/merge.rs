@@ -2,7 +2,7 @@
 //!
 //! It works in rounds. Each takes the streams that have changed since the last one, and merges
 //! their blocks up to the position that was applied when it began. While matching blocks are
-//! close together, a round scans the log instead.
+//! close together, a round scans the log instead. A round pauses at each removal notice.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -10,9 +10,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_wire::runs::write_progress_at;
 use kimberlite_wire::{Error, EventFilter, Place};
 
 use super::density::{DensitySample, MANY_STREAMS};
+use super::notices::NoticeCursor;
 use super::runs::{MergedBlock, MergedBlocks, RunWriter, WrittenRuns};
 use super::scan::{LogScan, StreamOffset};
 use crate::blocks::BlockSearch;
@@ -47,6 +49,18 @@ impl Followed {
         match self {
             Followed::Stream(stream) => stream.check_retained(from.offset),
             Followed::Tenant(..) => Ok(()),
+        }
+    }
+
+    fn includes(&self, stream: &Stream, filter: &EventFilter) -> bool {
+        let identity = &stream.identity;
+        match self {
+            Followed::Stream(only) => only.identity.stream_id == identity.stream_id,
+            Followed::Tenant(_, grants) => {
+                !stream.is_internal()
+                    && filter.passes_stream(&identity.name, identity.data_class)
+                    && permissions::allows(grants.as_ref(), Action::Read, stream)
+            }
         }
     }
 }
@@ -108,6 +122,7 @@ pub(super) struct BlockMerge {
     pub(super) skips_expired: bool,
     /// Tells a subscription which new entries may match.
     pub(super) subscriber: Option<Subscriber>,
+    pub(super) notices: Option<NoticeCursor>,
     round: Option<Round>,
 }
 
@@ -127,6 +142,7 @@ impl BlockMerge {
             ends_at,
             skips_expired: false,
             subscriber: None,
+            notices: None,
             round: None,
         }
     }
@@ -156,7 +172,41 @@ impl BlockMerge {
         let (None, Some(looked_upto)) = (&self.round, self.looked_upto) else { return false };
         // Entries without events do not move a place, or a reader's commits would feed themselves.
         looked_upto == upto
-            || matches!(&self.followed, Followed::Tenant(t, _) if t.last_position() <= looked_upto)
+            || (matches!(&self.followed, Followed::Tenant(t, _) if t.last_position() <= looked_upto)
+                && self.notices.as_ref().is_none_or(|notices| !notices.is_behind(reads)))
+    }
+
+    /// The first position whose blocks must wait for notices.
+    fn barrier(&self) -> u64 {
+        self.notices.as_ref().map_or(u64::MAX, |notices| notices.next.position)
+    }
+
+    /// If the round has returned all blocks before the next notices, returns their runs, and the
+    /// place of the progress marker that ends them, if any.
+    pub(super) fn due_notices(
+        &mut self,
+        reads: &ReadPath,
+        filter: &EventFilter,
+    ) -> Option<Result<(WrittenRuns, Option<Place>), Error>> {
+        let (notices, round) = (self.notices.as_mut()?, self.round.as_mut()?);
+        let position = notices.next.position;
+        if position > round.upto || !round.has_reached(position) {
+            return None;
+        }
+        let (followed, mut runs) = (&self.followed, WrittenRuns::default());
+        let is_followed = |stream: &Stream| followed.includes(stream, filter);
+        Some(notices.step(reads, round.upto, &is_followed, &mut runs.bytes).map(|written| {
+            let (Some(timestamp_ns), Followed::Tenant(..)) = (written, followed) else {
+                return (runs, None);
+            };
+            // The entry of a removal has no other events that a subscription could receive.
+            let place = Place::before(position + 1);
+            write_progress_at(&mut runs.bytes, place, timestamp_ns);
+            if let Some(scan) = &mut round.scan {
+                scan.place = scan.place.max(place);
+            }
+            (runs, Some(place))
+        }))
     }
 
     /// The place after all that it has given, between two rounds.
@@ -184,9 +234,10 @@ impl BlockMerge {
             None => self.begin_round(reads, filter)?,
         };
         round.skips_expired = self.skips_expired;
-        let stepped = round.step(reads, &self.attributes, max_bytes, &mut found.queue);
+        let barrier = self.barrier();
+        let stepped = round.step(reads, &self.attributes, (max_bytes, barrier), &mut found.queue);
         let is_through = round.unknown.is_empty() && round.order.is_empty() && round.scan.is_none();
-        if stepped.is_err() || !is_through {
+        if stepped.is_err() || !is_through || barrier <= round.upto {
             self.round = Some(round);
         }
         stepped
@@ -198,9 +249,10 @@ impl BlockMerge {
         reads: &ReadPath,
         writer: &mut RunWriter,
     ) -> Option<(WrittenRuns, Place)> {
+        let barrier = self.barrier();
         let round = self.round.as_mut()?;
         let scan = round.scan.as_mut()?;
-        let (runs, place) = (scan.step(reads, writer), scan.place);
+        let (runs, place) = (scan.step(reads, writer, barrier), scan.place);
         // Even after a complete scan, the indexes confirm that no stream has further blocks.
         if let Some(scan) = round.scan.take_if(|scan| scan.has_ended) {
             let density = DensitySample::after_scan(scan.streams.len());
@@ -232,6 +284,9 @@ impl BlockMerge {
                 Round::of_tenant(reads, (from, upto), streams, self.skips_expired)
             }
         };
+        if let Some(notices) = &mut self.notices {
+            notices.skip_to(reads, upto);
+        }
         self.looked_upto = Some(upto);
         Ok(round)
     }
@@ -262,11 +317,19 @@ impl Round {
         Round::new(from, upto, streams.into_iter().map(|s| StreamCursor::new((s, None))).collect())
     }
 
+    /// Whether it has returned all blocks before a position.
+    fn has_reached(&self, position: u64) -> bool {
+        match &self.scan {
+            Some(scan) => scan.next_position() >= position,
+            None => self.unknown.is_empty() && self.order.peek().is_none_or(|b| b.0.0 >= position),
+        }
+    }
+
     fn step(
         &mut self,
         reads: &ReadPath,
         filter: &AttributeFilter,
-        max_bytes: usize,
+        (max_bytes, barrier): (usize, u64),
         found: &mut VecDeque<MergedBlock>,
     ) -> Result<(), Error> {
         let (mut searches, mut bytes) = (0, 0);
@@ -283,7 +346,9 @@ impl Round {
                     found.reserve(cursor.blocks.len());
                 }
                 at
-            } else if let Some(Reverse((.., at))) = self.order.pop() {
+            } else if !self.has_reached(barrier)
+                && let Some(Reverse((.., at))) = self.order.pop()
+            {
                 let cursor = &mut self.cursors[at];
                 let Some(location) = cursor.blocks.pop_front() else { continue };
                 if may_scan && let Some(previous) = self.density.add(&location) {

@@ -7,6 +7,7 @@
 mod density;
 mod excerpts;
 mod merge;
+mod notices;
 mod partition_set;
 mod payload;
 mod runs;
@@ -22,6 +23,8 @@ use kimberlite_wire::{
 };
 
 use self::merge::{BlockMerge, Followed};
+use self::notices::NoticeCursor;
+pub(crate) use self::notices::notice_place;
 use self::partition_set::PartitionSet;
 use self::payload::RunsPayload;
 use self::runs::{RunBounds, RunWriter};
@@ -101,7 +104,7 @@ pub(crate) fn follow(
     let partitions = PartitionSet::new(request.partition_count, &request.partitions)?;
     let position = reads.applied.position();
     let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
-    let subscriber = changes.subscribers.add(request.stream_id, &request.filter, timer);
+    let mut subscriber = changes.subscribers.add(request.stream_id, &request.filter, timer);
     let (followed, from, next_offset) = if request.stream_id == 0 {
         let is_from_now = request.from.position == FROM_NOW;
         let from = if is_from_now { Place::before(position + 1) } else { request.from };
@@ -115,6 +118,13 @@ pub(crate) fn follow(
         followed.check_retained(from)?;
     }
     let mut merge = BlockMerge::new(followed, from, &request.filter, None);
+    if request.removal_notices {
+        subscriber.match_removals();
+        merge.notices = Some(match merge.stream() {
+            Some(stream) => NoticeCursor::in_stream(&reads, stream, from.offset)?,
+            None => NoticeCursor::new(caller.tenant_id(), from),
+        });
+    }
     (merge.skips_expired, merge.subscriber) = (skips_expired, Some(subscriber));
     let mut writer =
         RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });

@@ -64,6 +64,7 @@ impl RunsPayload {
         mut writer: RunWriter,
     ) -> RunsPayload {
         writer.skips_expired = merge.skips_expired;
+        writer.has_notices = merge.notices.is_some();
         RunsPayload {
             reads,
             caller,
@@ -142,6 +143,18 @@ impl RunsPayload {
 
     /// Makes the runs of the next blocks.
     fn step(&mut self) {
+        if self.blocks.queue.is_empty()
+            && let Some(due) = self.merge.due_notices(&self.reads, &self.writer.filter)
+        {
+            match due {
+                Ok((runs, place)) => {
+                    (self.told, self.must_yield) = (place.or(self.told), runs.bytes.is_empty());
+                    self.release(runs);
+                }
+                Err(error) => self.end = Some(Err(error)),
+            }
+            return;
+        }
         if self.blocks.queue.is_empty()
             && let Some((runs, place)) = self.merge.scan(&self.reads, &mut self.writer)
         {

@@ -7,6 +7,7 @@ use kimberlite_log::BlockLocation;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::run_batch::RunBatchWriter;
 use kimberlite_wire::runs::{RunSource, write_run};
+use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{Attribute, DataClass, Error, ErrorCode, EventFilter, Origin};
 
 use super::partition_set::PartitionSet;
@@ -102,6 +103,8 @@ pub(super) struct RunWriter {
     pub(super) skips_expired: bool,
     /// Whether the client can read run batches.
     pub(super) may_batch: bool,
+    /// Whether the client takes every event of their type for a removal notice.
+    pub(super) has_notices: bool,
     has_written: bool,
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
@@ -122,6 +125,7 @@ impl RunWriter {
             before_offset: None,
             skips_expired: false,
             may_batch: false,
+            has_notices: false,
             has_written: false,
             principal,
         }
@@ -269,7 +273,7 @@ impl RunWriter {
     /// Whether all events evidently pass: there is no filter, or the only event matches.
     #[inline]
     fn wants_whole(&self, view: &BlockView<'_>) -> bool {
-        if self.partitions.is_some() {
+        if self.partitions.is_some() || (self.has_notices && !false_notices(view).is_empty()) {
             return false;
         }
         self.wanted.iter().all(|(attribute, wanted)| {
@@ -297,6 +301,13 @@ impl RunWriter {
             });
             column.by_ref().for_each(drop);
             column.is_complete().then_some(())?;
+        }
+        if self.has_notices
+            && let hidden @ [_, ..] = &false_notices(view)[..]
+        {
+            let stream = view.header.stream_id;
+            tracing::warn!(stream, "skipping stored events of the reserved type {REMOVAL}");
+            indexes.retain(|index| hidden.binary_search(index).is_err());
         }
         if let Some(partitions) = &self.partitions {
             partitions.retain(view, &mut indexes)?;
@@ -332,8 +343,47 @@ impl RunWriter {
     }
 }
 
+/// The indexes of the events with the type of a notice, which earlier releases did not reserve.
+fn false_notices(view: &BlockView<'_>) -> Vec<u32> {
+    let types = view.attributes().column(Attribute::Type).into_iter().flatten();
+    (0..).zip(types).filter(|(_, name)| *name == REMOVAL.as_bytes()).map(|(at, _)| at).collect()
+}
+
 /// Whether all events at these ascending indexes are tombstones.
 fn are_erased(view: &BlockView<'_>, indexes: &[u32]) -> bool {
     let mut erased = view.erased().into_iter().flat_map(|erased| erased.offsets());
     indexes.iter().all(|index| erased.any(|at| at == view.header.first_offset + u64::from(*index)))
+}
+
+#[cfg(test)]
+mod tests {
+    use kimberlite_wire::block::{BlockDraft, write_block};
+    use kimberlite_wire::{EventBatch, NewEvent};
+
+    use super::*;
+    use crate::state::parse_block;
+
+    /// An event that an earlier release stored cannot pass for a notice, and others still get it.
+    #[test]
+    fn stored_events_are_not_notices() {
+        let events = ["a", REMOVAL, "b"].map(|name| NewEvent::new("{}").event_type(name));
+        let (batch, mut block) = (EventBatch::from_events(events).unwrap(), Vec::new());
+        let draft = BlockDraft {
+            tenant_id: 1,
+            stream_id: 2,
+            first_offset: 0,
+            timestamp_ns: 1,
+            count: 3,
+            content: [0; 32],
+            body_crc: batch.crc(),
+        };
+        write_block(&mut block, &[0; 32], &draft, batch.payload());
+        let view = parse_block(&block).unwrap();
+        let mut writer =
+            RunWriter::new(EventFilter::default(), RunBounds { events: 9, bytes: 999 });
+        assert!(writer.wants_whole(&view));
+        writer.has_notices = true;
+        assert!(!writer.wants_whole(&view));
+        assert_eq!(writer.pick(&view, 0), Some((vec![0, 2], 3)));
+    }
 }

@@ -44,10 +44,21 @@ impl LogScan {
         LogScan { log, place, upto, streams, stream_ids, allowance, has_ended: false }
     }
 
-    /// The runs of the next entries, and a progress marker if the place has advanced.
-    pub(super) fn step(&mut self, reads: &ReadPath, writer: &mut RunWriter) -> WrittenRuns {
-        let mut previous_offsets = Vec::new();
-        self.try_step(reads, writer, &mut previous_offsets).unwrap_or_else(|| {
+    /// The first position that may have unwritten events.
+    pub(super) fn next_position(&self) -> u64 {
+        self.place.position.max(self.log.next_index())
+    }
+
+    /// The runs of the next entries before the position `barrier`, and a progress marker if the
+    /// place has advanced.
+    pub(super) fn step(
+        &mut self,
+        reads: &ReadPath,
+        writer: &mut RunWriter,
+        barrier: u64,
+    ) -> WrittenRuns {
+        let (upto, mut previous_offsets) = (self.upto.min(barrier - 1), Vec::new());
+        self.try_step(reads, writer, upto, &mut previous_offsets).unwrap_or_else(|| {
             for (slot, offset) in previous_offsets.into_iter().rev() {
                 self.streams[slot].1 = Some(offset);
             }
@@ -60,10 +71,11 @@ impl LogScan {
         &mut self,
         reads: &ReadPath,
         writer: &mut RunWriter,
+        upto: u64,
         previous_offsets: &mut Vec<(usize, u64)>,
     ) -> Option<WrittenRuns> {
         let source = (&reads.loader, &*reads.applied);
-        let scanned = ScannedBlocks::read(source, &mut self.log, &self.stream_ids, self.upto)?;
+        let scanned = ScannedBlocks::read(source, &mut self.log, &self.stream_ids, upto)?;
         self.prefetch(&scanned.blocks);
         let retained = self.advance(reads, &scanned.blocks, writer, previous_offsets)?;
         let (mut runs, mut tombstone) = (WrittenRuns::default(), Vec::new());

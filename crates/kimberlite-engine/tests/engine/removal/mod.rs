@@ -6,6 +6,7 @@ mod crashes;
 mod expiry;
 mod full_disk;
 mod model;
+mod notices;
 mod reads;
 mod report_files;
 mod requests;

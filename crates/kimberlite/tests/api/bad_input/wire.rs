@@ -113,6 +113,8 @@ fn messages(table: &mut Table) {
         FollowRetainedResponse: [1; 7], "next_offset";
         EraseRequest: [1; 7], "reference";
         EraseResponse: [1; 7], "erased";
+        PendingReadersRequest: [1; 7], "reference";
+        PendingReadersResponse: [1; 7], "readers";
         SettleErasureRequest: [1; 7], "reference";
         SettleErasureResponse: [1; 7], "calls";
         ExpireRequest: [1; 7], "deleted_tenant";

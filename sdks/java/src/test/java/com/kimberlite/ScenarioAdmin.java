@@ -209,7 +209,7 @@ final class ScenarioAdmin {
                 var options = chosen;
                 given.done();
                 var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
-                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
+                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers");
             }
             case "settle_erasure" -> {
                 var reference = given.text("reference");
@@ -393,7 +393,7 @@ final class ScenarioAdmin {
             return value(List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes()));
         }
         if (field instanceof RemovalStatus r) {
-            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept()));
+            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept(), r.readers()));
         }
         if (field instanceof RemovalNotice r) {
             return value(List.<Object>of(r.kind(), r.reference(), r.stream(), r.streamId(), r.ranges()));
