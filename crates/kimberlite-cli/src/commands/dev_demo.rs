@@ -3,13 +3,15 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kimberlite::{
-    Client, Config, DataClass, Error, EventFilter, NewEvent, PlaceHoldOptions, ReadOptions,
+    CallOptions, Client, Config, DataClass, Error, EventFilter, NewEvent, PlaceHoldOptions,
+    ReadOptions, SubscribeOptions,
 };
 use kimberlite_proof::Signer;
 use kimberlite_server::Server;
 use serde_json::{Value, json};
 
 const PATIENTS: usize = 24;
+const INVOICES: usize = 15;
 const HOUR_NS: i64 = 3_600_000_000_000;
 const WARDS: [&str; 3] = ["north", "south", "day clinic"];
 const REASONS: [&str; 5] = ["check-up", "back pain", "hypertension", "check-up", "migraine"];
@@ -65,7 +67,7 @@ const STEPS: [Step; 6] = [
         stream: "invoices",
         event_type: "invoice.issued",
         actor: ("billing", "payment"),
-        patients: 15,
+        patients: INVOICES,
         data: |n| json!({ "amount": 60 + n * 45 % 200, "currency": "USD" }),
     },
 ];
@@ -81,6 +83,7 @@ pub(super) async fn load(servers: &[Server], config: Config) -> Result<String, E
     let client = Client::connect(config).await?;
     append_events(&client).await?;
     add_activity(&client).await?;
+    add_group(&client).await?;
     client.signed_checkpoint(&Default::default()).await?;
     client.close().await?;
     Ok(Signer::parse_list(&key)?[0].public_key().to_string())
@@ -119,4 +122,18 @@ async fn add_activity(client: &Client) -> Result<(), Error> {
     }
     client.place_hold("case-101", &PlaceHoldOptions::default().subject("patient/3")).await?;
     client.reader("ward-dashboard", EventFilter::default().stream_prefix("wards")).await.map(drop)
+}
+
+/// Adds a worker group that has parked two events.
+async fn add_group(client: &Client) -> Result<(), Error> {
+    let options = SubscribeOptions::group("invoice-mailer").partitions(4).max_attempts(1);
+    let options = options.filter(EventFilter::default().stream_prefix("invoices"));
+    let billing = client.acting_for("billing", "payment")?;
+    let worker = billing.subscribe_with(options).await?;
+    for _ in 0..INVOICES {
+        let page = worker.next(None).await?;
+        let fails = page.is_some_and(|page| page.events().any(|e| [4, 9].contains(&e.offset)));
+        worker.settle(fails.then_some("UnknownAddress"))?;
+    }
+    worker.leave(&CallOptions::default()).await
 }

@@ -49,6 +49,11 @@ pub(crate) struct Args {
     #[arg(long)]
     skip_expired: bool,
 
+    /// Also shows a notice when events are erased or expire. Erasures wait until a --reader has
+    /// shown theirs
+    #[arg(long)]
+    removal_notices: bool,
+
     /// The output format; all except lines and raw include the position, stream and writer
     #[arg(short, long, value_enum, default_value_t = EventFormat::Text)]
     format: EventFormat,
@@ -102,6 +107,7 @@ async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Su
         None => SubscribeOptions::all_streams(args.from),
     };
     let options = options.last_timestamp_ns(args.last_timestamp.unwrap_or(0));
+    let options = options.removal_notices(args.removal_notices);
     Ok(client.subscribe_with(options.filter(filter).skip_expired(args.skip_expired)).await?)
 }
 

@@ -38,3 +38,4 @@ pub(crate) mod tail;
 pub(crate) mod transact;
 pub(crate) mod verify;
 mod verify_signed;
+mod worker_groups;

@@ -1,18 +1,20 @@
-//! The command `kimberlite readers`: lists and deletes named readers.
+//! The command `kimberlite readers`: manages named readers and worker groups.
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{Client, QueryResult, ReaderInfo, Value};
+use kimberlite::{Client, QueryResult, ReaderInfo, RewindReaderOptions, Value};
 
+use super::worker_groups::{self, ParkedSelection};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
+use crate::output::confirm::confirm;
 use crate::output::{Output, escape};
 use crate::rows::{self, RowFormat, integer};
 use crate::signals::Signals;
 
 const COLUMNS: [&str; 6] = ["name", "principal", "active", "position", "lag_events", "lag_ms"];
 
-/// Lists named readers with their lag, or deletes one
+/// Lists named readers and worker groups with their lag, or manages one
 ///
 /// Lag is the number of events remaining in the reader's streams, regardless of type and subject.
 #[derive(Debug, clap::Args)]
@@ -21,6 +23,9 @@ const COLUMNS: [&str; 6] = ["name", "principal", "active", "position", "lag_even
     after_help = "Examples:
   kimberlite readers
   kimberlite readers --format ndjson | jq 'select(.lag_ms > 60000)'
+  kimberlite readers parked billing
+  kimberlite readers replay billing --stream orders --offsets 41
+  kimberlite readers rewind billing --to 0
   kimberlite readers delete billing"
 )]
 pub(crate) struct Args {
@@ -41,36 +46,142 @@ struct ListArgs {
     connection: ConnectionOptions,
 }
 
+#[derive(Debug, clap::Args)]
+struct Target {
+    /// The name of the reader or group
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct ShowArgs {
+    /// The group's name
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+
+    #[command(flatten)]
+    list: ListArgs,
+}
+
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Lists the tenant's named readers; the default
+    /// Lists the tenant's named readers and worker groups; the default
     List(ListArgs),
-    /// Deletes a reader and its saved progress; a client that has it open gets an error
-    Delete {
-        /// The reader's name
-        #[arg(value_parser = NonEmptyStringValueParser::new())]
-        name: String,
+    /// Lists the worker groups, with their numbers of workers and parked events
+    Groups(ListArgs),
+    /// Lists a group's partitions, with their workers and lag
+    Partitions(ShowArgs),
+    /// Lists the events that a group has parked after repeated failures
+    Parked(ShowArgs),
+    /// Delivers parked events to a group's workers again, out of order
+    Replay {
         #[command(flatten)]
-        connection: ConnectionOptions,
+        selection: ParkedSelection,
+        #[command(flatten)]
+        target: Target,
     },
+    /// Removes events from a group's parked list without handling them
+    Discard {
+        #[command(flatten)]
+        selection: ParkedSelection,
+        /// Proceeds without asking
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Moves a reader or group back, so that it handles events again
+    Rewind {
+        /// The first position to deliver again; 0 for all events
+        #[arg(long, value_name = "POSITION")]
+        to: u64,
+        /// Proceeds without asking
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Deletes a reader or group and its saved progress; a client that has it open gets an error
+    Delete(Target),
 }
 
 /// Runs the action.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    let ListArgs { format, connection } = match &args.action {
-        Some(Action::Delete { name, connection }) => {
-            let work = async |client: Client| signals.interruptible(delete(&client, name)).await;
-            return connection.with_client(DatabaseMode::MustExist, signals, work).await;
+    match &args.action {
+        None => args.list.print(signals, list).await,
+        Some(Action::List(args)) => args.print(signals, list).await,
+        Some(Action::Groups(args)) => args.print(signals, worker_groups::list).await,
+        Some(Action::Partitions(args)) => args.print(signals, worker_groups::partitions).await,
+        Some(Action::Parked(args)) => args.print(signals, worker_groups::parked).await,
+        Some(Action::Replay { selection, target }) => {
+            target.change(signals, async |c, reader| selection.replay(c, &reader.name).await).await
         }
-        Some(Action::List(list)) => list,
-        None => &args.list,
-    };
-    rows::check_printable(*format)?;
-    let work = async |client: Client| signals.interruptible(list(&client, *format)).await;
-    connection.with_client(DatabaseMode::MustExist, signals, work).await
+        Some(Action::Discard { selection, yes, target }) => {
+            target.change(signals, async |c, r| selection.discard(c, &r.name, *yes).await).await
+        }
+        Some(Action::Rewind { to, yes, target }) => {
+            target.change(signals, async |c, reader| rewind(c, reader, *to, *yes).await).await
+        }
+        Some(Action::Delete(target)) => target.change(signals, delete).await,
+    }
 }
 
-async fn list(client: &Client, format: RowFormat) -> CliResult<()> {
+impl ListArgs {
+    async fn print(
+        &self,
+        signals: &Signals,
+        load: impl AsyncFn(&Client) -> CliResult<QueryResult>,
+    ) -> CliResult<()> {
+        rows::check_printable(self.format)?;
+        let work = async |client: Client| {
+            rows::print(self.format, &signals.interruptible(load(&client)).await?)
+        };
+        self.connection.with_client(DatabaseMode::MustExist, signals, work).await
+    }
+}
+
+impl ShowArgs {
+    async fn print(
+        &self,
+        signals: &Signals,
+        load: impl AsyncFn(&Client, &str) -> CliResult<QueryResult>,
+    ) -> CliResult<()> {
+        let checked =
+            async |client: &Client| load(client, &find(client, &self.name).await?.name).await;
+        self.list.print(signals, checked).await
+    }
+}
+
+impl Target {
+    /// Changes the reader, and prints the line that `apply` returns.
+    async fn change(
+        &self,
+        signals: &Signals,
+        apply: impl AsyncFn(&Client, ReaderInfo) -> CliResult<String>,
+    ) -> CliResult<()> {
+        let work = async |client: Client| {
+            let reader = signals.interruptible(find(&client, &self.name)).await?;
+            let line = signals.interruptible(apply(&client, reader)).await?;
+            let mut out = Output::stdout();
+            out.line(&escape::text(&line))?;
+            out.flush()
+        };
+        self.connection.with_client(DatabaseMode::MustExist, signals, work).await
+    }
+}
+
+/// The database has no error code for an unknown reader, and deletes one without an error.
+async fn find(client: &Client, name: &str) -> CliResult<ReaderInfo> {
+    client.list_readers().await?.into_iter().find(|reader| reader.name == name).ok_or_else(|| {
+        Failure::new(exit::NOT_FOUND, format!("there is no reader {name:?}"))
+            .hint("`kimberlite readers` shows all readers")
+    })
+}
+
+async fn list(client: &Client) -> CliResult<QueryResult> {
     let cells = |reader: ReaderInfo| {
         vec![
             Value::String(reader.name),
@@ -82,17 +193,21 @@ async fn list(client: &Client, format: RowFormat) -> CliResult<()> {
         ]
     };
     let rows: Vec<Vec<Value>> = client.list_readers().await?.into_iter().map(cells).collect();
-    rows::print(format, &QueryResult::from_rows(&COLUMNS, &rows)?)
+    Ok(QueryResult::from_rows(&COLUMNS, &rows)?)
 }
 
-async fn delete(client: &Client, name: &str) -> CliResult<()> {
-    // The database takes an unknown reader for one that an earlier copy of the request deleted.
-    if !client.list_readers().await?.iter().any(|reader| reader.name == name) {
-        return Err(Failure::new(exit::NOT_FOUND, format!("there is no reader {name:?}"))
-            .hint("`kimberlite readers` shows all readers"));
-    }
-    client.delete_reader(name).await?;
-    let mut out = Output::stdout();
-    out.line(&format!("deleted reader {}", escape::text(name)))?;
-    out.flush()
+async fn rewind(client: &Client, reader: ReaderInfo, to: u64, yes: bool) -> CliResult<String> {
+    let (name, position) = (reader.name, reader.place.position);
+    let question = format!(
+        "{name:?} is at position {position}, and will handle the events from position {to} again. \
+         Rewind?"
+    );
+    confirm(&question, yes).await?;
+    client.rewind_reader(&name, &RewindReaderOptions::default().to_position(to)).await?;
+    Ok(format!("reader {name} resumes at position {}", position.min(to)))
+}
+
+async fn delete(client: &Client, reader: ReaderInfo) -> CliResult<String> {
+    client.delete_reader(&reader.name).await?;
+    Ok(format!("deleted reader {}", reader.name))
 }

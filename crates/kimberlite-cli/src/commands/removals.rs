@@ -65,7 +65,8 @@ enum Action {
     Open(ListArgs),
     /// Shows which members have compacted their files; exits with code 5 until all have
     ///
-    /// The exit code is 6 if a hold or retention period kept some of an erasure's events.
+    /// The exit code is 6 if a hold or retention period kept some of an erasure's events, and 5
+    /// while a reader has not committed its removal notices.
     Status(StatusArgs),
     /// States that a request's calls have been repeated, where the database cannot tell
     ///
@@ -252,7 +253,11 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     }
     out.flush()?;
     if status.is_removed || status.position == 0 {
-        return check_kept(status.kept);
+        check_kept(status.kept)?;
+        return match status.readers.len() {
+            0 => Ok(()),
+            count => Err(Failure::new(exit::UNAVAILABLE, format!("pending readers: {count}"))),
+        };
     }
     Err(Failure::new(exit::UNAVAILABLE, "compaction is pending").hint("--now starts it and waits"))
 }

@@ -23,6 +23,7 @@ mod exports;
 mod files;
 mod filters;
 mod follow;
+mod groups;
 mod guide;
 mod mapping;
 #[cfg(unix)]

@@ -326,3 +326,18 @@ fn a_server_reports_pending_removals() {
     succeeds(&home, "restore copy latest");
     assert!(!has_residue(&home.path("latest"), "secret-"));
 }
+
+/// A request stays open until a reader has shown its notice.
+#[test]
+fn a_request_waits_for_a_reader() {
+    let home = embedded();
+    let follow = "follow --reader archive --removal-notices -f raw -l";
+    succeeds(&home, &format!("{follow} 3"));
+    assert!(succeeds(&home, &format!("{ERASE} --yes")).contains("reader \"archive\" has not"));
+    assert!(succeeds(&home, "removals open -f csv").contains(",reader,archive,"));
+    failed(&home.run(&words("removals status r1")), 5, &["pending readers: 1"]);
+    failed(&home.run(&words("follow --reader archive -l 0")), 2, &["notices"]);
+    let notice = succeeds(&home, &format!("{follow} 1"));
+    assert!(notice.contains(r#""ranges":[[0,1],[2,3]],"reference":"r1""#), "{notice}");
+    succeeds(&home, "removals status r1");
+}
