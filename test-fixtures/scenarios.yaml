@@ -1795,3 +1795,81 @@ scenarios:
       - reader: {name: r, subscription: named, skip_expired: true}
       - next: {subscription: named, expected_offsets: [2]}
       - query: {sql: "SELECT kind, first_offset, end_offset FROM _removals", expected_values: [[expired, 0, 2]]}
+
+  # Worker groups.
+
+  - name: group_resumes
+    doc: A worker commits what it has handled, and the next one continues there.
+    setup:
+      - create_stream: {name: other, data_class: NonPHI}
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: other, events: [x]}
+      - append: {stream: s, events: [a, b, c], subjects: [p, p, p]}
+    steps:
+      - consume: {name: g, prefix: s, wanted: 2, expected_offsets: [0, 1]}
+      - group_status: {name: g, expected_workers: 0, expected_parked: []}
+      - consume: {name: g, prefix: s, expected_offsets: [2]}
+      - consume: {name: second, prefix: s, expected_offsets: [0]}
+      - rewind_reader: {name: g}
+      - consume: {name: g, prefix: s, wanted: 3, expected_offsets: [0, 1, 2]}
+
+  - name: group_retries
+    doc: A failing event is retried, and delays only its own partition.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c], subjects: [p, p, q]}
+    steps:
+      - consume: {name: g, wanted: 2, fail_offsets: [0], backoff_ms: 3600000, expected_offsets: [0, 2]}
+      - consume: {name: g, wanted: 4, fail_offsets: [0, 0], backoff_ms: 1, max_backoff_ms: 2, expected_offsets: [0, 0, 0, 1]}
+
+  - name: group_parks
+    doc: An event is parked after its last attempt, until it is replayed or discarded.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c]}
+    steps:
+      - consume: {name: g, wanted: 5, fail_offsets: [0, 0, 1, 1], max_attempts: 2, backoff_ms: 1, expected_offsets: [0, 0, 1, 1, 2]}
+      - discard_parked: {name: g, stream: s, offsets: [0], expected_events: 1}
+      - replay_parked: {name: g, expected_events: 1}
+      - consume: {name: g, expected_offsets: [1]}
+      - group_status: {name: g, expected_parked: []}
+
+  - name: group_receives_removals
+    doc: A group that was offline receives the notice, and no worker receives an erased event.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: [a, b, c], subjects: [p, q, p]}
+    steps:
+      - consume: {name: g, partitions: 1, removals: true, wanted: 2, fail_offsets: [0], max_attempts: 1, expected_offsets: [0, 1]}
+      - erase_subject: {reference: r, subject: p}
+      - replay_parked: {name: g}
+      - append: {stream: s, events: [d]}
+      - consume: {name: g, removals: true, wanted: 2, expected_offsets: [3], expected_removed_offsets: [0, 2]}
+
+  - name: group_mistakes
+    doc: A group keeps its number of partitions, and shares its namespace with named readers.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b]}
+      - consume: {name: g, partitions: 2}
+      - reader: {name: r}
+    steps:
+      - consume: {name: g, partitions: 3, expected_error: INVALID_ARGUMENT}
+      - consume: {name: r, expected_error: INVALID_ARGUMENT}
+      - reader: {name: g, subscription: other, expected_error: INVALID_ARGUMENT}
+      - consume: {name: "", expected_error: INVALID_ARGUMENT}
+      - consume: {name: large, partitions: 1000000, expected_error: LIMIT_EXCEEDED}
+      - delete_reader: {name: g}
+      - consume: {name: g, partitions: 3, expected_offsets: [0]}
+
+  - name: group_permissions
+    doc: A group needs only the reader role, and belongs to the principal that created it.
+    backends: [server]
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: [a, b]}
+      - connect: {client: reader, token: reader}
+      - connect: {client: writer, token: writer}
+    steps:
+      - consume: {client: reader, name: g, expected_offsets: [0]}
+      - consume: {client: writer, name: g, expected_error: PERMISSION_DENIED}

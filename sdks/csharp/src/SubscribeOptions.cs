@@ -24,6 +24,9 @@ namespace Kimberlite.Client
         /// it.</summary>
         public Action<SubscriptionState>? OnState { get; set; }
 
+        /// <summary>Set to join a worker group.</summary>
+        internal ConsumeOptions? Worker { get; set; }
+
         /// <summary>Calls a function of the library with options that are valid until it returns.
         /// Without a stream they select all streams, and with a name a named reader.</summary>
         internal unsafe uint Lend(StreamArgument? stream, string? name, Borrower borrower) =>
@@ -50,6 +53,7 @@ namespace Kimberlite.Client
                         NameLen = (UIntPtr)(utf8 == null ? 0 : utf8.Length - 1),
                     };
                     Pack(ref options);
+                    Worker?.Pack(ref options);
                     return borrower(&options);
                 }
             });

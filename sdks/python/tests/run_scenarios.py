@@ -20,11 +20,12 @@ from scenario_admin import AdminOperations
 from scenario_following import FollowingOperations
 from scenario_generated_options import OPTION_KEYS
 from scenario_values import Json, Named, ScenarioError, number, only, plain, same
+from scenario_workers import WorkerOperations
 
 _ARGUMENT_NAMED_LIKE_AN_EXPECTATION = ("append", "append_with_key")
 
 
-class Runner(FollowingOperations, AdminOperations):
+class Runner(FollowingOperations, WorkerOperations, AdminOperations):
     """Executes the steps of one scenario."""
 
     def __init__(self, client_class: Any, counts: Counter[str]) -> None:

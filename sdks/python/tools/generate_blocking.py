@@ -18,6 +18,7 @@ SOURCES = {
     "_compatibility.py": "_async_compatibility.py",
     "_cursors.py": "_async_cursors.py",
     "_subscriptions.py": "_async_subscriptions.py",
+    "_workers.py": "_async_workers.py",
 }
 
 RULES = [

@@ -15,6 +15,8 @@ import {
 } from './arguments.js';
 import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './abi.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
+import type { ConsumeOptions, TypedConsumeOptions } from './consume-options.js';
+import { consume } from './consume.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
 import { eventFilterOf, startPlaceOf, startPositionOf, streamFilterOf } from './filters.js';
@@ -466,6 +468,27 @@ export class Client extends AdminMethods implements AsyncDisposable {
       await openFeed('open_reader', undefined, this.#caller, request, options),
       options.signal,
     );
+  }
+
+  /**
+   * Joins a worker group, and calls the handler for its share of the events, one at a time, until
+   * the `signal` is aborted. Each event goes to one of the group's workers, at least once and in
+   * order per subject. If the handler throws or rejects, the event is retried, and parked after
+   * `maxAttempts`. Disconnecting throws {@link ClosedError}. Not available in `@kimberlite/wasm`.
+   */
+  consume<E>(
+    group: string,
+    handler: (value: E, event: FollowedEvent) => unknown,
+    options: TypedConsumeOptions<E>,
+  ): Promise<void>;
+  /** Consumes events without decoding them. */
+  consume(
+    group: string,
+    handler: (event: FollowedEvent) => unknown,
+    options?: ConsumeOptions,
+  ): Promise<void>;
+  consume(group: string, handler: unknown, options: ConsumeOptions = {}): Promise<void> {
+    return consume(this.#caller, group, handler, options);
   }
 
   /**

@@ -6,6 +6,7 @@ export * from './admin-exports.js';
 export { Client, type ConnectOptions } from './client.js';
 export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
 export type { CompatibilityMethods } from './compatibility.js';
+export type * from './consume-options.js';
 export { type AppendKey, type ErrorFacts, type ErrorKind, KimberliteError } from './error-base.js';
 export * from './generated.js';
 export { type Logger, setLogger } from './logging.js';

@@ -21,12 +21,12 @@ export async function openFeed<E extends StreamEvent>(
   caller: Caller,
   request: Omit<NativeSubscription, keyof PackedOptions>,
   options: StateOptions,
+  packed = packSubscribe(options),
 ): Promise<SubscriptionFeed<E>> {
   const { onState, signal } = options;
   if (onState !== undefined && typeof onState !== 'function') {
     throw wrongType('onState', 'a function', onState);
   }
-  const packed = packSubscribe(options);
   const handle = await caller.run(
     name,
     target,

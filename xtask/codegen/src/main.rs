@@ -95,6 +95,11 @@ const FILES: &[(&str, &str, &[&str])] = &[
         &["Abi.java", "Failures.java", "SubscriptionState.java", "SystemEventType.java"],
     ),
     ("java", JAVA, &["ClientOptions.java", "DataClass.java", "Limits.java"]),
+    ("consume", "sdks/python/src/kimberlite", &["_generated_worker_options.py"]),
+    ("consume", "sdks/typescript/src", &["generated-worker-options.ts"]),
+    ("consume", "sdks/go", &["generated_consume_params.go"]),
+    ("consume", JAVA, &["GeneratedConsumeOptions.java"]),
+    ("consume", "sdks/csharp/src/Generated", &["ConsumeOptions.cs"]),
     ("docs", "docs/reference", &["operations.md", "errors.md", "limits.md", "options.md"]),
     ("docs", "docs/reference", &["enums.md", "c-abi.md"]),
 ];

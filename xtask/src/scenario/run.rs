@@ -69,7 +69,9 @@ fn run_sdk(
     let (mut text, mut succeeded, mut scenarios) = (String::new(), true, Vec::new());
     let mut run_pass = |place: &ServerPlace| -> Result<(), String> {
         let mut selected = plan.rendered(Some(place))?;
-        selected.retain(|scenario| sdk.embeds() || scenario["backend"] != "embedded");
+        selected.iter_mut().for_each(label_workers);
+        let is_native = |backend: &Json| backend == "embedded" || backend == "workers";
+        selected.retain(|scenario| sdk.embeds() || !is_native(&scenario["backend"]));
         if selected.is_empty() {
             return Ok(());
         }
@@ -111,6 +113,14 @@ fn run_sdk(
     let missing = report.missing(&backends).into_iter();
     wrong.extend(missing.map(|backend| format!("it printed no line `scenarios {backend}: …`")));
     Ok((report, wrong))
+}
+
+/// WebAssembly has no worker groups, so their server scenarios are counted as a separate backend.
+fn label_workers(scenario: &mut Json) {
+    let mut steps = scenario["steps"].as_array().into_iter().flatten();
+    if steps.any(|step| step.get("consume").is_some()) && scenario["backend"] == "server" {
+        scenario["backend"] = "workers".into();
+    }
 }
 
 /// The file that a runner reads.

@@ -1,5 +1,7 @@
 using System;
 using System.Collections.Generic;
+using System.Threading;
+using System.Threading.Tasks;
 
 namespace Kimberlite.Client
 {
@@ -77,6 +79,18 @@ namespace Kimberlite.Client
         /// decode.</exception>
         public NewEvent Encode(TEvent value, string? subject = null, string? eventId = null) =>
             RoundTrip(value, subject, eventId).Event;
+
+        /// <summary>Adapts a handler of decoded values for
+        /// <see cref="KimberliteClient.ConsumeAsync"/>.</summary>
+        /// <param name="typed">The handler.</param>
+        /// <returns>A handler that skips ignored events, and fails if an event cannot be
+        /// decoded.</returns>
+        public Func<Event, CancellationToken, Task> Handler(
+            Func<TEvent, Event, CancellationToken, Task> typed) =>
+            typed == null
+                ? throw new InvalidArgumentException("typed is null")
+                : (one, stop) =>
+                    Decode(one) is TEvent value ? typed(value, one, stop) : Task.CompletedTask;
 
         /// <summary>Decodes an event.</summary>
         /// <param name="stored">The event.</param>

@@ -45,6 +45,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "follow" => FollowAsync(arguments),
                 "reader" => OpenReaderAsync(arguments),
                 "place" => Task.FromResult(PlaceOf(arguments)),
+                "consume" => ConsumeAsync(arguments),
                 "commit" => CommitAsync(arguments),
                 "subscribe" => SubscribeAsync(arguments),
                 "next" => NextAsync(arguments),

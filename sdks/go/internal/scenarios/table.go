@@ -33,6 +33,7 @@ var operations = map[string]operation{
 	"follow":            {followKeys + " from_stream from_offset", follow},
 	"place":             {"subscription", place},
 	"reader":            {followKeys + " name!", reader},
+	"consume":           {consumeKeys, consume},
 	"commit":            {"subscription event!", commit},
 	"transact":          {transactKeys, transact},
 	"acting_for":        {"user! purpose as!", actingFor},

@@ -27,3 +27,4 @@ mod optional_text;
 mod options;
 mod queue;
 mod results;
+mod workers;

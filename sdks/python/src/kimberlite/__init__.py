@@ -76,6 +76,7 @@ from kimberlite.client import Client, Cursor, Follower, NamedReader, Subscriptio
 if TYPE_CHECKING:
     from kimberlite import errors as errors
     from kimberlite._cloud_events import from_cloud_events, to_cloud_event
+    from kimberlite._generated_worker_options import WorkerOptions
     from kimberlite._progress import Progress
     from kimberlite._results import (
         AppendResult,
@@ -125,6 +126,7 @@ else:
     # These modules load on first use. Most import slow parts of the standard library.
     _LAZY = {
         "_cloud_events": "from_cloud_events to_cloud_event",
+        "_generated_worker_options": "WorkerOptions",
         "_progress": "Progress",
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
@@ -259,6 +261,7 @@ __all__ = [
     "Verification",
     "VerifiedCheckpoint",
     "VersionMismatchError",
+    "WorkerOptions",
     "append_key_of",
     "enable_logging",
     "from_cloud_events",

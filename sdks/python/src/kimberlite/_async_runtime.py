@@ -89,3 +89,13 @@ class _Items(AsyncGenerator[Any, None]):
 
 
 iterate = _Items
+
+
+async def complete(function: Callable[..., Any], *arguments: object) -> Exception | None:
+    """Runs a function of the user to its end; returns its exception, if any."""
+    try:
+        if hasattr(result := function(*arguments), "__await__"):
+            await result
+    except Exception as error:
+        return error
+    return None

@@ -17,7 +17,7 @@ from kimberlite._events import Event, Place
 from kimberlite._filters import Filter
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_options import Options, pack_subscribe
-from kimberlite._native import quick, u64, utf8
+from kimberlite._native import check, quick, u64, utf8
 from kimberlite._operations import address_of, call_options, nothing, stream_fields
 
 T = TypeVar("T")
@@ -44,13 +44,13 @@ def _open(
     start: tuple[int | str, int] | bytes,
     name: bytes | None,
     wanted: Filter,
-    options: Options,
+    packed_options: tuple[int, ...],
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     """Opens a subscription at a stream and offset, or to all streams at a packed place."""
     keep: list[bytes] = []
-    flags, *numbers = pack_subscribe(options)
+    flags, *numbers = packed_options
     stream_id, *stream_name = stream_fields(0 if isinstance(start, bytes) else start[0], keep)
     if isinstance(start, bytes):
         source = flags | SUBSCRIBE_ALL_STREAMS, 0, 0, address_of(start, keep)
@@ -75,7 +75,7 @@ def subscribe(
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     start = stream_id, u64(from_offset, "from_offset")
-    return _open(client, start, None, wanted, options, timeout_ms, adopt)
+    return _open(client, start, None, wanted, pack_subscribe(options), timeout_ms, adopt)
 
 
 def follow(
@@ -90,7 +90,7 @@ def follow(
         place = _packed_place(start, "start")
     else:
         place = PLACE.pack(_start_position(start, "a position, a Place"), 0, 0)
-    return _open(client, place, None, wanted, options, timeout_ms, adopt)
+    return _open(client, place, None, wanted, pack_subscribe(options), timeout_ms, adopt)
 
 
 def open_reader(
@@ -103,7 +103,32 @@ def open_reader(
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     text, position = utf8(name, "name"), _start_position(start, "a position")
-    return _open(client, PLACE.pack(position, 0, 0), text, wanted, options, timeout_ms, adopt)
+    return _open(
+        client, PLACE.pack(position, 0, 0), text, wanted, pack_subscribe(options), timeout_ms, adopt
+    )
+
+
+def join(
+    client: int,
+    group: str,
+    wanted: Filter,
+    packed: tuple[int, ...],
+    timeout_ms: int | None,
+    adopt: Callable[[int], T],
+) -> Operation[T]:
+    name = utf8(group, "group")
+    return _open(client, PLACE.pack(0, 0, 0), name, wanted, packed, timeout_ms, adopt)
+
+
+def settle(worker: int, error: Exception | None) -> None:
+    """Reports the outcome of a worker's event."""
+    name, detail = None if error is None else type(error).__name__.encode(), ctypes.c_void_p()
+    code = quick.kmb_subscription_settle(worker, name, len(name or b""), ctypes.byref(detail))
+    check(code, detail)
+
+
+def leave(worker: int) -> Operation[None]:
+    return Operation(quick.kmb_submit_subscription_leave, worker, (call_options(None),), nothing)
 
 
 def wait(subscription: int, ticket: int, timeout_ms: int) -> Operation[None]:

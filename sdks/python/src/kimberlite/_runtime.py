@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, Iterator
 from itertools import chain
-from types import GeneratorType
+from types import CoroutineType, GeneratorType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
@@ -103,3 +103,16 @@ def iterate(
     iterator = cast("_Items", chunks(fetch, _Items))
     iterator.close = close
     return iterator
+
+
+def complete(function: Callable[..., object], *arguments: object) -> Exception | None:
+    """Runs a function of the user to its end; returns its exception, if any."""
+    try:
+        result = function(*arguments)
+    except Exception as error:
+        return error
+    if hasattr(result, "__await__"):
+        if isinstance(result, CoroutineType):
+            result.close()
+        raise TypeError("a callback returned an awaitable; use an AsyncClient")
+    return None

@@ -24,6 +24,7 @@ from kimberlite._async_subscriptions import (
     AsyncSubscription,
     OnState,
 )
+from kimberlite._async_workers import AsyncWorkerMethods
 from kimberlite._batches import BATCH_EVENTS
 from kimberlite._completions import discard_client
 from kimberlite._error_base import AppendKey
@@ -53,7 +54,7 @@ SubscriptionT = TypeVar("SubscriptionT", bound=AsyncSubscription)
 _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
-class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
+class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncDeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::

@@ -26,6 +26,7 @@ from kimberlite._subscriptions import (
     Subscription,
     OnState,
 )
+from kimberlite._workers import WorkerMethods
 from kimberlite._batches import BATCH_EVENTS
 from kimberlite._completions import discard_client
 from kimberlite._error_base import AppendKey
@@ -55,7 +56,7 @@ SubscriptionT = TypeVar("SubscriptionT", bound=Subscription)
 _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
-class Client(ClientBase, AdminMethods, DeprecatedMethods):
+class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::

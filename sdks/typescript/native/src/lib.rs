@@ -27,6 +27,7 @@ mod results;
 mod stream;
 mod subscriptions;
 mod wakeup;
+mod workers;
 mod writes;
 
 use std::ffi::CStr;

@@ -42,6 +42,7 @@ import {
   plain,
   textOf,
 } from './values.mjs';
+import { consume } from './workers.mjs';
 
 const CLASS_NAMES = Object.keys(DataClass);
 const NS_IN_MS = 1_000_000n;
@@ -435,6 +436,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
       return {};
     },
   },
+  consume,
   commit: {
     required: ['event'],
     optional: ['subscription'],

@@ -47,6 +47,23 @@ public final class Event {
      * @return an event without an {@linkplain #hasOrigin origin}
      */
     public static Event recorded(NewEvent event, long offset, long timestampNs) {
+        return create(event, null, offset, timestampNs);
+    }
+
+    /**
+     * Creates an event as a follower or a worker would receive it, with stream id 1 and position 1.
+     *
+     * @param event its data and attributes
+     * @param stream the name of its stream
+     * @param offset its offset
+     * @param timestampNs its commit time, in nanoseconds since the Unix epoch
+     * @return the event
+     */
+    public static Event recorded(NewEvent event, String stream, long offset, long timestampNs) {
+        return create(event, new Origins(stream, offset), offset, timestampNs);
+    }
+
+    private static Event create(NewEvent event, Origins origins, long offset, long timestampNs) {
         ByteArrayOutputStream values = new ByteArrayOutputStream();
         IntBuffer ends = IntBuffer.allocate(Integer.bitCount(event.attributes()));
         for (int rest = event.attributes(); rest != 0; rest &= rest - 1) {
@@ -55,7 +72,7 @@ public final class Event {
         }
         ByteBuffer data = ByteBuffer.wrap(event.sharedData());
         ByteBuffer columns = ByteBuffer.wrap(values.toByteArray());
-        PageValues page = new PageValues(data, offset, null, event.attributes(), columns, ends);
+        PageValues page = new PageValues(data, offset, origins, event.attributes(), columns, ends);
         return new Event(page, 0, data.limit(), 0, timestampNs);
     }
 

@@ -136,6 +136,22 @@ public final class EventCodec<E> {
     }
 
     /**
+     * Adapts a handler of decoded values for {@link KimberliteClient#consume}.
+     *
+     * @param typed the handler
+     * @return a handler that skips ignored events, and fails if an event cannot be decoded
+     */
+    public Handler<Event> handler(Handler.Typed<? super E> typed) {
+        Objects.requireNonNull(typed, "typed");
+        return event -> {
+            Optional<E> value = decode(event);
+            if (value.isPresent()) {
+                typed.handle(value.get(), event);
+            }
+        };
+    }
+
+    /**
      * Decodes an event.
      *
      * @param event the event

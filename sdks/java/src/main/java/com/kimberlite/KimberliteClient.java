@@ -398,6 +398,22 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
         return Waiting.run(operations.namedReader(name, options, NamedReader::new));
     }
 
+    /**
+     * Joins a worker group, and calls a handler on this thread for its share of the events. Each
+     * event goes to one of the group's workers, at least once and in order per subject. A failed
+     * event is retried, and parked after {@link ConsumeOptions#withMaxAttempts}.
+     *
+     * <p>An interrupt commits the progress and returns; the thread remains interrupted.
+     *
+     * @param group the group's name
+     * @param options the options
+     * @param handler the handler; for typed events, use {@link EventCodec#handler}
+     * @throws ClosedException if the client is closed
+     */
+    public void consume(String group, ConsumeOptions options, Handler<? super Event> handler) {
+        Worker.consume(operations, group, handler, options);
+    }
+
     // Queries.
 
     /**

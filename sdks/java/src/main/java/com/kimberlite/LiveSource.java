@@ -54,6 +54,10 @@ final class LiveSource {
         known = place();
     }
 
+    long handle() {
+        return handle.value();
+    }
+
     Executor executor() {
         return connection.executor();
     }

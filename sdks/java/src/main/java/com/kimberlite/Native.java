@@ -254,6 +254,11 @@ final class Native {
     /** Returns a page for {@link #pageFree} or 0, and writes the delivery to the array. */
     static native long subscriptionPoll(long subscription, int flags, long[] delivery);
 
+    /** The error type is null for a success. */
+    static native long subscriptionSettle(long worker, byte[] errorType);
+
+    static native long subscriptionLeave(long worker, long queue, long tag);
+
     static native long subscriptionPlace(long subscription, long[] numbers);
 
     static native void subscriptionClose(long subscription);

@@ -21,6 +21,15 @@ final class Origins {
     private final int[] sourceNumbers;
     private final Source[] sources;
 
+    /** The origin of one event in a test. */
+    Origins(String stream, long offset) {
+        Optional<String> none = Optional.empty();
+        offsets = new long[] {offset};
+        positions = new long[] {1};
+        sourceNumbers = new int[1];
+        sources = new Source[] {new Source(new StreamId(1), stream, none, none, none)};
+    }
+
     /** Copies the origins of a page of the library. */
     Origins(long page, int count, int sourceCount, int textBytes) {
         offsets = new long[count];

@@ -55,6 +55,7 @@ final class ScenarioOperations implements AutoCloseable {
             case "transact" -> transact(arguments);
             case "follow", "reader" -> follow(operation, arguments);
             case "place" -> place(arguments);
+            case "consume" -> new ScenarioWorker().run(client(arguments), arguments);
             case "commit" -> commit(arguments);
             case "subscribe" -> subscribe(arguments);
             case "take" -> take(arguments);

@@ -1,0 +1,40 @@
+using System;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client
+{
+    /// <summary>The options of <see cref="KimberliteClient.ConsumeAsync"/>.</summary>
+    public sealed partial class ConsumeOptions
+    {
+        /// <summary>Selects streams and events; null selects all. All workers of a group need the
+        /// same filter.</summary>
+        public EventFilter? Filter { get; set; }
+
+        /// <summary>Deletes the program's copies of removed events. It is retried until it
+        /// succeeds.</summary>
+        public Func<RemovalNotice, CancellationToken, Task>? OnRemoval { get; set; }
+
+        /// <summary>Receives each failure of a handler. If it throws an exception, the worker ends,
+        /// and the attempt does not count.</summary>
+        public Action<Exception, Event>? OnError { get; set; }
+
+        /// <summary>Called when the worker catches up, falls behind or is disconnected.</summary>
+        public Action<SubscriptionState>? OnState { get; set; }
+
+        internal ConsumeOptions Copy() => (ConsumeOptions)MemberwiseClone();
+
+        internal SubscribeOptions ToSubscribeOptions() => new()
+        {
+            Filter = Filter,
+            OnState = OnState,
+            RemovalNotices = OnRemoval != null,
+            Worker = this,
+        };
+
+        private static ulong Milliseconds(TimeSpan duration, string name) =>
+            duration < TimeSpan.Zero
+                ? throw new InvalidArgumentException($"{name} is negative")
+                : Times.Ms(duration);
+    }
+}

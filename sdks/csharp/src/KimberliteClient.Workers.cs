@@ -1,0 +1,48 @@
+using System;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client
+{
+    /// <content>Worker groups.</content>
+    public sealed partial class KimberliteClient
+    {
+        /// <summary>Joins a worker group, and calls a handler for its share of the events, one at a
+        /// time on the thread pool. Each event goes to one of the group's workers, at least once
+        /// and in order per subject.</summary>
+        /// <param name="group">The group's name.</param>
+        /// <param name="handler">Processes an event. If it fails, the event is retried, and parked
+        /// after <see cref="ConsumeOptions.MaxAttempts"/>. For typed events, use
+        /// <see cref="EventCodec{TEvent}.Handler"/>.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Stops the worker. Handlers receive it too.</param>
+        /// <returns>A task that succeeds once the worker has stopped and committed.</returns>
+        /// <exception cref="ClosedException">The client was disposed.</exception>
+        public async Task ConsumeAsync(
+            string group,
+            Func<Event, CancellationToken, Task> handler,
+            ConsumeOptions? options = null,
+            CancellationToken cancellationToken = default)
+        {
+            _ = group ?? throw new InvalidArgumentException("group is null");
+            _ = handler ?? throw new InvalidArgumentException("handler is null");
+            ConsumeOptions chosen = options?.Copy() ?? new ConsumeOptions();
+            try
+            {
+                using Worker worker = await Open(
+                    null,
+                    group,
+                    chosen.ToSubscribeOptions(),
+                    buffer => new Worker(buffer, handler, chosen),
+                    cancellationToken).ConfigureAwait(false);
+                // A backlog with a synchronous handler would otherwise block the caller.
+                await Task.Run(() => worker.RunAsync(cancellationToken), CancellationToken.None)
+                    .ConfigureAwait(false);
+            }
+            catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+            {
+                // It was stopped while joining.
+            }
+        }
+    }
+}

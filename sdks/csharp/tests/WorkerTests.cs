@@ -1,0 +1,123 @@
+using System;
+using System.Collections.Generic;
+using System.Linq;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client.Tests
+{
+    /// <summary>How ConsumeAsync stops, and what it does with a handler's errors.</summary>
+    public sealed class WorkerTests
+    {
+        private static readonly ConsumeOptions Park = new ConsumeOptions { MaxAttempts = 1 };
+
+        private static Task Accept(Event one, CancellationToken stop) => Task.CompletedTask;
+
+        private static async Task<KimberliteClient> OpenAsync()
+        {
+            (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+            foreach (string type in new[] { "paid", "unknown", "noise", "paid" })
+            {
+                await client.AppendAsync(stream, new NewEvent("{}", type));
+            }
+            return client;
+        }
+
+        /// <summary>Stops during the group's next event, which then succeeds or fails.</summary>
+        private static async Task<long> NextAsync(KimberliteClient client, bool succeeds = true)
+        {
+            using var stop = new CancellationTokenSource();
+            var seen = new List<long>();
+            async Task HandleAsync(Event one, CancellationToken token)
+            {
+                stop.Cancel();
+                await Task.Yield();
+                seen.Add(one.Offset);
+                await Task.Delay(0, succeeds ? default : token);
+            }
+            await client.ConsumeAsync("g", HandleAsync, Park, stop.Token);
+            Check.Equal(0, (await client.GroupStatusAsync("g")).Workers);
+            return seen.Single();
+        }
+
+        /// <summary>A stop waits for the handler, and only its success counts.</summary>
+        [Test]
+        public async Task StopsDuringAHandler()
+        {
+            await using KimberliteClient client = await OpenAsync();
+            await client.ConsumeAsync("g", Accept, null, new CancellationToken(true));
+            Check.Equal(0, await NextAsync(client, succeeds: false));
+            Check.Equal(0, await NextAsync(client));
+            Check.Equal(1, await NextAsync(client));
+        }
+
+        /// <summary>An idle worker ends with its token, and fails with its client.</summary>
+        [Test]
+        public async Task EndsWhileIdle()
+        {
+            await using KimberliteClient client = await OpenAsync();
+            using var stop = new CancellationTokenSource();
+            var options = new ConsumeOptions { OnState = _ => stop.CancelAfter(1) };
+            await client.ConsumeAsync("a", Accept, options, stop.Token);
+            options.OnState = _ => Task.Run(() => client.Dispose());
+            await Check.ThrowsAsync<ClosedException>(
+                () => client.ConsumeAsync("b", Accept, options));
+        }
+
+        /// <summary>An exception from OnError commits only earlier events.</summary>
+        [Test]
+        public async Task EndsWithAFatalError()
+        {
+            await using KimberliteClient client = await OpenAsync();
+            var options = new ConsumeOptions { MaxAttempts = 1, OnError = (e, _) => throw e };
+            static Task Handle(Event one, CancellationToken stop) =>
+                one.Offset == 0 ? Task.CompletedTask : throw new FormatException();
+            await Check.ThrowsAsync<FormatException>(
+                () => client.ConsumeAsync("g", Handle, options));
+            Check.Equal(1, await NextAsync(client));
+        }
+
+        /// <summary>A handler's own timeout and an undecodable event are failures.</summary>
+        [Test]
+        public async Task ParksFailures()
+        {
+            await using KimberliteClient client = await OpenAsync();
+            using var stop = new CancellationTokenSource();
+            var codec = new EventCodec<Paid>(JsonEventFormat.FromReflection())
+                .WithType<Paid>("paid").WithIgnored("noise");
+            Task Handle(Paid paid, Event one, CancellationToken token)
+            {
+                if (one.Offset == 3)
+                {
+                    stop.Cancel();
+                }
+                throw new TaskCanceledException("personal data");
+            }
+            await client.ConsumeAsync("g", codec.Handler(Handle), Park, stop.Token);
+            Check.Same(
+                new[] { "TaskCanceledException", "EventDecodeException" },
+                (await client.GroupStatusAsync("g")).Parked.Select(one => one.ErrorType));
+        }
+
+        /// <summary>Invalid arguments are rejected.</summary>
+        [Test]
+        public async Task RejectsInvalidArguments()
+        {
+            await using KimberliteClient client = await OpenAsync();
+            var negative = new ConsumeOptions { Backoff = TimeSpan.FromTicks(-1) };
+            foreach (Task call in new[]
+            {
+                client.ConsumeAsync(null!, Accept),
+                client.ConsumeAsync("g", null!),
+                client.ConsumeAsync("g", Accept, negative),
+            })
+            {
+                await Check.ThrowsAsync<InvalidArgumentException>(() => call);
+            }
+        }
+
+        private sealed class Paid
+        {
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! What a member of a worker group needs in addition to its subscription.
+
+use std::ptr::null;
+
+use kimberlite_ffi::{kmb_submit_subscription_leave, kmb_subscription_settle};
+use napi_derive::napi;
+
+use crate::calls::{Queue, deadline, handle, start};
+use crate::failure::{Failure, call};
+use crate::js_thread::Started;
+use crate::numbers::U64;
+
+#[napi]
+impl Queue {
+    /// Reports the outcome of the delivered event: the type of its error, or none.
+    #[napi]
+    pub fn settle(&self, worker: U64, error_type: Option<String>) -> Option<Failure> {
+        let text = error_type.as_ref().map_or(null(), |text| text.as_ptr().cast());
+        let length = error_type.as_ref().map_or(0, String::len);
+        // SAFETY: handles are looked up and never followed, and the text outlives the call.
+        call(|detail| unsafe { kmb_subscription_settle(handle(worker), text, length, detail) })
+            .err()
+    }
+
+    /// Commits the settled events and releases the partitions.
+    #[napi]
+    pub fn leave(&self, worker: U64, tag: u32) -> Started {
+        start!(self, kmb_submit_subscription_leave(worker), deadline(U64(0)), tag)
+    }
+}

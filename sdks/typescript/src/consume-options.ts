@@ -1,0 +1,30 @@
+import type { RemovalNotice } from './admin.js';
+import type { FollowedEvent } from './events.js';
+import type { WorkerOptions } from './generated-worker-options.js';
+import type { SubscriptionState } from './generated.js';
+import type { StreamFilter } from './types.js';
+
+export type { WorkerOptions };
+
+/** The options of {@link Client.consume}. The results of all callbacks are awaited. */
+export interface ConsumeOptions extends StreamFilter, WorkerOptions {
+  /** Stops the worker after the current handler. The call then commits and resolves. */
+  signal?: AbortSignal | undefined;
+  /** The deadline for joining the group, in milliseconds. */
+  timeoutMs?: number | undefined;
+  /** Deletes the program's copies of removed events. It is retried until it succeeds. */
+  onRemoval?: ((notice: RemovalNotice) => unknown) | undefined;
+  /** Receives each failure. If it throws, the call rejects, and the attempt does not count. */
+  onError?: ((error: unknown, event: FollowedEvent) => unknown) | undefined;
+  /** Called when the worker catches up, falls behind or is disconnected. */
+  onState?: ((state: SubscriptionState) => unknown) | undefined;
+}
+
+/** The options of {@link Client.consume} for typed events. */
+export interface TypedConsumeOptions<E> extends ConsumeOptions {
+  /** An `EventCodec`. An event that it cannot decode is a failure. */
+  codec: {
+    /** Returns an event's value, or `undefined` to skip it. */
+    decode(event: FollowedEvent): E | undefined;
+  };
+}
