@@ -6,6 +6,7 @@
 
 mod lookup;
 mod lookup_queue;
+mod metadata;
 mod outcome;
 mod request;
 

@@ -11,6 +11,7 @@ use kimberlite_wire::{
 
 use super::lookup::{STEP_BYTES, visit_blocks};
 use super::lookup_queue::LookupQueue;
+use super::metadata::is_equal_metadata;
 use crate::audit::Delivery;
 use crate::caller::Caller;
 use crate::grants::Action;
@@ -75,9 +76,14 @@ impl PendingOutcome {
         }
         self.audit(vec![(matched.stream_id, matched.offset..matched.offset + 1)]).await?;
         if self.required_writer(&*reads.known_stream(&self.caller, matched.stream_id)?).is_some() {
-            let rest = "has one of these event ids; retry with exactly the original events, or \
-                        use new ids";
-            return Err(Error::conflict(conflict.code, "another event", matched.stream_id, rest));
+            let rest = "has one of these event ids, so the events may already be stored; \
+                        comparing them with another principal's events requires a read grant";
+            return Err(Error::conflict(
+                conflict.code,
+                "an earlier event",
+                matched.stream_id,
+                rest,
+            ));
         }
         Err(conflict)
     }
@@ -142,7 +148,7 @@ impl PendingOutcome {
     }
 }
 
-/// Whether the stream has exactly these data and attributes, starting at an offset. Of an erased
+/// Whether the stream has these data and attributes, starting at an offset. Of an erased
 /// event, only the id can be compared.
 fn is_stored(
     reads: &ReadPath,
@@ -178,7 +184,11 @@ fn is_stored(
             });
             for (attribute, values) in &columns {
                 let column = column_values(view.attributes(), *attribute, view.header.count)?;
-                is_equal &= pairs.iter().all(|&(stored, sent)| column[stored] == values[sent]);
+                is_equal = is_equal
+                    && pairs.iter().all(|&(stored, sent)| match attribute {
+                        Attribute::Metadata => is_equal_metadata(column[stored], values[sent]),
+                        _ => column[stored] == values[sent],
+                    });
             }
             is_equal &= pairs.iter().all(|&(stored, sent)| view.event(stored) == batch.event(sent));
             next = upto;

@@ -87,7 +87,7 @@ fn only_identical_events_are_a_repeat() {
         [a(), b().event_type("x")],
         [a(), NewEvent::new(b().data).event_id("b")],
         [a(), b().time_ns(0)],
-        [a(), b().metadata("{}")],
+        [a(), b().metadata(r#"{"a":1}"#)],
         [a(), large("new")],
         [large("new"), a()],
         [b(), a()],

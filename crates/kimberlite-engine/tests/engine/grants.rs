@@ -183,6 +183,8 @@ fn appending_reveals_no_content() {
     assert_eq!(idempotent(event("own")).unwrap(), idempotent(event("own")).unwrap());
     let right_guess = idempotent(event("ward/1"));
     assert_eq!(right_guess, idempotent(event("wrong").event_id("ward/1")));
+    let advice = right_guess.as_ref().unwrap_err().to_string();
+    assert!(advice.contains("read grant") && !advice.contains("new ids"), "{advice}");
     assert_eq!(code(right_guess), EventIdConflict);
 
     let write = || Write::default().to(ward, &[event("new")]);
