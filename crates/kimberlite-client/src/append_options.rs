@@ -1,7 +1,7 @@
 //! The options of appends and transactions, and the requests that carry them.
 
 use kimberlite_wire::{
-    AppendIfRequest, AppendKey, AppendRequest, Error, EventBatch, Request, StreamAppend,
+    AppendIfRequest, AppendKey, AppendRequest, DataClass, Error, EventBatch, Request, StreamAppend,
     SubjectCondition, TransactRequest,
 };
 
@@ -22,6 +22,11 @@ pub struct AppendOptions {
     pub idempotent: bool,
     /// Subjects that must have no new events; otherwise OFFSET_MISMATCH.
     pub conditions: Vec<SubjectCondition>,
+    /// Creates a missing stream with this data class; STREAM_EXISTS if it has another class. Only
+    /// for appends by name.
+    pub create_stream: Option<DataClass>,
+    /// A W3C `traceparent`, which is added to the metadata of each event that has none.
+    pub traceparent: Option<String>,
 }
 
 impl AppendOptions {
@@ -44,6 +49,16 @@ impl AppendOptions {
     pub fn condition(mut self, condition: SubjectCondition) -> AppendOptions {
         self.conditions.push(condition);
         self
+    }
+
+    /// Creates the stream if it does not exist.
+    pub fn create_stream(self, class: DataClass) -> AppendOptions {
+        AppendOptions { create_stream: Some(class), ..self }
+    }
+
+    /// Sets the trace context.
+    pub fn traceparent(self, traceparent: impl Into<String>) -> AppendOptions {
+        AppendOptions { traceparent: Some(traceparent.into()), ..self }
     }
 
     pub(crate) fn append_request(

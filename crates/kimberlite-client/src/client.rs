@@ -6,16 +6,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{
-    Actor, AppendIfResponse, AppendKey, AppendResponse, ChangeClusterRequest, ClusterChange,
-    ClusterStatusRequest, ClusterStatusResponse, CopyLogRequest, CopyLogResponse,
-    CreateStreamRequest, CreateTenantRequest, DataClass, DeleteReaderRequest, DeleteTenantRequest,
-    Error, ErrorCode, EventBatch, EventFilter, ListReadersRequest, ListStreamsRequest,
-    ListTenantsRequest, OpenProducerRequest, Place, QueryRequest, ReadLogRequest, ReadLogResponse,
-    ReaderInfo, Request, Response, StreamInfo, StreamInfoRequest, StreamInfoResponse,
-    TransactResponse, Value, VerifyRequest, VerifyResponse,
+    Actor, AppendKey, ChangeClusterRequest, ClusterChange, ClusterStatusRequest,
+    ClusterStatusResponse, CopyLogRequest, CopyLogResponse, CreateStreamRequest,
+    CreateTenantRequest, DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode,
+    EventBatch, EventFilter, ListReadersRequest, ListStreamsRequest, ListTenantsRequest,
+    OpenProducerRequest, Place, QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request,
+    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, Value, VerifyRequest,
+    VerifyResponse,
 };
 
 use crate::append_options::AppendOptions;
+use crate::appends;
 use crate::backend::Backend;
 use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
@@ -32,7 +33,7 @@ use crate::subscription::Subscription;
 use crate::subscription::leases::Leases;
 use crate::subscription::options::SubscribeOptions;
 use crate::transaction::{Transacted, Transaction};
-use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
+use crate::types::{AppendResult, Appended, LogEntries, StreamId, StreamRef, unexpected_response};
 use crate::wait::background::now_ms;
 
 /// The stream of a request whose backend resolves a name.
@@ -191,7 +192,7 @@ impl Client {
         append: &AppendOptions,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        append_to(&self.backend, stop, stream, events, append, options).await
+        Ok(self.append_result(stop, &stream.into(), events, append, options).await?.appended)
     }
 
     /// [`Client::append_with`] by stream name; see [`Client::read_named`]. Appends to a stream
@@ -204,7 +205,19 @@ impl Client {
         append: &AppendOptions,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        append_to(&self.backend.for_stream(name), stop, UNRESOLVED, events, append, options).await
+        Ok(self.append_result(stop, &name.into(), events, append, options).await?.appended)
+    }
+
+    /// [`Client::append_with`] by id or name, which also returns whether it was a repeat.
+    pub async fn append_result(
+        &self,
+        stop: &Stop,
+        stream: &StreamRef,
+        events: EventBatch,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<AppendResult, Error> {
+        appends::append(&self.backend, stop, stream, events, append, options).await
     }
 
     /// Appends to several streams if all conditions hold, all or nothing, exactly once. Otherwise
@@ -239,15 +252,7 @@ impl Client {
         append: &AppendOptions,
         options: &CallOptions,
     ) -> Result<Transacted, Error> {
-        let (request, payload) = transaction.into_request()?;
-        let request = append.transact_request(request)?;
-        match self.backend.call(request, payload, options, Some(stop)).await?.body {
-            Response::Transact(TransactResponse { first_offsets, timestamp_ns, position })
-            | Response::AppendIf(AppendIfResponse { first_offsets, timestamp_ns, position }) => {
-                Ok(Transacted { first_offsets, timestamp_ns, position })
-            }
-            other => Err(unexpected_response(&other)),
-        }
+        appends::transact(&self.backend, stop, transaction, append, options).await
     }
 
     /// Opens a producer for a program that numbers its appends itself, from 1, and passes the
@@ -696,29 +701,6 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Response, Error> {
         Ok(self.backend.call(request, Bytes::new(), options, None).await?.body)
-    }
-}
-
-async fn append_to(
-    backend: &Backend,
-    stop: &Stop,
-    stream: StreamId,
-    events: EventBatch,
-    append: &AppendOptions,
-    options: &CallOptions,
-) -> Result<Appended, Error> {
-    let request = append.append_request(stream.0, &events)?;
-    match backend.call(request, events.payload().clone(), options, Some(stop)).await?.body {
-        Response::AppendIf(body) if body.first_offsets.len() == 1 => Ok(Appended {
-            first_offset: body.first_offsets[0],
-            count: events.count(),
-            timestamp_ns: body.timestamp_ns,
-            position: body.position,
-        }),
-        Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
-            Ok(Appended { first_offset, count, timestamp_ns, position })
-        }
-        other => Err(unexpected_response(&other)),
     }
 }
 

@@ -10,6 +10,7 @@
 mod address;
 mod admin;
 mod append_options;
+mod appends;
 mod backend;
 #[cfg(not(target_family = "wasm"))]
 pub mod blocking;
@@ -79,7 +80,7 @@ pub use subscription::Subscription;
 pub use subscription::options::SubscribeOptions;
 pub use subscription::shared::Delivery;
 pub use transaction::{Transacted, Transaction};
-pub use types::{Appended, LogEntries, StreamId};
+pub use types::{AppendResult, Appended, LogEntries, StreamId, StreamRef};
 #[cfg(not(target_family = "wasm"))]
 pub use wait::block_on::block_on;
 #[cfg(not(target_family = "wasm"))]

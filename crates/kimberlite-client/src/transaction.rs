@@ -87,8 +87,8 @@ impl Transaction {
     }
 }
 
-/// The result of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The result of a transaction. A repeat equals the original.
+#[derive(Clone, Debug, Eq)]
 #[non_exhaustive]
 pub struct Transacted {
     /// For each append, the offset of its first event.
@@ -97,4 +97,14 @@ pub struct Transacted {
     pub timestamp_ns: u64,
     /// Its position, which no other events have.
     pub position: u64,
+    /// Whether an idempotent transaction found its events already stored; `None` if the server is
+    /// too old to report it.
+    pub repeated: Option<bool>,
+}
+
+impl PartialEq for Transacted {
+    fn eq(&self, other: &Transacted) -> bool {
+        (&self.first_offsets, self.timestamp_ns, self.position)
+            == (&other.first_offsets, other.timestamp_ns, other.position)
+    }
 }

@@ -27,6 +27,36 @@ impl fmt::Display for StreamId {
     }
 }
 
+/// A stream's id or name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StreamRef {
+    /// Its id.
+    Id(StreamId),
+    /// Its name.
+    Name(String),
+}
+
+impl From<StreamId> for StreamRef {
+    fn from(id: StreamId) -> StreamRef {
+        StreamRef::Id(id)
+    }
+}
+
+impl From<&str> for StreamRef {
+    fn from(name: &str) -> StreamRef {
+        StreamRef::Name(name.to_owned())
+    }
+}
+
+impl fmt::Display for StreamRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            StreamRef::Id(id) => write!(f, "{}", id.0),
+            StreamRef::Name(name) => write!(f, "{name:?}"),
+        }
+    }
+}
+
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
@@ -38,6 +68,17 @@ pub struct Appended {
     pub timestamp_ns: u64,
     /// The position of the append.
     pub position: u64,
+}
+
+/// An append, and whether it was a repeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppendResult {
+    /// Where the events are.
+    pub appended: Appended,
+    /// Whether an idempotent append found its events already stored; `None` if the server is too
+    /// old to report it.
+    pub repeated: Option<bool>,
 }
 
 /// Committed entries of the log, from [`Client::read_log`](crate::Client::read_log).

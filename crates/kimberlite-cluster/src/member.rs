@@ -271,8 +271,8 @@ impl Member {
                         let (mut task, bound) = (JoinSet::new(), left().unwrap_or(Duration::MAX));
                         task.spawn_on(verify::verify_peers(node, stream_id, own, bound), &runtime);
                         let verified = task.join_next().await.and_then(Result::ok);
-                        let payload = verify::skipped_payload(verified.ok_or_else(stopped)??);
-                        return Ok(EngineResponse { body, payload });
+                        let skipped = verify::skipped_trailer(verified.ok_or_else(stopped)??);
+                        return Ok(EngineResponse::with_trailer(body, skipped));
                     }
                     body
                 }

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use kimberlite_wire::{Error, Response};
@@ -25,6 +25,19 @@ impl EngineResponse {
     /// A response without a payload.
     pub(crate) fn new(body: Response) -> EngineResponse {
         EngineResponse { body, payload: None }
+    }
+
+    /// A response with a [trailer](Response::trailer), which takes the place of the payload.
+    pub fn with_trailer(body: Response, trailer: Bytes) -> EngineResponse {
+        let payload = (!trailer.is_empty()).then(|| Box::new(Trailer(trailer)) as _);
+        EngineResponse { body, payload }
+    }
+
+    /// Removes the trailer, to be sent at the end of the body.
+    pub fn take_trailer(&mut self) -> Option<Bytes> {
+        let mut trailer = self.payload.take_if(|_| self.body.may_have_trailer())?;
+        let polled = trailer.poll_chunk(&mut Context::from_waker(Waker::noop()), usize::MAX);
+        if let Poll::Ready(chunk) = polled { chunk?.ok() } else { None }
     }
 
     /// A response that `payload` follows.
@@ -61,6 +74,19 @@ pub trait PayloadStream: Send {
         cx: &mut Context<'_>,
         max_bytes: usize,
     ) -> Poll<Option<Result<Bytes, Error>>>;
+}
+
+struct Trailer(Bytes);
+
+impl PayloadStream for Trailer {
+    fn poll_chunk(
+        &mut self,
+        _: &mut Context<'_>,
+        max_bytes: usize,
+    ) -> Poll<Option<Result<Bytes, Error>>> {
+        let chunk = self.0.split_to(max_bytes.max(1).min(self.0.len()));
+        Poll::Ready((!chunk.is_empty()).then_some(Ok(chunk)))
+    }
 }
 
 /// Translates the errors of a response and of its payload.

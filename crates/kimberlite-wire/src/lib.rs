@@ -27,6 +27,7 @@ pub mod runs;
 pub mod session;
 pub mod sha256;
 pub mod stored_block;
+mod trailer;
 mod transaction;
 mod value;
 pub mod varint;

@@ -5,11 +5,12 @@ use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
     Config, ConnectOptions, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow,
     LogEntries, Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, RowCursor, Stop,
-    StreamId, StreamInfo, SubscribeOptions, Subscription, Transacted, Transaction, VerifyResponse,
+    StreamId, StreamInfo, StreamRef, SubscribeOptions, Subscription, Transacted, Transaction,
+    VerifyResponse,
 };
 
 use crate::params::{Params, bound};
-use crate::types::{Appended, Offset};
+use crate::types::{AppendResult, Appended, Offset};
 
 /// A client of one database and tenant. Clones share everything; any thread may use it, under any
 /// executor. Dropping a call's future cancels the call.
@@ -113,7 +114,7 @@ impl Client {
         Ok(self.core.append_with(&stop, stream, batch, options, &self.options).await?.into())
     }
 
-    /// [`Client::append_with`] by stream name. The stream must exist.
+    /// [`Client::append_with`] by stream name. The option `create_stream` creates the stream.
     pub async fn append_named<I>(
         &self,
         name: &str,
@@ -126,6 +127,23 @@ impl Client {
     {
         let (stop, batch) = (Stop::default(), EventBatch::from_events(events)?);
         Ok(self.core.append_named(&stop, name, batch, options, &self.options).await?.into())
+    }
+
+    /// [`Client::append_with`] by id or name, which also returns whether it was a repeat.
+    pub async fn append_result<I>(
+        &self,
+        stream: impl Into<StreamRef>,
+        events: I,
+        options: &AppendOptions,
+    ) -> Result<AppendResult, Error>
+    where
+        I: IntoIterator,
+        I::Item: AsEvent,
+    {
+        let (stop, stream, batch) =
+            (Stop::default(), stream.into(), EventBatch::from_events(events)?);
+        let result = self.core.append_result(&stop, &stream, batch, options, &self.options).await?;
+        Ok(AppendResult { appended: result.appended.into(), repeated: result.repeated })
     }
 
     /// Appends events only if the first one gets the offset `expected`. Otherwise it fails with

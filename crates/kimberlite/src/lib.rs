@@ -58,13 +58,13 @@ pub use kimberlite_client::{
     CopyLogRequest, CopyLogResponse, DataClass, Delivery, DeliveryAction, Error, ErrorCode, Event,
     EventBatch, EventFilter, EventSource, FromCell, FromRow, Hash, LogEntries, MemberStatus,
     NewEvent, Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, Role, Row, RowBatch,
-    RowCursor, StreamId, StreamInfo, SubjectCondition, SubscribeOptions, Subscription,
+    RowCursor, StreamId, StreamInfo, StreamRef, SubjectCondition, SubscribeOptions, Subscription,
     SubscriptionState, Transacted, Transaction, Value, ValueRef, ValueType, VerifiedHead,
     VerifyResponse, from_cloud_events, genesis_of, limit, system_event_type, to_cloud_event,
     verify_blocks,
 };
 pub use params::{NamedParams, Param, Params};
-pub use types::{Appended, Offset};
+pub use types::{AppendResult, Appended, Offset};
 
 /// The full client, which takes options with every call.
 pub use kimberlite_client as core;

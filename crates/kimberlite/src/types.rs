@@ -43,6 +43,17 @@ pub struct Appended {
     pub position: u64,
 }
 
+/// An append, and whether it was a repeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppendResult {
+    /// Where the events are.
+    pub appended: Appended,
+    /// Whether an idempotent append found its events already stored; `None` if the server is too
+    /// old to report it.
+    pub repeated: Option<bool>,
+}
+
 impl From<kimberlite_client::Appended> for Appended {
     fn from(appended: kimberlite_client::Appended) -> Appended {
         Appended {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::session::{Answer, NamedStream};
-use kimberlite_wire::{Actor, ClientOptions, Error, Request, Response, Role};
+use kimberlite_wire::{Actor, ClientOptions, DataClass, Error, Request, Response, Role};
 
 #[cfg(feature = "embedded")]
 use self::embedded::EmbeddedBackend;
@@ -103,7 +103,14 @@ impl Backend {
 
     /// The same database for reads or appends of the stream with this name.
     pub(crate) fn for_stream(&self, name: &str) -> Backend {
-        let stream = Some(Arc::new(NamedStream::new(name)));
+        self.creating_stream(name, None)
+    }
+
+    /// [`Backend::for_stream`], which creates a missing stream if it has a data class.
+    pub(crate) fn creating_stream(&self, name: &str, class: Option<DataClass>) -> Backend {
+        let mut stream = NamedStream::new(name);
+        stream.create = class;
+        let stream = Some(Arc::new(stream));
         Backend { shared: Arc::clone(&self.shared), actor: self.actor.clone(), stream }
     }
 

@@ -2,7 +2,8 @@
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendOptions, Appended, Error, ErrorCode, EventBatch, NewEvent, StreamId, SubjectCondition,
+    AppendOptions, Appended, DataClass, Error, ErrorCode, EventBatch, NewEvent, Stop, StreamId,
+    SubjectCondition, block_on,
 };
 
 use crate::common::cluster::Cluster;
@@ -48,4 +49,21 @@ fn each_seat_is_reserved_once() {
         assert_eq!(reserve(&client, seats, seat, guest), Ok(won.unwrap()));
     }
     assert_eq!(client.stream_info(seats, &NONE).unwrap().next_offset, SEATS as u64);
+}
+
+/// Every member creates a stream and reports a repeat, including those that relay the write.
+#[test]
+fn members_report_repeats() {
+    let cluster = Cluster::start();
+    let options = AppendOptions::default().idempotent().create_stream(DataClass::NonPhi);
+    for (member, name) in ["a", "b", "c"].into_iter().enumerate() {
+        let [first, again] = [(); 2].map(|()| {
+            let (client, stop) = (cluster.client(member).to_async(), Stop::default());
+            let events = EventBatch::from_events([NewEvent::new("x").event_id("1")]).unwrap();
+            block_on(client.append_result(&stop, &name.into(), events, &options, &NO_DEADLINE))
+                .unwrap()
+        });
+        assert_eq!((first.repeated, again.repeated), (Some(false), Some(true)));
+        assert_eq!(first.appended, again.appended);
+    }
 }

@@ -5,7 +5,7 @@ use std::task::{Context, Waker};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendOptions, Config, ErrorCode, EventFilter, ReadOptions, Stop, SubjectCondition,
+    AppendOptions, Config, DataClass, ErrorCode, EventFilter, ReadOptions, Stop, SubjectCondition,
     SubscribeOptions, block_on,
 };
 use kimberlite_server::{Server, ServerConfig};
@@ -69,6 +69,52 @@ fn appends_keep_their_order() {
             block_on(call).unwrap();
         }
         assert_eq!(read(&creator, "s"), Ok(expected(0..50)));
+    }
+}
+
+/// Appends that follow an unfinished creation find its stream, and all commit in call order.
+#[test]
+fn appends_follow_a_creation() {
+    for Backend { client, .. } in &backends() {
+        let (old, core) = (stream(client, "old"), &client.to_async());
+        let start = |n: u64| {
+            let mut call = Box::pin(async move {
+                let (stop, batch) = (Stop::default(), events(n / 2..n / 2 + 1));
+                let mut options = AppendOptions::default();
+                options.create_stream = n.is_multiple_of(6).then_some(DataClass::NonPhi);
+                let stream = match n % 4 {
+                    1 => "old".into(),
+                    3 => old.into(),
+                    _ => "new".into(),
+                };
+                core.append_result(&stop, &stream, batch, &options, &NONE).await
+            });
+            call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending().then_some(call)
+        };
+        for call in Vec::from_iter((0..40).filter_map(start)) {
+            block_on(call).unwrap();
+        }
+        assert_eq!(read(client, "new"), Ok(expected(0..20)));
+        assert_eq!(read(client, "old"), Ok(expected(0..20)));
+    }
+}
+
+/// If clients race to create a stream, exactly those with the winning data class append.
+#[test]
+fn racing_creations_agree() {
+    let (server, embedded) = (server(), memory());
+    for clients in [[(); 4].map(|()| connect(&server)), [(); 4].map(|()| embedded.clone())] {
+        let results = std::thread::scope(|scope| {
+            let threads = [0, 1, 2, 3].map(|n: usize| {
+                let options = AppendOptions::default().create_stream(DataClass::ALL[n % 2]);
+                let client = &clients[n];
+                scope.spawn(move || client.append_named("s", events(0..1), &options, &NONE))
+            });
+            threads.map(|thread| thread.join().unwrap().err().map(|error| error.code))
+        });
+        let info = clients[0].stream_by_name("s", &NONE).unwrap();
+        let lost = |n: u8| (n % 2 != info.data_class).then_some(ErrorCode::StreamExists);
+        assert_eq!((results, info.next_offset), ([0, 1, 2, 3].map(lost), 2));
     }
 }
 

@@ -102,7 +102,10 @@ impl WriteRelay {
                 // The leader refuses this caller's later appends on that link.
                 lock(&node.relay).take_if(|(_, shared)| shared.is(&link));
             }
-            Ok(EngineResponse { body: Response::decode(operation, &result?)?, payload: None })
+            let encoded = result?;
+            let body = Response::decode(operation, &encoded)?;
+            let trailer = body.trailer(&encoded).unwrap_or_default();
+            Ok(EngineResponse::with_trailer(body, trailer))
         })
     }
 }
@@ -162,9 +165,10 @@ impl RelayedCallers {
             Err(error) => Box::pin(std::future::ready(Err(error))),
         };
         Box::pin(async move {
-            RelayReply(response.await.map(|response| {
+            RelayReply(response.await.map(|mut response| {
                 let mut body = Vec::new();
                 response.body.encode(&mut body);
+                body.extend(response.take_trailer().iter().flatten());
                 body
             }))
         })

@@ -2,12 +2,10 @@
 //! request outlasts a link's timeout and the work stops when the client leaves.
 
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use kimberlite_engine::PayloadStream;
 use kimberlite_engine::member::{Replica, position_reached};
 use kimberlite_wire::codec::Field;
 use kimberlite_wire::{Error, ErrorCode, VerifyResponse};
@@ -18,24 +16,12 @@ use crate::environment::{run_blocking, unavailable};
 use crate::link::repair::{RepairRequest, VerifyReply};
 use crate::link::request::Request;
 
-/// The encoded `skipped` list of a response, which the server appends to the body.
-struct SkippedMembers(Bytes);
-
-impl PayloadStream for SkippedMembers {
-    fn poll_chunk(
-        &mut self,
-        _: &mut Context<'_>,
-        max_bytes: usize,
-    ) -> Poll<Option<Result<Bytes, Error>>> {
-        let chunk = self.0.split_to(max_bytes.max(1).min(self.0.len()));
-        Poll::Ready((!chunk.is_empty()).then_some(Ok(chunk)))
-    }
-}
-
-pub(crate) fn skipped_payload(skipped: Vec<String>) -> Option<Box<dyn PayloadStream>> {
+pub(crate) fn skipped_trailer(skipped: Vec<String>) -> Bytes {
     let mut bytes = Vec::new();
-    skipped.put(&mut bytes);
-    (!skipped.is_empty()).then(|| Box::new(SkippedMembers(bytes.into())) as _)
+    if !skipped.is_empty() {
+        skipped.put(&mut bytes);
+    }
+    bytes.into()
 }
 
 /// Fails if this member's copy is valid and another member's is not. Members that are unreachable,

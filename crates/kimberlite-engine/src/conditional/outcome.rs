@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{
     AppendIfResponse, Attribute, DataClass, Error, ErrorCode, EventBatch, Operation, Place,
@@ -39,6 +40,7 @@ impl PendingOutcome {
         mut deadline: Deadline,
     ) -> OperationResult {
         let matched = *lock(&self.matched);
+        let is_repeat = committed.is_err();
         let body = match (committed.map(|response| response.body), matched) {
             (Ok(Response::Transact(body)), _) => {
                 let TransactResponse { first_offsets, timestamp_ns, position } = body;
@@ -53,7 +55,12 @@ impl PendingOutcome {
             }
             (Err(error), _) => return Err(error),
         };
-        Ok(EngineResponse::new(Response::AppendIf(body)))
+        let trailer: &'static [u8] = match (self.batches.is_empty(), is_repeat) {
+            (true, _) => &[],
+            (false, false) => &[0],
+            (false, true) => &[1],
+        };
+        Ok(EngineResponse::with_trailer(Response::AppendIf(body), Bytes::from_static(trailer)))
     }
 
     async fn resolve(

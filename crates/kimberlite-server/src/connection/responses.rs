@@ -1,13 +1,13 @@
 //! Sends responses: polls the engine's futures, and lets response streams take turns.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
 use kimberlite_engine::EngineResponse;
 use kimberlite_wire::frame::flag;
-use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation, Response};
+use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation};
 
 use super::inflight::{InflightRequest, RequestState};
 use super::response_stream::{FetchLimit, FrameTarget, ResponseStream, StreamStep, panic_error};
@@ -16,14 +16,6 @@ use super::{Connection, ConnectionPhase};
 /// No more payload is queued while this much waits to be sent, so that a small response never waits
 /// for more than about this much plus one frame.
 const MAX_QUEUED_PAYLOAD_BYTES: usize = 256 << 10;
-
-/// The list of members that a verification has skipped. It is sent at the end of the body, where
-/// older clients ignore it; they would reject a payload.
-fn take_skipped_members(answer: &mut EngineResponse) -> Option<Bytes> {
-    let mut list = answer.payload.take_if(|_| matches!(answer.body, Response::Verify(_)))?;
-    let polled = list.poll_chunk(&mut Context::from_waker(Waker::noop()), usize::MAX);
-    if let Poll::Ready(chunk) = polled { chunk?.ok() } else { None }
-}
 
 impl Connection {
     /// Polls the requests that were woken. Returns whether there were any.
@@ -71,7 +63,7 @@ impl Connection {
     }
 
     fn respond(&mut self, slot: u32, mut answer: EngineResponse) {
-        let skipped = take_skipped_members(&mut answer);
+        let trailer = answer.take_trailer();
         if let Some(source) = answer.payload {
             let Some((entry, _)) = self.inflight.get_mut(slot) else { return };
             if let Some(reservation) = entry.reservation.take() {
@@ -93,7 +85,7 @@ impl Connection {
             let (kind, number) = (FrameKind::Response, operation.number());
             self.outbound.frame(kind, flag::END, number, id, Bytes::new(), |out| {
                 answer.body.encode(out);
-                out.extend(skipped.iter().flatten());
+                out.extend(trailer.iter().flatten());
             });
         }
     }

@@ -26,6 +26,8 @@ pub(super) enum CallStage {
     Moving,
     /// It waits for this call, which looks up its stream name.
     Resolving(CallId),
+    /// It waits for an earlier append, which may create its stream.
+    AwaitingCreation,
     /// It waits to be sent: an append in the queue of its stream, another call in `waiting`.
     Waiting,
     /// It was refused and will be sent again at this time.
@@ -251,10 +253,15 @@ impl Session {
         let stream_id = call.append_stream();
         match std::mem::replace(&mut call.stage, CallStage::Moving) {
             CallStage::Moving => {}
-            CallStage::Resolving(lookup) => {
+            stage @ (CallStage::Resolving(_) | CallStage::AwaitingCreation) => {
                 self.unresolved_appends.remove(&id);
-                self.withdraw(lookup);
-                self.take(lookup);
+                if let Some(stream) = &call.stream {
+                    self.creations.leave(stream, id);
+                }
+                if let CallStage::Resolving(lookup) = stage {
+                    self.withdraw(lookup);
+                    self.take(lookup);
+                }
             }
             CallStage::Waiting => match stream_id {
                 Some(stream_id) => self.append_queues.remove(stream_id, id),

@@ -11,7 +11,7 @@ use crate::error::Error;
 impl Session {
     /// The cached id of a stream name. The next connection may have another one.
     pub fn cached_stream_id(&self, name: &str) -> Option<u64> {
-        self.names.get(name)
+        self.names.get(name, None)
     }
 
     /// Returns whether a call has its stream id. Otherwise, it has failed or waits for a lookup.
@@ -25,17 +25,26 @@ impl Session {
     fn try_resolve(&mut self, id: CallId) -> Result<bool, Error> {
         let Some(call) = self.calls.get_mut(&id.0) else { return Ok(false) };
         let Some(stream) = &call.stream else { return Ok(true) };
-        if let Some(stream_id) = self.names.get(&stream.name) {
+        if let Some(stream_id) = self.names.get(&stream.name, stream.create) {
             return stream.address(&mut call.request, stream_id).map(|()| true);
         }
-        let (request, deadline_ms) = (stream.lookup()?, call.deadline_ms);
+        let lookup = stream.lookup()?;
+        let request = stream.creation().unwrap_or(lookup);
         if call.append_stream().is_some() {
             self.unresolved_appends.insert(id);
+            if self.creations.join(stream, id) {
+                call.stage = CallStage::AwaitingCreation;
+                return Ok(false);
+            }
         }
-        let actor = call.actor.clone();
+        let (actor, deadline_ms, margin_ms) =
+            (call.actor.clone(), call.deadline_ms, call.margin_ms);
         let lookup = Call { request, payload: Bytes::new(), deadline_ms, kind: CallKind::Collect };
-        // Only writes use the time.
+        // The time only determines the margin, which is that of the call.
         let lookup = self.add_call(lookup, actor, None, CallOwner::Lookup(id), 0);
+        if let Some(lookup) = self.calls.get_mut(&lookup.0) {
+            lookup.margin_ms = margin_ms;
+        }
         if let Some(call) = self.calls.get_mut(&id.0) {
             call.stage = CallStage::Resolving(lookup);
         }
@@ -46,6 +55,17 @@ impl Session {
     pub(super) fn resolve_again(&mut self, id: CallId) {
         self.withdraw(id);
         self.enqueue(id);
+    }
+
+    /// Resolves the appends that no longer wait for a creation. Returns whether there were any.
+    pub(super) fn resume_unblocked(&mut self) -> bool {
+        let any = !self.creations.unblocked.is_empty();
+        while let Some(id) = self.creations.unblocked.pop_front() {
+            if self.calls.get(&id).is_some_and(|call| call.stage == CallStage::AwaitingCreation) {
+                self.resolve_again(CallId(id));
+            }
+        }
+        any
     }
 
     /// Fails a call with the error of its lookup.

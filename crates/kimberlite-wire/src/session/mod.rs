@@ -11,6 +11,7 @@ mod calls;
 mod connection;
 mod connection_map;
 mod connections;
+mod creation_queues;
 mod failover;
 mod leadership;
 mod lookups;
@@ -41,6 +42,7 @@ use self::append_queues::AppendQueues;
 use self::calls::{CallOwner, CallState};
 use self::connection::{Connection, ConnectionPhase};
 use self::connection_map::ConnectionMap;
+use self::creation_queues::CreationQueues;
 use self::leadership::Leadership;
 use self::name_cache::NameCache;
 use self::token_offers::TokenOffer;
@@ -86,6 +88,7 @@ pub struct Session {
     /// Appends whose stream names are being looked up.
     unresolved_appends: BTreeSet<CallId>,
     names: NameCache,
+    creations: CreationQueues,
     /// Callers that wait for the first connection. They are few, and each type of map adds
     /// kilobytes to the WebAssembly module.
     connects: Vec<PendingConnect>,
@@ -140,6 +143,7 @@ impl Session {
             append_queues: AppendQueues::default(),
             unresolved_appends: BTreeSet::new(),
             names: NameCache::default(),
+            creations: CreationQueues::default(),
             connects: Vec::new(),
             producers: ProducerTable::new(),
             connections: ConnectionMap::default(),
@@ -303,6 +307,9 @@ impl Session {
             self.expire(now_ms);
             self.settle_offers(now_ms);
             self.send_ready(now_ms);
+            while self.resume_unblocked() {
+                self.send_ready(now_ms);
+            }
         }
     }
 

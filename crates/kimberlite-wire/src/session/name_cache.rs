@@ -7,12 +7,13 @@
 
 use std::collections::HashMap;
 
-use crate::contract::limit;
+use crate::contract::{DataClass, limit};
 use crate::messages::{Request, Response};
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     stream_id: u64,
+    data_class: u8,
     /// The generation in which the request for it was sent.
     generation: u64,
 }
@@ -29,9 +30,11 @@ pub(super) struct NameCache {
 }
 
 impl NameCache {
-    pub(super) fn get(&self, name: &str) -> Option<u64> {
+    /// A stream of another class is a miss, so that the server reports the conflict.
+    pub(super) fn get(&self, name: &str, class: Option<DataClass>) -> Option<u64> {
         let entry = self.entries.get(name.to_ascii_lowercase().as_str())?;
-        (entry.generation >= self.valid_from).then_some(entry.stream_id)
+        let has_class = class.is_none_or(|class| class.number() == entry.data_class);
+        (has_class && entry.generation >= self.valid_from).then_some(entry.stream_id)
     }
 
     pub(super) fn remove(&mut self, name: &str) {
@@ -59,18 +62,18 @@ impl NameCache {
         }
         let streams = match (request, response) {
             (Request::CreateStream(request), Response::CreateStream(body)) => {
-                return self.insert(&request.name, body.stream_id, sent_in);
+                return self.insert(&request.name, body.stream_id, request.data_class, sent_in);
             }
             (_, Response::StreamInfo(body)) => std::slice::from_ref(&body.stream),
             (_, Response::ListStreams(body)) => &body.streams,
             _ => return,
         };
         for stream in streams {
-            self.insert(&stream.name, stream.stream_id, sent_in);
+            self.insert(&stream.name, stream.stream_id, stream.data_class, sent_in);
         }
     }
 
-    fn insert(&mut self, name: &str, stream_id: u64, generation: u64) {
+    fn insert(&mut self, name: &str, stream_id: u64, data_class: u8, generation: u64) {
         if name.len() as u64 > limit::STREAM_NAME_BYTES {
             return;
         }
@@ -83,6 +86,7 @@ impl NameCache {
                 !index.is_multiple_of(8)
             });
         }
-        self.entries.insert(name.to_ascii_lowercase().into(), Entry { stream_id, generation });
+        self.entries
+            .insert(name.to_ascii_lowercase().into(), Entry { stream_id, data_class, generation });
     }
 }

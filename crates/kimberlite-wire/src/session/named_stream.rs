@@ -2,22 +2,24 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::contract::{ErrorCode, limit};
+use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;
-use crate::messages::{Request, StreamInfoRequest};
+use crate::messages::{CreateStreamRequest, Request, StreamInfoRequest};
 
 /// The name of a call's stream, and afterwards its id. Calls that share one, such as the pages of
 /// a read, all reach the same stream or fail.
 #[derive(Debug)]
 pub struct NamedStream {
     pub(super) name: Box<str>,
+    /// The data class with which the stream is created, and which an existing one must have.
+    pub create: Option<DataClass>,
     stream_id: AtomicU64,
 }
 
 impl NamedStream {
     /// A name that no call has resolved yet.
     pub fn new(name: &str) -> NamedStream {
-        NamedStream { name: name.into(), stream_id: AtomicU64::new(0) }
+        NamedStream { name: name.into(), create: None, stream_id: AtomicU64::new(0) }
     }
 
     /// The request that resolves the name. It fails if the name is empty or too long.
@@ -33,6 +35,17 @@ impl NamedStream {
                 Ok(Request::StreamInfo(StreamInfoRequest { stream_id: 0, name }))
             }
         }
+    }
+
+    /// The request that creates the stream, or checks the data class of an existing one.
+    pub fn creation(&self) -> Option<Request> {
+        let (data_class, name) = (self.create?.number(), String::from(&*self.name));
+        Some(Request::CreateStream(CreateStreamRequest { name, data_class }))
+    }
+
+    /// Equal for names that differ only in case.
+    pub(super) fn name_hash(&self) -> u64 {
+        crc32c::crc32c(self.name.to_ascii_lowercase().as_bytes()).into()
     }
 
     /// The id of the stream that a call has reached; 0 until then.

@@ -13,14 +13,6 @@ use crate::error::Error;
 use crate::frame::{Frame, flag};
 use crate::messages::{ErrorBody, GoawayBody, HelloResponse, Response};
 
-/// What follows the fields of a `VerifyResponse`. The caller receives it as the payload.
-fn skipped_members(body: &Response, bytes: &[u8]) -> Option<Bytes> {
-    let Response::Verify(found) = body else { return None };
-    let mut fields = Vec::new();
-    found.encode(&mut fields);
-    bytes.get(fields.len()..).filter(|rest| !rest.is_empty()).map(Bytes::copy_from_slice)
-}
-
 impl Session {
     /// Handles every complete frame.
     pub(super) fn receive(&mut self, id: ConnectionId, now_ms: u64) {
@@ -215,7 +207,7 @@ impl Session {
                 stream.reached(*stream_id);
             }
             if call.kind == CallKind::Collect {
-                call.payload.extend(skipped_members(&body, &frame.body));
+                call.payload.extend(body.trailer(&frame.body));
                 if let Err(e) = call.payload.is_cut() {
                     return self.invalid_response(id, e);
                 }

@@ -103,6 +103,17 @@ impl Script {
         self.call(name, Request::Append(request))
     }
 
+    fn create_and_append(&mut self, name: &str, class: DataClass, sequence: u64) {
+        let mut stream = NamedStream::new(name);
+        stream.create = Some(class);
+        let request =
+            Request::Append(AppendRequest { producer_id: 1, sequence, ..Default::default() });
+        let call =
+            Call { request, payload: Bytes::new(), deadline_ms: 1000, kind: CallKind::Collect };
+        self.session.call_named(None, Some(Arc::new(stream)), call, 0);
+        self.run();
+    }
+
     fn list(&mut self, streams: Vec<StreamInfo>) {
         self.call(None, Request::ListStreams(Default::default()));
         self.respond(
@@ -144,6 +155,35 @@ fn responses_fill_the_cache() {
     script.not_found(2);
     ["c", "d"].into_iter().for_each(|name| script.read(name));
     assert_eq!(script.sent()[2..], ["find c", "find d"]);
+}
+
+/// Appends share one creation and keep their order. Only another data class asks the server again.
+#[test]
+fn appends_wait_for_a_creation() {
+    let mut script = Script::new(1);
+    script.create_and_append("a", DataClass::Phi, 1);
+    script.append(Some("A"), 0, 2);
+    script.create_and_append("a", DataClass::Phi, 3);
+    assert_eq!(script.sent(), ["create_stream"]);
+    let created = CreateStreamResponse { stream_id: 7, ..Default::default() };
+    script.respond(0, Response::CreateStream(created));
+    script.create_and_append("a", DataClass::Phi, 4);
+    script.create_and_append("a", DataClass::NonPhi, 5);
+    assert_eq!(script.sent(), ["#1 to 7", "#2 to 7", "#3 to 7", "#4 to 7", "create_stream"]);
+}
+
+/// If a creation fails, the next append sends its own lookup.
+#[test]
+fn a_failed_creation_affects_only_its_append() {
+    let mut script = Script::new(1);
+    script.create_and_append("a", DataClass::Phi, 1);
+    script.append(Some("a"), 0, 2);
+    script.append(Some("a"), 0, 3);
+    script.not_found(0);
+    assert_eq!(script.sent(), ["find a", "find a"]);
+    (0..2).for_each(|_| script.found(0, "a", 7));
+    assert_eq!(script.sent(), ["#2 to 7", "#3 to 7"]);
+    assert_eq!(script.errors.len(), 1);
 }
 
 /// 100,000 names fit, and a larger number evicts some.

@@ -1,14 +1,14 @@
 //! Loads a state, decides and appends, with optimistic concurrency control.
 
 use kimberlite_client::{
-    AppendOptions, Error, ErrorCode, EventFilter, Page, ReadOptions, SubjectCondition, Value,
-    block_on,
+    AppendOptions, Error, ErrorCode, EventFilter, Page, ReadOptions, StreamRef, SubjectCondition,
+    Value, block_on,
 };
 use serde_core::Serialize;
 use serde_core::de::DeserializeOwned;
 
 use super::codec::{EventCodec, is_erased};
-use super::snapshot::{Snapshot, StateSource, StreamRef};
+use super::snapshot::{Snapshot, StateSource};
 use crate::blocking;
 use crate::client::Client;
 

@@ -7,4 +7,5 @@ mod variants;
 
 pub use aggregate::Aggregate;
 pub use codec::{DecodeReason, EventCodec, EventDecodeError};
-pub use snapshot::{Snapshot, StateSource, StreamRef};
+pub use kimberlite_client::StreamRef;
+pub use snapshot::{Snapshot, StateSource};

@@ -2,37 +2,7 @@
 
 use std::fmt;
 
-use kimberlite_client::StreamId;
-
-/// A stream's id or name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StreamRef {
-    /// Its id.
-    Id(StreamId),
-    /// Its name.
-    Name(String),
-}
-
-impl From<StreamId> for StreamRef {
-    fn from(id: StreamId) -> StreamRef {
-        StreamRef::Id(id)
-    }
-}
-
-impl From<&str> for StreamRef {
-    fn from(name: &str) -> StreamRef {
-        StreamRef::Name(name.to_owned())
-    }
-}
-
-impl fmt::Display for StreamRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            StreamRef::Id(id) => write!(f, "{}", id.0),
-            StreamRef::Name(name) => write!(f, "{name:?}"),
-        }
-    }
-}
+use kimberlite_client::{StreamId, StreamRef};
 
 /// The state of a stream or subject, from which a later call can continue.
 #[derive(Clone, PartialEq, Eq)]

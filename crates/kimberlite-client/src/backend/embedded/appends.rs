@@ -2,12 +2,12 @@
 //! that one whose result the caller did not wait for can be settled by its key.
 
 use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use kimberlite_engine::Caller;
+use kimberlite_engine::{Caller, EngineResponse};
 use kimberlite_wire::producer::{ProducerTable, Take};
 use kimberlite_wire::session::Answer;
 use kimberlite_wire::{AppendKey, Error, ErrorCode, OpenProducerRequest, Request, Response};
@@ -31,7 +31,14 @@ pub(super) struct AppendNumbers {
 }
 
 /// Counts an append in progress.
-struct InProgress<'a>(&'a AtomicUsize);
+pub(super) struct InProgress<'a>(&'a AtomicUsize);
+
+impl<'a> InProgress<'a> {
+    pub(super) fn begin(count: &'a AtomicUsize) -> InProgress<'a> {
+        count.fetch_add(1, Ordering::Relaxed);
+        InProgress(count)
+    }
+}
 
 impl Drop for InProgress<'_> {
     fn drop(&mut self) {
@@ -40,11 +47,6 @@ impl Drop for InProgress<'_> {
 }
 
 impl AppendNumbers {
-    fn begin(&self) -> InProgress<'_> {
-        self.in_progress.fetch_add(1, Ordering::Relaxed);
-        InProgress(&self.in_progress)
-    }
-
     /// Whether at most one append is in progress.
     pub(super) fn is_single(&self) -> bool {
         self.in_progress.load(Ordering::Relaxed) <= 1
@@ -65,7 +67,7 @@ impl EmbeddedBackend {
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
-        let _in_progress = self.numbers.begin();
+        let _in_progress = InProgress::begin(&self.numbers.in_progress);
         if let Some(key) = request.append_key() {
             let acked_below = lock(&self.numbers.producers).acked_below(key);
             return self.append_once(caller, request, key, acked_below, payload, deadline).await;
@@ -81,14 +83,8 @@ impl EmbeddedBackend {
                 payload.clone(),
                 deadline,
             );
-            let (mut order, mut append) = (Some(order), pin!(append));
-            let appended = poll_fn(|context| {
-                let polled = append.as_mut().poll(context);
-                // The engine has queued it by now, so the next append may follow.
-                order = None;
-                polled
-            });
-            match appended.await {
+            let append = pin!(append);
+            match release_when_queued(order, append).await {
                 // No other append had this number, so the events were certainly not appended.
                 Err(e) if e.code == ErrorCode::ProducerExpired => {
                     self.numbers.change(|producers| {
@@ -120,7 +116,10 @@ impl EmbeddedBackend {
             }
             result => {
                 number.settled = true;
-                Ok(Answer { body: result?.0, payload: Vec::new(), cut: false })
+                let (body, payload) = result?;
+                let mut response = EngineResponse { body, payload };
+                let payload = Vec::from_iter(response.take_trailer());
+                Ok(Answer { body: response.body, payload, cut: false })
             }
         }
     }
@@ -152,6 +151,19 @@ impl EmbeddedBackend {
         }
         Ok(())
     }
+}
+
+/// Drops a guard after the first poll, which queues an append, so that the next one may follow.
+pub(super) fn release_when_queued<G, F: Future>(
+    guard: G,
+    mut append: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
+    let mut guard = Some(guard);
+    poll_fn(move |context| {
+        let polled = append.as_mut().poll(context);
+        drop(guard.take());
+        polled
+    })
 }
 
 /// Whether the error says for certain that the events were not appended. The error of a repeat says

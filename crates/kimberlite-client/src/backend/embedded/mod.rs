@@ -8,7 +8,9 @@ mod key_file;
 mod pending_calls;
 mod registry;
 mod signing;
+mod stream_names;
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -18,16 +20,16 @@ use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalS
 use kimberlite_wire::session::{Answer, CollectedPayload, NamedStream};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
-use self::appends::AppendNumbers;
+use self::appends::{AppendNumbers, release_when_queued};
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
 use self::registry::Lease;
+use self::stream_names::CreationQueue;
 use crate::address::{EmbeddedAddress, EmbeddedParameters};
 use crate::cancellation::{ClosedFlag, Stop, client_closed};
 use crate::config::Config;
 use crate::connect_options::ConnectOptions;
 use crate::process;
 use crate::sync::lock;
-use crate::types::unexpected_response;
 use crate::wait::block_on::in_blocking_wait;
 use crate::wait::spawn_blocking::spawn_blocking;
 use crate::wait::timer::sleep;
@@ -47,6 +49,7 @@ pub(crate) struct EmbeddedBackend {
     max_response_bytes: u64,
     pending: Arc<PendingCalls>,
     numbers: AppendNumbers,
+    creations: CreationQueue,
     /// `None` once the client is closed.
     lease: Mutex<Option<Lease>>,
 }
@@ -98,6 +101,7 @@ impl EmbeddedBackend {
                 max_response_bytes,
                 pending: Arc::new(PendingCalls::new(closed)),
                 numbers: AppendNumbers::default(),
+                creations: CreationQueue::default(),
                 lease: Mutex::new(Some(lease)),
             }))
         })?;
@@ -132,27 +136,27 @@ impl EmbeddedBackend {
     ) -> Result<Answer, Error> {
         let deadline = CallDeadline::new(request.operation().name(), timeout, stop);
         let caller = &self.caller_for(actor)?;
-        if let Some(stream) = stream {
-            // The engine responds without waiting, so appends keep their order and need no cache.
-            let stream_id = match self
-                .begin(caller, stream.lookup()?, Bytes::new(), Some(timeout), &deadline)
-                .await?
-                .0
-            {
-                Response::StreamInfo(found) => found.stream.stream_id,
-                other => return Err(unexpected_response(&other)),
-            };
-            stream.address(&mut request, stream_id)?;
-            stream.reached(stream_id);
-        }
+        let turn = self.resolve(caller, stream, &mut request, &deadline).await?;
+        let sent = pin!(self.send(caller, request, payload, &deadline));
+        release_when_queued(turn, sent).await
+    }
+
+    /// Sends a request, again if the engine has no room for it.
+    async fn send(
+        &self,
+        caller: &Arc<Caller>,
+        request: Request,
+        payload: Bytes,
+        deadline: &CallDeadline<'_>,
+    ) -> Result<Answer, Error> {
         loop {
             let (request, payload) = (request.clone(), payload.clone());
             let result = match request.operation().has_events() {
-                true => self.append(caller, request, payload, &deadline).await,
-                false => self.request(caller, request, payload, &deadline).await,
+                true => self.append(caller, request, payload, deadline).await,
+                false => self.request(caller, request, payload, deadline).await,
             };
             match result {
-                Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
+                Err(e) if e.is_retryable() => self.pause(e, deadline).await?,
                 result => return result,
             }
         }

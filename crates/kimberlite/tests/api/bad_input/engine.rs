@@ -64,6 +64,7 @@ fn engine() {
         },
     );
     table.finish(&[
+        ("EngineResponse::with_trailer", "takes any bytes"),
         ("Caller::allowing_removal", "takes both values"),
         ("member::MemberCommitter::set_outdated_member", own),
         ("Caller::may", "takes every operation"),

@@ -68,6 +68,9 @@ pub fn of_wire(t: &mut Table) {
             stream.address(&mut stream.lookup()?, 1)
         },
     );
+    t.holds("Response::trailer", "a truncated body", || {
+        kimberlite_wire::Response::AppendIf(Default::default()).trailer(&[1]).is_none()
+    });
     t.holds("runs::RunView::peek", "a short header", || RunView::peek(&[0; 8]).is_none());
     t.holds("runs::RunView::check_header", "noise", || RunView::check_header(&[255; 99]).is_err());
     let batch = EventBatch::from_events(["a", "b"]).expect("fits");
@@ -130,6 +133,7 @@ fn append_options(t: &mut Table) {
     for (name, options, words) in [
         ("expected_offset", new().expected_offset(u64::MAX), "expected_offset"),
         ("key", new().key(AppendKey { producer_id: 0, sequence: 1 }), "producer_id is 0"),
+        ("create_stream", new().create_stream(DataClass::Phi), "stream name"),
         ("condition", new().condition(SubjectCondition::new("", 0u64)), "subject"),
     ] {
         let transaction = || Transaction::new().append(s, ["x"]);
@@ -230,6 +234,9 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
     t.refused("Client::append_named", "no name", INVALID, &["name is empty"], || {
         block_on(c.0.append_named(&Stop::default(), "", batch.clone(), &plain, &NONE))
     });
+    t.refused("Client::append_result", "no name", INVALID, &["name is empty"], || {
+        block_on(c.0.append_result(&Stop::default(), &"".into(), batch.clone(), &plain, &NONE))
+    });
     t.refused("blocking::Client::append_named", "no name", INVALID, &["name is empty"], || {
         c.1.append_named("", batch, &plain, &NONE)
     });
@@ -321,6 +328,7 @@ pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) 
         c.1.acting_for("", "")
     });
     let once = AppendOptions::default().idempotent();
+    both!(t, c, append_result(s, ["x"], &once), "no id", "no event_id");
     both!(t, c, append_with(s, ["x"], &once), "no id", "no event_id");
     both!(t, c, transact_with(Transaction::new().append(s, ["x"]), &once), "no id", "no event_id");
     both!(t, c, transact(Transaction::new()), "no appends", "appends is empty");

@@ -1,0 +1,84 @@
+//! Sends appends and transactions, and decodes their results.
+
+use bytes::Bytes;
+use kimberlite_wire::session::Answer;
+use kimberlite_wire::{
+    AppendIfResponse, AppendResponse, Error, EventBatch, Response, TransactResponse,
+};
+
+use crate::append_options::AppendOptions;
+use crate::backend::Backend;
+use crate::cancellation::Stop;
+use crate::config::CallOptions;
+use crate::transaction::{Transacted, Transaction};
+use crate::types::{AppendResult, Appended, StreamRef, unexpected_response};
+
+pub(crate) async fn append(
+    backend: &Backend,
+    stop: &Stop,
+    stream: &StreamRef,
+    events: EventBatch,
+    append: &AppendOptions,
+    options: &CallOptions,
+) -> Result<AppendResult, Error> {
+    let named;
+    let (backend, stream_id) = match stream {
+        StreamRef::Id(id) => {
+            reject_creation(append)?;
+            (backend, id.0)
+        }
+        StreamRef::Name(name) => {
+            named = backend.creating_stream(name, append.create_stream);
+            (&named, 0)
+        }
+    };
+    let request = append.append_request(stream_id, &events)?;
+    let Answer { body, payload: trailer, .. } =
+        backend.call(request, events.payload().clone(), options, Some(stop)).await?;
+    let appended = match body {
+        Response::AppendIf(body) if body.first_offsets.len() == 1 => Appended {
+            first_offset: body.first_offsets[0],
+            count: events.count(),
+            timestamp_ns: body.timestamp_ns,
+            position: body.position,
+        },
+        Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
+            Appended { first_offset, count, timestamp_ns, position }
+        }
+        other => return Err(unexpected_response(&other)),
+    };
+    Ok(AppendResult { appended, repeated: repeated(append, &trailer) })
+}
+
+pub(crate) async fn transact(
+    backend: &Backend,
+    stop: &Stop,
+    transaction: Transaction,
+    append: &AppendOptions,
+    options: &CallOptions,
+) -> Result<Transacted, Error> {
+    reject_creation(append)?;
+    let (request, payload) = transaction.into_request()?;
+    let request = append.transact_request(request)?;
+    let answer = backend.call(request, payload, options, Some(stop)).await?;
+    let repeated = repeated(append, &answer.payload);
+    match answer.body {
+        Response::Transact(TransactResponse { first_offsets, timestamp_ns, position })
+        | Response::AppendIf(AppendIfResponse { first_offsets, timestamp_ns, position }) => {
+            Ok(Transacted { first_offsets, timestamp_ns, position, repeated })
+        }
+        other => Err(unexpected_response(&other)),
+    }
+}
+
+fn reject_creation(append: &AppendOptions) -> Result<(), Error> {
+    match append.create_stream {
+        Some(_) => Err(Error::invalid("create_stream requires an append by stream name")),
+        None => Ok(()),
+    }
+}
+
+/// An older server sends no trailer, and an older member does not relay it.
+fn repeated(append: &AppendOptions, trailer: &[Bytes]) -> Option<bool> {
+    if append.idempotent { Some(*trailer.first()?.first()? != 0) } else { Some(false) }
+}

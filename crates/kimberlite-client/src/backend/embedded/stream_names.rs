@@ -1,0 +1,84 @@
+//! Resolves stream names in an embedded database. A lookup never waits, so it needs no cache. A
+//! creation does, and later appends wait for it to keep their order.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use kimberlite_engine::Caller;
+use kimberlite_wire::session::NamedStream;
+use kimberlite_wire::{Error, ErrorCode, Request, Response};
+use tokio::sync::{Mutex as FairMutex, MutexGuard};
+
+use super::EmbeddedBackend;
+use super::appends::InProgress;
+use super::pending_calls::CallDeadline;
+use crate::types::unexpected_response;
+
+/// The appends that create a stream, or were called after one that does.
+#[derive(Default)]
+pub(super) struct CreationQueue {
+    order: FairMutex<()>,
+    len: AtomicUsize,
+}
+
+/// Later appends wait until this is dropped.
+pub(super) type CreationTurn<'a> = (MutexGuard<'a, ()>, InProgress<'a>);
+
+impl EmbeddedBackend {
+    /// Sets the request's stream id, if it uses a name.
+    pub(super) async fn resolve(
+        &self,
+        caller: &Arc<Caller>,
+        stream: Option<&NamedStream>,
+        request: &mut Request,
+        deadline: &CallDeadline<'_>,
+    ) -> Result<Option<CreationTurn<'_>>, Error> {
+        let mut turn = None;
+        if request.operation().has_events() && self.creations.len.load(Ordering::Relaxed) > 0 {
+            turn = Some(self.take_turn(deadline).await?);
+        }
+        let Some(stream) = stream else { return Ok(turn) };
+        let stream_id = match self.find(caller, stream, deadline).await? {
+            Some(stream_id) => stream_id,
+            None => {
+                if turn.is_none() {
+                    turn = Some(self.take_turn(deadline).await?);
+                }
+                let creation = stream.creation().map_or_else(|| stream.lookup(), Ok)?;
+                // Boxed, because it is large and rarely needed.
+                match Box::pin(self.send(caller, creation, Bytes::new(), deadline)).await?.body {
+                    Response::CreateStream(created) => created.stream_id,
+                    other => return Err(unexpected_response(&other)),
+                }
+            }
+        };
+        stream.address(request, stream_id)?;
+        stream.reached(stream_id);
+        Ok(turn)
+    }
+
+    /// `None` if the stream must be created, or if a creation has to report its other data class.
+    async fn find(
+        &self,
+        caller: &Arc<Caller>,
+        stream: &NamedStream,
+        deadline: &CallDeadline<'_>,
+    ) -> Result<Option<u64>, Error> {
+        let (lookup, timeout) = (stream.lookup()?, Some(deadline.left()));
+        match self.begin(caller, lookup, Bytes::new(), timeout, deadline).await {
+            Ok((Response::StreamInfo(found), _)) => {
+                let has_class = stream.create.is_none_or(|c| c.number() == found.stream.data_class);
+                Ok(has_class.then_some(found.stream.stream_id))
+            }
+            Ok((other, _)) => Err(unexpected_response(&other)),
+            Err(e) if e.code == ErrorCode::StreamNotFound && stream.create.is_some() => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    async fn take_turn(&self, deadline: &CallDeadline<'_>) -> Result<CreationTurn<'_>, Error> {
+        let queued = InProgress::begin(&self.creations.len);
+        Ok((self.pending.bounded(self.creations.order.lock(), deadline).await?, queued))
+    }
+}
