@@ -645,6 +645,44 @@ scenarios:
       - append: {stream: s, events: [a], event_ids: [e1], expected_first_offset: 3}
       - read: {stream: s, expected_events: [x, a, b, a]}
 
+  - name: repeats_are_reported
+    doc: A retry by key is the same write, so only a match by event id is a repeat.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - create_stream: {name: t, data_class: NonPHI}
+      - open_producer: {save_producer_id: id}
+    steps:
+      - append: {stream: s, events: [x], expected_repeated: false}
+      - append_with_key: {producer_id: $id, sequence: 1, stream: s, events: [a], event_ids: [e1], idempotent: true, expected_repeated: false}
+      - append_with_key: {producer_id: $id, sequence: 1, stream: s, events: [a], event_ids: [e1], idempotent: true, expected_repeated: false}
+      - append: {stream: s, events: [a], event_ids: [e1], idempotent: true, expected_repeated: true, expected_first_offset: 1}
+      - transact: {streams: [s, t], counts: [1, 1], events: [b, c], event_ids: [e2, e3], idempotent: true, expected_repeated: false}
+      - transact: {streams: [s, t], counts: [1, 1], events: [b, c], event_ids: [e2, e3], idempotent: true, expected_repeated: true, expected_first_offsets: [2, 0]}
+
+  - name: repeats_compare_metadata_by_value
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], event_ids: [e1, e2], metadata: ['{"b":1,"a":{"y":2,"x":3}}', null]}
+    steps:
+      - append: {stream: s, events: [a, b], event_ids: [e1, e2], metadata: ['{"a": {"x": 3, "y": 2}, "b": 1}', '{"traceparent":"t"}'], idempotent: true, expected_repeated: true}
+      - append: {stream: s, events: [a], event_ids: [e1], metadata: ['{"b":1,"a":{"y":3,"x":2}}'], idempotent: true, expected_error: EVENT_ID_CONFLICT}
+      - read: {stream: s, expected_metadata: ['{"b":1,"a":{"y":2,"x":3}}', null]}
+
+  - name: append_creates_its_stream
+    doc: The data class is checked whether or not the client has cached the name.
+    setup:
+      - connect: {client: other}
+    steps:
+      - append: {stream: s, events: [a], create_stream: PHI, expected_offset: 0, expected_first_offset: 0}
+      - append: {stream: s, events: [x], create_stream: NonPHI, expected_error: STREAM_EXISTS}
+      - append: {client: other, stream: s, events: [x], create_stream: NonPHI, expected_error: STREAM_EXISTS}
+      - append: {client: other, stream: S, events: [b], event_ids: [e1], idempotent: true, create_stream: PHI, expected_first_offset: 1}
+      - stream_info: {name: s, expected_data_class: PHI, save_stream_id: id}
+      - append: {stream: $id, events: [x], create_stream: PHI, expected_error: INVALID_ARGUMENT}
+      - read: {stream: $id, expected_events: [a, b]}
+      - append: {stream: t, events: [c], create_stream: Deidentified}
+      - stream_info: {name: t, expected_data_class: Deidentified, expected_next_offset: 1}
+
   - name: subject_conditions
     doc: Only a newer event of the same subject is a conflict, and a retry ignores stale conditions.
     setup:

@@ -398,11 +398,6 @@ struct ArrowArrayStream {
 #define KMB_APPEND_EXPECT_OFFSET 1
 
 /**
- * KmbAppendOptions flag: if the events' ids were already appended, return the original result.
- */
-#define KMB_APPEND_IDEMPOTENT 2
-
-/**
  * KmbAppendOptions flag: key_producer_id and key_sequence are set.
  */
 #define KMB_APPEND_WITH_KEY 4
@@ -412,6 +407,27 @@ struct ArrowArrayStream {
  * consumes. Not for transactions.
  */
 #define KMB_APPEND_FROM_BUFFER 8
+
+/**
+ * KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN in
+ * KmbAppended.reserved, or as its completion's result, cast to a pointer.
+ */
+#define KMB_APPEND_REPORT_REPEAT 32
+
+/**
+ * The write appended its events.
+ */
+#define KMB_REPEAT_NO 0
+
+/**
+ * An idempotent write found its events already stored.
+ */
+#define KMB_REPEAT_YES 1
+
+/**
+ * The server is too old to report whether an idempotent write was a repeat.
+ */
+#define KMB_REPEAT_UNKNOWN 2
 
 /**
  * KmbDetail flag: a retry may succeed and cannot create duplicates.
@@ -514,6 +530,18 @@ struct ArrowArrayStream {
  * events of the selected streams are erased or expire.
  */
 #define KMB_SUBSCRIBE_REMOVAL_NOTICES 4
+
+/**
+ * KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat
+ * returns the first result, even in another process. The same id with other content fails with
+ * EVENT_ID_CONFLICT.
+ */
+#define KMB_APPEND_IDEMPOTENT 2
+
+/**
+ * KmbAppendOptions flag: create_stream is set.
+ */
+#define KMB_APPEND_CREATE_STREAM 16
 
 /**
  * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
@@ -1010,7 +1038,7 @@ typedef struct {
    */
   uint32_t count;
   /**
-   * 0.
+   * With KMB_APPEND_REPORT_REPEAT, one of `KMB_REPEAT_*`; otherwise 0.
    */
   uint32_t reserved;
 } KmbAppended;
@@ -1817,6 +1845,21 @@ typedef struct {
    * The length of stream_name in bytes.
    */
   size_t stream_name_len;
+  /**
+   * Creates the stream with this data class if it does not exist, and fails with
+   * KMB_ERR_STREAM_EXISTS if it has another class. Only for appends by stream name. Requires
+   * KMB_APPEND_CREATE_STREAM.
+   */
+  uint64_t create_stream;
+  /**
+   * Adds this W3C trace context to the metadata of each event that has none.
+   * UTF-8, or NULL.
+   */
+  const char *traceparent;
+  /**
+   * The length of traceparent in bytes.
+   */
+  size_t traceparent_len;
 } KmbAppendOptions;
 
 /**
@@ -4123,6 +4166,12 @@ KmbError kmb_transact_with(KmbClient *client,
  * Frees the result of a transaction. Call it only once; NULL is ignored.
  */
 void kmb_transacted_free(KmbTransacted *transacted);
+
+/**
+ * Returns whether an idempotent transaction found its events already stored, as one of
+ * `KMB_REPEAT_*`. transacted: a result from the library, not a copy; NULL gives KMB_REPEAT_UNKNOWN.
+ */
+uint32_t kmb_transacted_repeat(const KmbTransacted *transacted);
 
 /**
  * Frees a completion's verification. Call it only once; NULL is ignored. Never pass one that

@@ -90,6 +90,9 @@ func (c *Client) append(
 	if err := c.finish(ctx, call, code); err != nil {
 		return AppendResult{}, err
 	}
+	if settings.repeat != nil {
+		*settings.repeat = Repeat(call.Completion.Result)
+	}
 	values := call.Completion.Values
 	return AppendResult{Offset(values[0]), count, moment(values[2]), Position(values[1])}, nil
 }

@@ -8,14 +8,18 @@ import (
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
 
-// AppendOption is an option of an append or a transaction: [ExpectedOffset], [Key], [Idempotent] or
-// [Conditions].
+// AppendOption is an option of an append or a transaction, such as [ExpectedOffset], [Key],
+// [Idempotent] or [Conditions].
 type AppendOption struct {
-	expected   Offset
-	key        *AppendKey
-	idempotent bool
+	expected Offset
+	key      *AppendKey
+	repeat   *Repeat
 	// conditions is a pointer so that options remain comparable.
 	conditions *[]SubjectCondition
+	// generated numbers the options of generated_options.go from 1. Their value is number or text.
+	generated int
+	number    uint64
+	text      string
 }
 
 // ExpectedOffset appends only if this is the stream's next offset. Otherwise the append returns
@@ -27,10 +31,26 @@ func ExpectedOffset(offset Offset) AppendOption { return AppendOption{expected: 
 // failed call, or number the appends of a producer from [Client.OpenProducer].
 func Key(key AppendKey) AppendOption { return AppendOption{key: &key} }
 
-// Idempotent makes the database deduplicate the write by [NewEvent.EventID], which every event must
-// have. A repeat returns the first result, even from another process. Reusing an id for different
-// content returns [ErrEventIDConflict].
-func Idempotent() AppendOption { return AppendOption{idempotent: true} }
+// Repeat says whether an [Idempotent] write found its events already stored.
+type Repeat uint8
+
+const (
+	// RepeatNo means that the write appended its events.
+	RepeatNo Repeat = native.RepeatNo
+	// RepeatYes means that they were already stored.
+	RepeatYes Repeat = native.RepeatYes
+	// RepeatUnknown means that the server is too old to report it.
+	RepeatUnknown Repeat = native.RepeatUnknown
+)
+
+// ReportRepeat stores whether a successful write was a repeat. This is not a field of the result,
+// so that the result of a repeat equals the original. With nil, it has no effect.
+func ReportRepeat(repeat *Repeat) AppendOption {
+	if repeat == nil {
+		return Conditions()
+	}
+	return AppendOption{repeat: repeat}
+}
 
 // Conditions appends only if all conditions hold, and otherwise returns [ErrOffsetMismatch]. If the
 // option is repeated, all its conditions apply.
@@ -56,6 +76,8 @@ type SubjectCondition struct {
 
 // appendSettings is the combination of a call's options.
 type appendSettings struct {
+	appendStrings
+	repeat     *Repeat
 	native     native.AppendOptions
 	conditions []SubjectCondition
 }
@@ -70,8 +92,11 @@ func combine(options []AppendOption) (s appendSettings, err error) {
 			s.native.Flags |= native.AppendWithKey
 			s.native.KeyProducerID = option.key.ProducerID
 			s.native.KeySequence = option.key.Sequence
-		case option.idempotent:
-			s.native.Flags |= native.AppendIdempotent
+		case option.generated != 0:
+			s.set(option)
+		case option.repeat != nil:
+			s.native.Flags |= native.AppendReportRepeat
+			s.repeat = option.repeat
 		case option.conditions != nil:
 			s.conditions = append(s.conditions, *option.conditions...)
 		case option.expected == native.AnyOffset:
@@ -100,5 +125,6 @@ func (s *appendSettings) pinned(pinner *runtime.Pinner, attributes uint32) *nati
 	options.Size, options.Attributes = uint32(unsafe.Sizeof(options)), attributes
 	options.Conditions = pinSlice(pinner, conditions)
 	options.ConditionCount = uintptr(len(conditions))
+	s.pin(pinner, &options)
 	return &options
 }

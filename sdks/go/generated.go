@@ -148,7 +148,8 @@ const (
 	// call waits until the other owner closes it or is unresponsive for a few seconds.
 	ErrReaderTaken ErrorCode = 30
 	// ErrEventIDConflict: An idempotent append reuses an event id, but does not repeat the original
-	// append. Retry with exactly the original events, or give new events new ids.
+	// append. Retry with the original events. Repeating another principal's append requires a read
+	// grant.
 	ErrEventIDConflict ErrorCode = 31
 	// ErrKeyUnavailable: A required encryption or signing key is missing or wrong. Configure the
 	// key that the error detail names. No data was changed.

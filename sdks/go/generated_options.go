@@ -2,7 +2,11 @@
 
 package kimberlite
 
-import "github.com/kimberlitedb/kimberlite-go/internal/native"
+import (
+	"runtime"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
+)
 
 // pack adds the generated options to the library's struct.
 func (p *ReadParams) pack(options *native.ReadOptions) {
@@ -37,5 +41,48 @@ func (p *SubscribeParams) pack(options *native.SubscribeOptions) {
 	}
 	if p.RemovalNotices {
 		options.Flags |= native.SubscribeRemovalNotices
+	}
+}
+
+// Idempotent deduplicates the write by event id, which every event must have. A repeat returns the
+// first result, even in another process. The same id with other content fails with
+// [ErrEventIDConflict].
+func Idempotent() AppendOption {
+	return AppendOption{generated: 1}
+}
+
+// CreateStream creates the stream with this data class if it does not exist, and fails with
+// [ErrStreamExists] if it has another class. Only for appends by stream name.
+func CreateStream(value DataClass) AppendOption {
+	return AppendOption{generated: 2, number: uint64(value)}
+}
+
+// Traceparent adds this W3C trace context to the metadata of each event that has none.
+func Traceparent(value string) AppendOption {
+	return AppendOption{generated: 3, text: value}
+}
+
+// appendStrings has the options that must be pinned for the library.
+type appendStrings struct {
+	traceparent string
+}
+
+// set applies a generated option.
+func (s *appendSettings) set(option AppendOption) {
+	switch option.generated {
+	case 1:
+		s.native.Flags |= native.AppendIdempotent
+	case 2:
+		s.native.Flags |= native.AppendCreateStream
+		s.native.CreateStream = option.number
+	case 3:
+		s.traceparent = option.text
+	}
+}
+
+func (s *appendStrings) pin(pinner *runtime.Pinner, options *native.AppendOptions) {
+	if s.traceparent != "" {
+		options.Traceparent = pinText(pinner, s.traceparent)
+		options.TraceparentLen = uintptr(len(s.traceparent))
 	}
 }

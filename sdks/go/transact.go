@@ -58,7 +58,7 @@ func (c *Client) Transact(ctx context.Context, steps ...Step) (TransactResult, e
 	return c.TransactWith(ctx, steps)
 }
 
-// TransactWith is [Client.Transact] with the options [Key], [Idempotent] and [Conditions].
+// TransactWith is [Client.Transact] with options such as [Key], [Idempotent] and [Conditions].
 // [ExpectedOffset] is an option of the steps.
 func (c *Client) TransactWith(
 	ctx context.Context, steps []Step, options ...AppendOption,
@@ -92,6 +92,9 @@ func (c *Client) TransactWith(
 	if err := c.finish(ctx, call, code); err != nil {
 		return TransactResult{}, err
 	}
+	if settings.repeat != nil {
+		*settings.repeat = Repeat(native.TransactedRepeat(call.Completion.Result))
+	}
 	done := native.At[native.Transacted](call.Completion.Result)
 	offsets := slices.Clone(native.Slice[Offset](done.FirstOffsets, done.Count))
 	return TransactResult{offsets, moment(done.TimestampNS), Position(done.Position)}, nil
@@ -123,7 +126,9 @@ func (s Step) expectedOffset() (uint64, error) {
 	if err != nil || len(s.options) == 0 {
 		return native.AnyOffset, err
 	}
-	if settings.native.Flags != native.AppendExpectOffset || len(settings.conditions) > 0 {
+	isGenerated := func(option AppendOption) bool { return option.generated != 0 }
+	if settings.native.Flags != native.AppendExpectOffset || len(settings.conditions) > 0 ||
+		slices.ContainsFunc(s.options, isGenerated) {
 		return 0, failed(ErrInvalidArgument,
 			"a step only accepts ExpectedOffset; pass other options to TransactWith")
 	}

@@ -32,6 +32,8 @@ pub struct Contract {
     pub read_options: Vec<RequestOption>,
     #[serde(default, rename = "subscribe_option")]
     pub subscribe_options: Vec<RequestOption>,
+    #[serde(default, rename = "append_option")]
+    pub append_options: Vec<RequestOption>,
     #[serde(default, rename = "call")]
     pub calls: Vec<Call>,
     #[serde(default, rename = "result")]
@@ -233,17 +235,21 @@ impl Contract {
         self.errors.iter().filter(|error| error.number != 0)
     }
 
-    /// Checks the options of reads and subscriptions, and adds their flags to the constants.
+    /// Checks the options of requests, and adds their flags to the constants.
     fn add_option_flags(&mut self) -> Result<(), String> {
-        for (request, options) in
-            [("Read", &self.read_options), ("Subscribe", &self.subscribe_options)]
-        {
+        for (request, options) in [
+            ("Read", &self.read_options),
+            ("Subscribe", &self.subscribe_options),
+            ("Append", &self.append_options),
+        ] {
             unique("option", options.iter().map(|o| &o.name))?;
             let label = format!("Kmb{request}Options flag:");
             for option @ RequestOption { name, kind, flag, doc, .. } in options {
                 let flags = self.constants.iter().filter(|c| c.doc.starts_with(&label));
                 let used_flags = flags.fold(0, |bits, c| bits | c.value);
-                option.check(used_flags).map_err(|e| format!("option {name}: {e}"))?;
+                option
+                    .check(used_flags, request == "Append")
+                    .map_err(|e| format!("option {name}: {e}"))?;
                 self.constants.extend(flag.map(|bit| Constant {
                     name: format!("{request}_{name}").to_uppercase(),
                     part: Part::Abi,

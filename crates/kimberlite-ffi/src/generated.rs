@@ -320,15 +320,25 @@ pub const KMB_CALL_STALE: u32 = 1;
 /// KmbAppendOptions flag: the first event must get expected_offset.
 pub const KMB_APPEND_EXPECT_OFFSET: u32 = 1;
 
-/// KmbAppendOptions flag: if the events' ids were already appended, return the original result.
-pub const KMB_APPEND_IDEMPOTENT: u32 = 2;
-
 /// KmbAppendOptions flag: key_producer_id and key_sequence are set.
 pub const KMB_APPEND_WITH_KEY: u32 = 4;
 
 /// KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append
 /// consumes. Not for transactions.
 pub const KMB_APPEND_FROM_BUFFER: u32 = 8;
+
+/// KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN in
+/// KmbAppended.reserved, or as its completion's result, cast to a pointer.
+pub const KMB_APPEND_REPORT_REPEAT: u32 = 32;
+
+/// The write appended its events.
+pub const KMB_REPEAT_NO: u32 = 0;
+
+/// An idempotent write found its events already stored.
+pub const KMB_REPEAT_YES: u32 = 1;
+
+/// The server is too old to report whether an idempotent write was a repeat.
+pub const KMB_REPEAT_UNKNOWN: u32 = 2;
 
 /// KmbDetail flag: a retry may succeed and cannot create duplicates.
 pub const KMB_DETAIL_RETRYABLE: u32 = 1;
@@ -401,6 +411,14 @@ pub const KMB_SUBSCRIBE_UNTIL_NOW: u32 = 128;
 /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
 /// events of the selected streams are erased or expire.
 pub const KMB_SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
+
+/// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat
+/// returns the first result, even in another process. The same id with other content fails with
+/// EVENT_ID_CONFLICT.
+pub const KMB_APPEND_IDEMPOTENT: u32 = 2;
+
+/// KmbAppendOptions flag: create_stream is set.
+pub const KMB_APPEND_CREATE_STREAM: u32 = 16;
 
 /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
 /// Settings that are omitted or false stay unchanged.

@@ -176,8 +176,8 @@ impl ScenarioState {
     }
 
     fn append_options(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<AppendOptions> {
-        let mut options = AppendOptions::default();
-        (options.key, options.idempotent) = (key, a.0["idempotent"] == true);
+        let mut options = a.with_append_options(AppendOptions::default())?;
+        options.key = key;
         options.expected_offset = a.optional("expected_offset")?;
         for (index, subject) in a.list("condition_subjects").iter().enumerate() {
             options.conditions.push(SubjectCondition {
@@ -191,14 +191,20 @@ impl ScenarioState {
 
     fn append(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<Json> {
         let events = EventBatch::from_events(new_events(a)?)?;
-        let (client, stream, options) = (self.client(a)?.to_async(), self.stream(a)?, a.options()?);
+        let (client, options) = (self.client(a)?.to_async(), a.options()?);
         let (never, append) = (Stop::default(), self.append_options(a, key)?);
-        let appended = block_on(client.append_with(&never, stream, events, &append, &options))?;
+        let stream = match a.0["stream"].as_str() {
+            Some(name) if append.create_stream.is_some() => name.into(),
+            _ => self.stream(a)?.into(),
+        };
+        let result = block_on(client.append_result(&never, &stream, events, &append, &options))?;
+        let appended = result.appended;
         Ok(json!({
             "first_offset": integer(appended.first_offset),
             "count": appended.count,
             "timestamp_ns": integer(appended.timestamp_ns),
             "position": integer(appended.position),
+            "repeated": result.repeated,
         }))
     }
 
@@ -222,6 +228,7 @@ impl ScenarioState {
         let append = self.append_options(a, key)?;
         let done = block_on(client.transact_with(&never, transaction, &append, &options))?;
         Ok(json!({
+            "repeated": done.repeated,
             "first_offsets": done.first_offsets.into_iter().map(integer).collect::<Json>(),
             "timestamp_ns": integer(done.timestamp_ns),
             "position": integer(done.position),

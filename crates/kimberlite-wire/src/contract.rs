@@ -35,12 +35,18 @@ pub mod constant {
     pub const CALL_STALE: u32 = 1;
     /// KmbAppendOptions flag: the first event must get expected_offset.
     pub const APPEND_EXPECT_OFFSET: u32 = 1;
-    /// KmbAppendOptions flag: if the events' ids were already appended, return the original result.
-    pub const APPEND_IDEMPOTENT: u32 = 2;
     /// KmbAppendOptions flag: key_producer_id and key_sequence are set.
     pub const APPEND_WITH_KEY: u32 = 4;
     /// KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions.
     pub const APPEND_FROM_BUFFER: u32 = 8;
+    /// KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN in KmbAppended.reserved, or as its completion's result, cast to a pointer.
+    pub const APPEND_REPORT_REPEAT: u32 = 32;
+    /// The write appended its events.
+    pub const REPEAT_NO: u32 = 0;
+    /// An idempotent write found its events already stored.
+    pub const REPEAT_YES: u32 = 1;
+    /// The server is too old to report whether an idempotent write was a repeat.
+    pub const REPEAT_UNKNOWN: u32 = 2;
     /// KmbDetail flag: a retry may succeed and cannot create duplicates.
     pub const DETAIL_RETRYABLE: u32 = 1;
     /// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events.
@@ -119,6 +125,10 @@ pub mod constant {
     pub const SUBSCRIBE_UNTIL_NOW: u32 = 128;
     /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
     pub const SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
+    /// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
+    pub const APPEND_IDEMPOTENT: u32 = 2;
+    /// KmbAppendOptions flag: create_stream is set.
+    pub const APPEND_CREATE_STREAM: u32 = 16;
 }
 
 /// The event types that Kimberlite itself writes.
@@ -1082,7 +1092,7 @@ pub enum ErrorCode {
     ProducerExpired = 29,
     /// The named reader has another owner, or was deleted. Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds.
     ReaderTaken = 30,
-    /// An idempotent append reuses an event id, but does not repeat the original append. Retry with exactly the original events, or give new events new ids.
+    /// An idempotent append reuses an event id, but does not repeat the original append. Retry with the original events. Repeating another principal's append requires a read grant.
     EventIdConflict = 31,
     /// A required encryption or signing key is missing or wrong. Configure the key that the error detail names. No data was changed.
     KeyUnavailable = 32,
@@ -1348,7 +1358,7 @@ impl ErrorCode {
                 "Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds."
             }
             ErrorCode::EventIdConflict => {
-                "Retry with exactly the original events, or give new events new ids."
+                "Retry with the original events. Repeating another principal's append requires a read grant."
             }
             ErrorCode::KeyUnavailable => {
                 "Configure the key that the error detail names. No data was changed."

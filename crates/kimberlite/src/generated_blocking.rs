@@ -55,6 +55,20 @@ impl Client {
         block_on(self.inner.append_named(name, events, options))
     }
 
+    /// See [`crate::Client::append_result`].
+    pub fn append_result<I>(
+        &self,
+        stream: impl Into<StreamRef>,
+        events: I,
+        options: &AppendOptions,
+    ) -> Result<AppendResult, Error>
+    where
+        I: IntoIterator,
+        I::Item: AsEvent,
+    {
+        block_on(self.inner.append_result(stream, events, options))
+    }
+
     /// See [`crate::Client::append_at`].
     pub fn append_at<I>(
         &self,

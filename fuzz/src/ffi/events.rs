@@ -80,17 +80,23 @@ impl World {
             let (stream_id, since_offset) = (stream_id(input), input.number());
             conditions.push(KmbSubjectCondition { stream_id, since_offset, subject, subject_len });
         }
-        let (flags, shape) = (input.below(17) as u32, input.u8());
+        let (flags, shape) = (input.below(65) as u32, input.u8());
         let has = |flag| flags & flag != 0 || shape == 250;
         let key = if has(KMB_APPEND_WITH_KEY) { self.key(input) } else { (0, 0) };
         let (stream_name, stream_name_len) = match shape {
             230..250 => self.arena.text(input, &["orders", "absent"]),
             _ => (std::ptr::null(), 0),
         };
+        let (traceparent, traceparent_len) = match shape {
+            220..235 => {
+                self.arena.text(input, &["00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"])
+            }
+            _ => (std::ptr::null(), 0),
+        };
+        let class = if has(KMB_APPEND_CREATE_STREAM) { input.below(4) as u64 } else { 0 };
         let size = size_of::<KmbAppendOptions>();
         let options = KmbAppendOptions {
             size: if shape == 251 { input.below(size) } else { size } as u32,
-            flags,
             expected_offset: if has(KMB_APPEND_EXPECT_OFFSET) { expected(input) } else { 0 },
             key_producer_id: key.0,
             key_sequence: key.1,
@@ -100,6 +106,9 @@ impl World {
             reserved: u32::from(shape == 254),
             stream_name,
             stream_name_len,
+            traceparent,
+            traceparent_len,
+            ..KmbAppendOptions::from_packed(flags, [class])
         };
         Some((options, conditions))
     }
@@ -216,6 +225,7 @@ impl World {
             unsafe {
                 assert_eq!((*done).count, appends, "another number of appends");
                 super::results::check_bytes((*done).first_offsets.cast(), appends * 8);
+                assert!(kmb_transacted_repeat(done) <= KMB_REPEAT_YES, "an unknown repeat");
                 kmb_transacted_free(done);
             }
         }

@@ -29,6 +29,15 @@ struct Counts {
   int executed = 0, steps = 0, checks = 0, failed = 0;
 };
 
+kimberlite::DataClass class_of(const Json &value) {
+  using kimberlite::DataClass;
+  if (value.is_number()) return DataClass{value.get<std::uint8_t>()};
+  for (const DataClass one : {DataClass::PHI, DataClass::NonPHI, DataClass::Deidentified}) {
+    if (value == kimberlite::name(one)) return one;
+  }
+  throw Mistake("there is no data class " + value.dump());
+}
+
 /// The arguments of a step.
 class Arguments {
  public:
@@ -67,6 +76,8 @@ class Arguments {
     }
     return events;
   }
+
+  kimberlite::DataClass data_class(const char *key) const { return class_of((*this)[key]); }
 
   bool flag(const char *key) const { return has(key) && (*this)[key].get<bool>(); }
 
@@ -116,10 +127,10 @@ const std::map<std::string, std::vector<std::string>> operations = {
     {"create_stream", {"name", "data_class", "exact_name"}},
     {"append",
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
-      "idempotent", "condition_subjects", "condition_offsets"}},
+      "condition_subjects", "condition_offsets"}},
     {"append_with_key",
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
-      "producer_id", "sequence", "idempotent", "condition_subjects", "condition_offsets"}},
+      "producer_id", "sequence", "condition_subjects", "condition_offsets"}},
     {"read", {"stream", "from_offset", "max_events", "max_bytes", "min_position"}},
     {"read_all", {"stream", "from_offset", "page_events", "with_types", "with_subjects"}},
     {"subscribe", {"stream", "from_offset", "subscription", "with_types", "with_subjects"}},
@@ -128,7 +139,7 @@ const std::map<std::string, std::vector<std::string>> operations = {
     {"acting_for", {"user", "purpose", "as"}},
     {"transact",
      {"streams", "counts", "event_ids", "condition_streams", "offsets", "events", "types",
-      "subjects", "unchanged_streams", "unchanged_offsets", "producer_id", "sequence", "idempotent",
+      "subjects", "unchanged_streams", "unchanged_offsets", "producer_id", "sequence",
       "condition_subjects", "condition_offsets"}},
     {"read_filtered", {"stream", "from_offset", "max_events", "with_types", "with_subjects"}},
     {"follow",
@@ -227,15 +238,6 @@ class World {
     return {value.is_null() ? 0 : scenario::unsigned_of(value)};
   }
 
-  static kimberlite::DataClass class_of(const Json &value) {
-    using kimberlite::DataClass;
-    if (value.is_number()) return DataClass{value.get<std::uint8_t>()};
-    for (const DataClass one : {DataClass::PHI, DataClass::NonPHI, DataClass::Deidentified}) {
-      if (value == kimberlite::name(one)) return one;
-    }
-    throw Mistake("there is no data class " + value.dump());
-  }
-
   Json connect(const Arguments &a) {
     kimberlite::Options options;
     for (const Json &address : a["addresses"]) options.addresses.push_back(address);
@@ -276,7 +278,7 @@ class World {
     options.timeout = a.timeout();
     if (a.has("expected_offset")) options.expected_offset = a.number("expected_offset", 0);
     if (a.has("sequence")) options.key = {a.number("producer_id", 0), a.number("sequence", 0)};
-    options.idempotent = a.flag("idempotent");
+    scenario::add_append_options(a, options);
     for (const Json &subject : a["condition_subjects"]) {
       const std::size_t index = options.conditions.size();
       options.conditions.push_back({subject.get<std::string>(),
@@ -287,8 +289,12 @@ class World {
   }
 
   Json append(Client &client, const Arguments &a) {
-    const kimberlite::AppendResult done = client.append(stream(a), a.events(), write_options(a));
+    const kimberlite::AppendResult done =
+        a.has("create_stream") && a["stream"].is_string()
+            ? client.append_named(a.text("stream", ""), a.events(), write_options(a))
+            : client.append(stream(a), a.events(), write_options(a));
     return {{"first_offset", scenario::integer(done.first_offset)},
+            {"repeated", done.repeated == kimberlite::Repeat::Yes},
             {"count", done.count},
             {"timestamp_ns", nanoseconds(done.timestamp)},
             {"position", scenario::integer(done.position)}};
@@ -318,6 +324,7 @@ class World {
     }
     const kimberlite::TransactResult done = client.transact(appends, unchanged, write_options(a));
     return {{"first_offsets", done.first_offsets},
+            {"repeated", done.repeated == kimberlite::Repeat::Yes},
             {"timestamp_ns", nanoseconds(done.timestamp)},
             {"position", scenario::integer(done.position)}};
   }

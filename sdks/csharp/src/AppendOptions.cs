@@ -6,7 +6,7 @@ namespace Kimberlite.Client
 {
     /// <summary>The options of <see cref="KimberliteClient.AppendWithAsync"/> and
     /// <see cref="KimberliteClient.TransactWithAsync"/>.</summary>
-    public sealed class AppendOptions
+    public sealed partial class AppendOptions
     {
         internal static readonly AppendOptions Default = new AppendOptions();
 
@@ -21,11 +21,6 @@ namespace Kimberlite.Client
         /// <see cref="KimberliteException.AppendKey"/> of a failed call, or number the appends of a
         /// producer from <see cref="KimberliteClient.OpenProducerAsync"/>.</summary>
         public AppendKey? Key { get; set; }
-
-        /// <summary>Deduplicates the write by <see cref="NewEvent.EventId"/>, which every event
-        /// must have. A repeat returns the first result, even from another process. Reusing an id
-        /// for different content throws <see cref="EventIdConflictException"/>.</summary>
-        public bool Idempotent { get; set; }
 
         /// <summary>Conditions that must all hold. Otherwise the write throws
         /// <see cref="OffsetMismatchException"/>.</summary>
@@ -45,18 +40,19 @@ namespace Kimberlite.Client
                 Size = (uint)sizeof(KmbAppendOptions),
                 Flags = (ExpectedOffset.HasValue ? Abi.AppendExpectOffset : 0)
                     | (Key.HasValue ? Abi.AppendWithKey : 0)
-                    | (Idempotent ? Abi.AppendIdempotent : 0),
+                    | Abi.AppendReportRepeat,
                 ExpectedOffset = expected,
                 KeyProducerId = (ulong)(Key?.ProducerId ?? 0),
                 KeySequence = (ulong)(Key?.Sequence ?? 0),
                 Attributes = attributes,
             };
+            Pack(ref options);
             return Conditions?.ToArray() is SubjectCondition[] conditions
                 ? Lend(options, conditions, borrower)
-                : borrower(&options);
+                : LendStrings(options, borrower);
         }
 
-        private static unsafe uint Lend(
+        private unsafe uint Lend(
             KmbAppendOptions options, SubjectCondition[] conditions, Borrower borrower)
         {
             using Packed subjects =
@@ -74,7 +70,7 @@ namespace Kimberlite.Client
                 }
                 options.Conditions = all;
                 options.ConditionCount = (UIntPtr)conditions.Length;
-                return borrower(&options);
+                return LendStrings(options, borrower);
             }
         }
     }

@@ -72,7 +72,8 @@ namespace Kimberlite.Client
                     (long)completion->Values[0],
                     appended,
                     (long)completion->Values[2],
-                    (long)completion->Values[1]),
+                    (long)completion->Values[1],
+                    (uint)completion->Result),
                 cancellationToken);
         }
     }

@@ -57,6 +57,7 @@ namespace Kimberlite.Client
         internal unsafe TransactResult(KmbCompletion* completion)
         {
             var found = (KmbTransacted*)completion->Result;
+            Repeated = AppendResult.IsRepeat(Native.kmb_transacted_repeat(found));
             FirstOffsets = new ReadOnlySpan<long>(found->FirstOffsets, (int)found->Count).ToArray();
             TimestampNs = (long)found->TimestampNs;
             Position = (long)found->Position;
@@ -73,5 +74,9 @@ namespace Kimberlite.Client
 
         /// <summary>The position of all its events, which no others have.</summary>
         public long Position { get; init; }
+
+        /// <summary>Whether an idempotent transaction found its events already stored; null if the
+        /// server is too old to report it.</summary>
+        public bool? Repeated { get; init; }
     }
 }

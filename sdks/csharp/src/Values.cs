@@ -65,11 +65,13 @@ namespace Kimberlite.Client
         public override string ToString() => $"AppendKey({ProducerId}, {Sequence})";
     }
 
-    /// <summary>The result of an append.</summary>
-    public readonly struct AppendResult
+    /// <summary>The result of an append. A repeat equals the original.</summary>
+    public readonly struct AppendResult : IEquatable<AppendResult>
     {
-        internal AppendResult(long firstOffset, int count, long timestampNs, long position)
+        internal AppendResult(
+            long firstOffset, int count, long timestampNs, long position, uint repeat)
         {
+            Repeated = IsRepeat(repeat);
             FirstOffset = firstOffset;
             Count = count;
             TimestampNs = timestampNs;
@@ -90,6 +92,36 @@ namespace Kimberlite.Client
 
         /// <summary>The position of the append, for <see cref="At.Position"/>.</summary>
         public long Position { get; init; }
+
+        /// <summary>Whether an idempotent append found its events already stored; null if the
+        /// server is too old to report it.</summary>
+        public bool? Repeated { get; init; }
+
+        /// <summary>Whether two results describe the same events.</summary>
+        /// <param name="left">One result.</param>
+        /// <param name="right">The other.</param>
+        public static bool operator ==(AppendResult left, AppendResult right) =>
+            left.Equals(right);
+
+        /// <summary>Whether two results describe different events.</summary>
+        /// <param name="left">One result.</param>
+        /// <param name="right">The other.</param>
+        public static bool operator !=(AppendResult left, AppendResult right) =>
+            !left.Equals(right);
+
+        /// <inheritdoc/>
+        public bool Equals(AppendResult other) =>
+            (FirstOffset, Count, TimestampNs, Position)
+                == (other.FirstOffset, other.Count, other.TimestampNs, other.Position);
+
+        /// <inheritdoc/>
+        public override bool Equals(object? obj) => obj is AppendResult other && Equals(other);
+
+        /// <inheritdoc/>
+        public override int GetHashCode() => (FirstOffset, Position).GetHashCode();
+
+        internal static bool? IsRepeat(uint repeat) =>
+            repeat == Abi.RepeatUnknown ? (bool?)null : repeat == Abi.RepeatYes;
     }
 
     /// <summary>A moment in the past whose state a query sees.</summary>

@@ -18,7 +18,8 @@ from typing import Any, Callable
 from kimberlite import AsyncClient, Client, KimberliteError
 from scenario_admin import AdminOperations
 from scenario_following import FollowingOperations
-from scenario_generated_options import OPTION_KEYS
+from scenario_generated_options import DATA_CLASS_KEYS, OPTION_KEYS
+from scenario_operations import class_of
 from scenario_values import Json, Named, ScenarioError, number, only, plain, same
 from scenario_workers import WorkerOperations
 
@@ -100,6 +101,7 @@ class Runner(FollowingOperations, WorkerOperations, AdminOperations):
         arguments = {"as_" if key == "as" else key: value for key, value in arguments.items()}
         given = [key for key in OPTION_KEYS.get(operation, []) if key in arguments]
         options = {key: plain(arguments.pop(key)) for key in given}
+        options.update({key: class_of(options[key]) for key in given if key in DATA_CLASS_KEYS})
         parameters = inspect.signature(method).parameters.values()
         known = {one.name: one for one in parameters if one.kind is not one.VAR_KEYWORD}
         # An operation that ignored an argument would pass without testing it.

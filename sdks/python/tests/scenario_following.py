@@ -41,7 +41,6 @@ class FollowingOperations(Operations):
         types: list[Json] | None = None,
         subjects: list[Json] | None = None,
         event_ids: list[Json] | None = None,
-        idempotent: bool = False,
         condition_subjects: list[Json] | None = None,
         condition_offsets: list[Json] | None = None,
         condition_streams: list[Json] | None = None,
@@ -51,6 +50,7 @@ class FollowingOperations(Operations):
         sequence: Json = None,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         rest = iter(new_events(events, types, subjects, event_ids))
         appends = [
@@ -67,13 +67,14 @@ class FollowingOperations(Operations):
                 appends,
                 unchanged=unchanged,
                 key=key,
-                idempotent=idempotent,
+                **options,
                 conditions=conditions_of(condition_subjects, condition_offsets, checked),
                 timeout_ms=timeout_ms,
             )
         )
         return {
             "first_offsets": list(map(number, result.first_offsets)),
+            "repeated": result.repeated,
             "timestamp_ns": number(result.timestamp_ns),
             "position": number(result.position),
         }

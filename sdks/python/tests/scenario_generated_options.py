@@ -2,6 +2,9 @@
 """The options that each step passes on to the SDK as keyword arguments."""
 
 OPTION_KEYS = {
+    "append": ["idempotent", "create_stream", "traceparent"],
+    "append_with_key": ["idempotent", "create_stream", "traceparent"],
+    "transact": ["idempotent", "create_stream", "traceparent"],
     "read": ["backwards", "before_offset", "skip_expired"],
     "read_all": ["backwards", "before_offset", "skip_expired"],
     "read_filtered": ["backwards", "before_offset", "skip_expired"],
@@ -9,3 +12,4 @@ OPTION_KEYS = {
     "follow": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"],
     "reader": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"],
 }
+DATA_CLASS_KEYS = ["create_stream"]

@@ -167,19 +167,19 @@ class Operations:
         times: list[Json] | None = None,
         metadata: list[Json] | None = None,
         expected_offset: Json = None,
-        idempotent: bool = False,
         condition_subjects: list[Json] | None = None,
         condition_offsets: list[Json] | None = None,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         return self.appended(
             await self.of(
                 self.clients[client].append_result(
-                    self.stream(stream),
+                    plain(stream) if "create_stream" in options else self.stream(stream),
                     new_events(events, types, subjects, event_ids, times, metadata),
                     expected_offset=plain(expected_offset),
-                    idempotent=idempotent,
+                    **options,
                     conditions=conditions_of(condition_subjects, condition_offsets),
                     timeout_ms=timeout_ms,
                 )
@@ -198,20 +198,20 @@ class Operations:
         times: list[Json] | None = None,
         metadata: list[Json] | None = None,
         expected_offset: Json = None,
-        idempotent: bool = False,
         condition_subjects: list[Json] | None = None,
         condition_offsets: list[Json] | None = None,
         client: str = "main",
         timeout_ms: int | None = None,
+        **options: Any,
     ) -> dict[str, Json]:
         return self.appended(
             await self.of(
                 self.clients[client].append_result(
-                    self.stream(stream),
+                    plain(stream) if "create_stream" in options else self.stream(stream),
                     new_events(events, types, subjects, event_ids, times, metadata),
                     key=AppendKey(plain(producer_id), plain(sequence)),
                     expected_offset=plain(expected_offset),
-                    idempotent=idempotent,
+                    **options,
                     conditions=conditions_of(condition_subjects, condition_offsets),
                     timeout_ms=timeout_ms,
                 )
@@ -221,6 +221,7 @@ class Operations:
     def appended(self, result: Any) -> dict[str, Json]:
         return {
             "first_offset": number(result.first_offset),
+            "repeated": result.repeated,
             "count": result.count,
             "timestamp_ns": number(result.timestamp_ns),
             "position": number(result.position),

@@ -79,14 +79,23 @@ export const CALL_STALE = 1;
 /** KmbAppendOptions flag: the first event must get expected_offset. */
 export const APPEND_EXPECT_OFFSET = 1;
 
-/** KmbAppendOptions flag: if the events' ids were already appended, return the original result. */
-export const APPEND_IDEMPOTENT = 2;
-
 /** KmbAppendOptions flag: key_producer_id and key_sequence are set. */
 export const APPEND_WITH_KEY = 4;
 
 /** KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions. */
 export const APPEND_FROM_BUFFER = 8;
+
+/** KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN in KmbAppended.reserved, or as its completion's result, cast to a pointer. */
+export const APPEND_REPORT_REPEAT = 32;
+
+/** The write appended its events. */
+export const REPEAT_NO = 0;
+
+/** An idempotent write found its events already stored. */
+export const REPEAT_YES = 1;
+
+/** The server is too old to report whether an idempotent write was a repeat. */
+export const REPEAT_UNKNOWN = 2;
 
 /** KmbDetail flag: a retry may succeed and cannot create duplicates. */
 export const DETAIL_RETRYABLE = 1;
@@ -150,6 +159,12 @@ export const SUBSCRIBE_UNTIL_NOW = 128;
 
 /** KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire. */
 export const SUBSCRIBE_REMOVAL_NOTICES = 4;
+
+/** KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT. */
+export const APPEND_IDEMPOTENT = 2;
+
+/** KmbAppendOptions flag: create_stream is set. */
+export const APPEND_CREATE_STREAM = 16;
 
 /** What the consumer does after polling a subscription. */
 export const DeliveryAction = {

@@ -123,7 +123,7 @@ export function targetStream(stream: string | U64): string | U64 {
 }
 
 /** Checks that a data class is a number below `end`. @internal */
-export function dataClassOf(value: DataClass, name: string, end: number): DataClass {
+export function dataClassOf(value: DataClass, name: string, end = 256): DataClass {
   if (!Number.isInteger(value)) {
     throw wrongType(name, 'a DataClass', value);
   }

@@ -34,7 +34,7 @@ import { eventsOf, pagesOf, readOf } from './reads.js';
 import { INVOKE, type Invocation, type RecordReader } from './records.js';
 import { NamedReader, Subscription, openFeed } from './subscriptions.js';
 import { TRACEABLE, type Traceable } from './tracer.js';
-import { packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
+import { appendedOf, packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
 import type {
   ActingOptions,
   AppendOptions,
@@ -75,7 +75,6 @@ export interface ConnectOptions extends ClientOptions {
   signal?: AbortSignal | undefined;
 }
 
-const DATA_CLASSES = 256;
 
 const handleOf = (answer: Answer): U64 => answer.exact(0);
 
@@ -234,7 +233,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
       'create_stream',
       undefined,
       (client, timeoutMs, tag) => {
-        const kind = dataClassOf(dataClass, 'dataClass', DATA_CLASSES);
+        const kind = dataClassOf(dataClass, 'dataClass');
         const exact = flag(options.exactName, 'exactName');
         return queue.createStream(client, text(name, 'name'), kind, exact, timeoutMs, tag);
       },
@@ -257,8 +256,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
 
   /**
    * Appends events, all or none, and returns the first offset once they are durable. Each is
-   * its data alone, or a {@link NewEvent} with attributes. `stream` is an id, or the name of an
-   * existing stream.
+   * its data alone, or a {@link NewEvent} with attributes. `stream` is an id or a name.
    *
    * An event can have up to 8 MiB, and a batch up to 65,536 events and 16 MiB. If a connection is
    * lost, the library may send a batch again; it is still appended only once. If the outcome
@@ -273,7 +271,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
     return await this.#append(stream, events, options, (answer) => answer.number(0));
   }
 
-  /** Appends like {@link Client.append}, and also returns the commit time and the position. */
+  /** Appends like {@link Client.append}, and also returns the time, position and `repeated`. */
   override async appendResult(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
@@ -598,14 +596,4 @@ export class Client extends AdminMethods implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.disconnect();
   }
-}
-
-function appendedOf(count: number): (answer: Answer) => AppendResult {
-  return (answer) =>
-    withJson({
-      firstOffset: answer.number(0),
-      count,
-      timestampNs: answer.big(2),
-      position: answer.number(1),
-    });
 }

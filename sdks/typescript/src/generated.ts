@@ -632,7 +632,7 @@ export class ReaderTakenError extends KimberliteError {
   }
 }
 
-/** An idempotent append reuses an event id, but does not repeat the original append. Retry with exactly the original events, or give new events new ids. */
+/** An idempotent append reuses an event id, but does not repeat the original append. Retry with the original events. Repeating another principal's append requires a read grant. */
 export class EventIdConflictError extends KimberliteError {
   declare readonly code: 'EVENT_ID_CONFLICT';
 

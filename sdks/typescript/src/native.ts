@@ -61,10 +61,16 @@ export type NativePart = readonly [streamId: U64, offset: U64, events: number];
 /** @internal */
 export type NativeCondition = readonly [streamId: U64, sinceOffset: U64, subject: string];
 
+/** The generated options of an append or transaction, in the contract's order. @internal */
+export interface PackedAppend {
+  readonly flags: number;
+  readonly numbers: readonly U64[];
+  readonly strings: readonly string[];
+}
+
 /** The rarer options of an append or transaction. @internal */
-export interface NativeWrite {
+export interface NativeWrite extends PackedAppend {
   readonly key: NativeKey | undefined;
-  readonly idempotent: boolean;
   readonly conditions: readonly NativeCondition[];
 }
 

@@ -1,6 +1,11 @@
 /** The options of each method, and the names that are mistaken for them. @internal */
 
-import { READ_OPTIONS, SUBSCRIBE_OPTIONS } from './generated-options.js';
+import {
+  APPEND_OPTIONS,
+  READ_OPTIONS,
+  SUBSCRIBE_OPTIONS,
+  TRANSACT_OPTIONS,
+} from './generated-options.js';
 import type * as types from './types.js';
 
 type Names<Options> = readonly (keyof Options)[];
@@ -8,7 +13,7 @@ type Names<Options> = readonly (keyof Options)[];
 const call = ['timeoutMs', 'signal'] as const;
 const consistency = [...call, 'minPosition', 'stale'] as const;
 const filter = ['types', 'subjects'] as const;
-const write = [...call, 'key', 'idempotent', 'conditions'] as const;
+const write = [...call, 'key', 'conditions'] as const;
 const range = [
   ...consistency,
   ...filter,
@@ -23,8 +28,8 @@ const subscription = [...call, ...filter, 'onState', ...SUBSCRIBE_OPTIONS] as co
 export const OPTIONS = {
   call: call satisfies Names<types.CallOptions>,
   createStream: [...call, 'exactName'] satisfies Names<types.CreateStreamOptions>,
-  append: [...write, 'expectedOffset'] satisfies Names<types.AppendOptions>,
-  transact: [...write, 'unchanged'] satisfies Names<types.TransactOptions>,
+  append: [...write, ...APPEND_OPTIONS, 'expectedOffset'] satisfies Names<types.AppendOptions>,
+  transact: [...write, ...TRANSACT_OPTIONS, 'unchanged'] satisfies Names<types.TransactOptions>,
   read: [...range, 'maxEvents'] satisfies Names<types.ReadOptions>,
   pages: [...range, 'pageEvents', 'borrow'] satisfies Names<types.PageOptions>,
   subscribe: [...subscription, 'fromOffset'] satisfies Names<types.SubscribeOptions>,

@@ -1,12 +1,15 @@
 /** Converts transactions, their results and the options of writes. @internal */
 
+import { REPEAT_UNKNOWN, REPEAT_YES } from './abi.js';
 import { type Packed, listOf, pack } from './append.js';
-import { expectedOffsetOf, flag, keyOf, list, text, u64 } from './arguments.js';
+import { expectedOffsetOf, keyOf, list, text, u64 } from './arguments.js';
+import { hasAppendOptions, packAppend } from './generated-options.js';
 import { withJson } from './json.js';
 import type { NativeCondition, NativePart, NativeWrite, U64 } from './native.js';
 import { checkKnown } from './options.js';
 import { type Answer, counted } from './queue.js';
 import type {
+  AppendResult,
   Data,
   NewEvent,
   StreamAppend,
@@ -25,17 +28,16 @@ export interface PackedTransaction extends Packed {
 
 /** Converts the options that appends and transactions share, if any is given. @internal */
 export function writeOptionsOf(options: WriteOptions): NativeWrite | undefined {
-  if (
-    options.key === undefined &&
-    options.idempotent === undefined &&
-    options.conditions === undefined
-  ) {
+  if (options.key === undefined && options.conditions === undefined && !hasAppendOptions(options)) {
     return undefined;
   }
   const { key, conditions = [] } = options;
+  const { flags, numbers, strings } = packAppend(options);
   return {
     key: key === undefined ? undefined : keyOf(key),
-    idempotent: flag(options.idempotent, 'idempotent'),
+    flags,
+    numbers,
+    strings,
     conditions: list(conditions, 'conditions', (condition, name): NativeCondition => {
       checkKnown(condition, name, ['subject', 'sinceOffset', 'streamId']);
       return [
@@ -79,9 +81,27 @@ export function packTransaction(
   return { ...pack(events), parts: [...written, ...conditions], appendCount: written.length };
 }
 
+/** `repeated` is not enumerable, so that a repeat is deeply equal to the original. */
+function writeResult<T extends object>(answer: Answer, fields: T): T {
+  const repeat = answer.number(3);
+  const value = repeat === REPEAT_UNKNOWN ? undefined : repeat === REPEAT_YES;
+  return Object.defineProperty(withJson(fields), 'repeated', { value });
+}
+
+/** Returns the decoder for an append of this many events. @internal */
+export function appendedOf(count: number): (answer: Answer) => AppendResult {
+  return (answer) =>
+    writeResult(answer, {
+      firstOffset: answer.number(0),
+      count,
+      timestampNs: answer.big(2),
+      position: answer.number(1),
+    });
+}
+
 /** Creates the result of a transaction from a response. @internal */
 export function transactedOf(answer: Answer): TransactResult {
-  return withJson({
+  return writeResult(answer, {
     firstOffsets: (answer.payload as U64[]).map(counted),
     timestampNs: answer.big(1),
     position: answer.number(0),

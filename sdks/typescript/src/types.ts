@@ -112,17 +112,31 @@ export interface WriteOptions extends CallOptions {
    * with the same key and events returns the first result, or appends them now, but never twice.
    */
   key?: AppendKey | undefined;
+  // generated: typescript_fields(append_options)
   /**
-   * Deduplicates by `eventId`, which every event must have, even across restarts. A repeat returns
-   * the first result; the same id with other content throws {@link EventIdConflictError}.
+   * Deduplicates the write by event id, which every event must have. A repeat returns the first
+   * result, even in another process. The same id with other content fails with {@link
+   * EventIdConflictError}.
    */
   idempotent?: boolean | undefined;
+  /**
+   * Adds this W3C trace context to the metadata of each event that has none.
+   */
+  traceparent?: string | undefined;
+  // /generated
   /** Throws {@link OffsetMismatchError} unless all of these hold. */
   conditions?: readonly SubjectCondition[] | undefined;
 }
 
 /** The options of {@link Client.append}. */
 export interface AppendOptions extends WriteOptions {
+  // generated: typescript_fields(append_options, single_stream=true)
+  /**
+   * Creates the stream with this data class if it does not exist, and fails with {@link
+   * StreamExistsError} if it has another class. Only for appends by stream name.
+   */
+  createStream?: DataClass | undefined;
+  // /generated
   /**
    * Appends only if this is the stream's next offset. Otherwise the call fails with
    * {@link OffsetMismatchError}, whose `value` is the actual next offset.
@@ -359,6 +373,11 @@ export interface AppendResult {
   readonly timestampNs: bigint;
   /** The position of the append. */
   readonly position: Position;
+  /**
+   * Whether an idempotent append found its events already stored; undefined if the server is
+   * too old to report it. It is not enumerable, so a repeat is deeply equal to the original.
+   */
+  readonly repeated?: boolean | undefined;
 }
 
 /** The result of a transaction. */
@@ -369,6 +388,11 @@ export interface TransactResult {
   readonly timestampNs: bigint;
   /** Its position, which no other events have. */
   readonly position: Position;
+  /**
+   * Whether an idempotent transaction found its events already stored; undefined if the server is
+   * too old to report it. It is not enumerable, so a repeat is deeply equal to the original.
+   */
+  readonly repeated?: boolean | undefined;
 }
 
 /** Information about a named reader. */

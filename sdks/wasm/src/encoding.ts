@@ -108,13 +108,19 @@ export function filterPieces(filter: NativeFilter | undefined): string[] {
 
 type Encoded = [numbers: U64[], pieces: string[]];
 
-/** Encodes the start of an append or transaction, up to its conditions. @internal */
+/** Encodes the start of an append or transaction, up to its options. @internal */
 export function writeMessage(client: U64, timeoutMs: U64, options?: NativeWrite): Encoded {
-  const { key, idempotent = false, conditions = [] } = options ?? {};
-  const checks = [...(key ? [1, ...key] : [0]), Number(idempotent), conditions.length];
+  if (options === undefined) {
+    return [[client, timeoutMs, 0, 0, 0], []];
+  }
+  const { key, conditions, flags, numbers, strings } = options;
+  const checks = [...(key ? [1, ...key] : [0]), conditions.length];
   const offsets = conditions.flatMap(([stream, since]) => [stream, since]);
   const subjects = conditions.map(([, , subject]) => subject);
-  return [[client, timeoutMs, 0, 0, ...checks, ...offsets], subjects];
+  return [
+    [client, timeoutMs, 0, 0, 1, ...checks, ...offsets, flags, ...numbers],
+    [...subjects, ...strings],
+  ];
 }
 
 /** Encodes a read or a reader. @internal */

@@ -147,7 +147,7 @@ fn write(root: &Path) -> Result<(), String> {
     // cbindgen reads these files with the rest of the crate, so they come first.
     let templates = Templates::new(root, &Contract::load(root)?)?;
     let constants = ("c/generated.rs", "crates/kimberlite-ffi/src/generated.rs");
-    for (template, path) in [constants, options::C_STRUCTS] {
+    for (template, path) in [constants].into_iter().chain(options::C_STRUCTS) {
         write_changed(root, path, &templates.render(template, ())?)?;
     }
     let outputs = outputs(root, &Sources::load(root)?)?;

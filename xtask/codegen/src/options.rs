@@ -1,4 +1,4 @@
-//! The code that is generated from the options of reads and subscriptions, with
+//! The code that is generated from the options of reads, subscriptions and appends, with
 //! xtask/templates/options.
 
 use std::path::Path;
@@ -8,9 +8,11 @@ use xtask::files;
 
 use super::templates::Templates;
 
-/// The template and file of the C structs.
-pub const C_STRUCTS: (&str, &str) =
-    ("options/ffi.rs", "crates/kimberlite-ffi/src/reads/generated_options.rs");
+/// The templates and files of the C structs.
+pub const C_STRUCTS: [(&str, &str); 2] = [
+    ("options/ffi.rs", "crates/kimberlite-ffi/src/reads/generated_options.rs"),
+    ("options/ffi_append.rs", "crates/kimberlite-ffi/src/streams/generated_options.rs"),
+];
 
 /// Each other template and its file. A template with several files tells them apart by `file`.
 const FILES: &[(&str, &str)] = &[
@@ -22,6 +24,7 @@ const FILES: &[(&str, &str)] = &[
     ("sdk.go", "sdks/go/generated_options.go"),
     ("sdk.java", "sdks/java/src/generated/java/com/kimberlite/GeneratedReadOptions.java"),
     ("sdk.java", "sdks/java/src/generated/java/com/kimberlite/GeneratedSubscribeOptions.java"),
+    ("sdk.java", "sdks/java/src/generated/java/com/kimberlite/GeneratedAppendOptions.java"),
     ("sdk.cs", "sdks/csharp/src/Generated/Options.cs"),
     ("sdk.hpp", "sdks/cpp/include/kimberlite/generated_options.hpp"),
     ("shapes.rs", "xtask/src/scenario/language/generated_options.rs"),
@@ -48,7 +51,10 @@ const FILES_WITH_REGIONS: &[&str] = &[
 
 /// The path and text of each file that is generated as a whole.
 pub fn outputs(templates: &Templates) -> Result<Vec<(String, String)>, String> {
-    let mut outputs = vec![(C_STRUCTS.1.to_string(), templates.render(C_STRUCTS.0, ())?)];
+    let mut outputs = Vec::new();
+    for (template, file) in C_STRUCTS {
+        outputs.push((file.to_string(), templates.render(template, ())?));
+    }
     for &(template, file) in FILES {
         let text = templates.render(&format!("options/{template}"), context! { file })?;
         outputs.push((file.to_string(), text));
@@ -69,6 +75,7 @@ pub fn filled(root: &Path, templates: &Templates) -> Result<Vec<(String, String)
 /// where users would see markers, a region is the paragraph under a heading.
 fn region(line: &str) -> Option<(&str, String)> {
     match (line, line.split_once(" generated:")) {
+        ("Append options:", _) => Some(("python_docs(append_options)", String::new())),
         ("Read options:", _) => Some(("python_docs(read_options)", String::new())),
         ("Subscription options:", _) => Some(("python_docs(subscribe_options)", String::new())),
         (_, Some((mark @ ("//" | "#"), call))) => Some((call.trim(), format!("{mark} /generated"))),
@@ -108,17 +115,35 @@ mod tests {
     /// An option of any type reaches every file for its request, and every SDK documents it.
     #[test]
     fn a_new_option_reaches_every_sdk() {
-        let not_for_reads = ["GeneratedSubscribeOptions.java", "subscribe.go", "filter.hpp"];
-        let only_for_reads =
-            ["GeneratedReadOptions.java", "read.go", "python/generated_options.rs"];
-        for (request, unrelated) in [("read", not_for_reads), ("subscribe", only_for_reads)] {
-            for kind in ["'bool'\nflag = 1024", "'offset'\nflag = 1024", "'u64'", "'time'"] {
+        let limited = [
+            ("GeneratedReadOptions.java", "read"),
+            ("read.go", "read"),
+            ("GeneratedSubscribeOptions.java", "subscribe"),
+            ("subscribe.go", "subscribe"),
+            ("filter.hpp", "subscribe"),
+            ("GeneratedAppendOptions.java", "append"),
+            ("streams/generated_options.rs", "append"),
+            ("reads/generated_options.rs", "read subscribe"),
+            ("python/generated_options.rs", "read append"),
+        ];
+        let kinds = [
+            "'bool'\nflag = 1024",
+            "'offset'\nflag = 1024",
+            "'u64'",
+            "'time'",
+            "'data_class'\nflag = 1024",
+            "'string'",
+        ];
+        for (request, count) in [("read", 4), ("subscribe", 4), ("append", 6)] {
+            for kind in &kinds[..count] {
                 let contract = contract_with(request, &format!("type = {kind}")).unwrap();
                 let templates = Templates::new(root(), &contract).unwrap();
                 let mut files = outputs(&templates).unwrap();
                 files.extend(filled(root(), &templates).unwrap());
                 for (path, text) in &files {
-                    let is_related = !unrelated.iter().any(|name| path.ends_with(name));
+                    let is_related = limited
+                        .iter()
+                        .all(|(name, only)| !path.ends_with(name) || only.contains(request));
                     assert_eq!(text.to_lowercase().contains("zebra"), is_related, "{path}: {kind}");
                 }
                 files.retain(|(_, text)| text.contains("stripes"));

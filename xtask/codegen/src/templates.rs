@@ -45,6 +45,7 @@ impl Templates {
             read_options => contract.read_options,
             subscribe_options, worker_options,
             all_subscribe_options => contract.subscribe_options,
+            append_options => contract.append_options,
             calls => contract.calls,
             results => contract.results,
             system_event_types => contract.system_event_types,

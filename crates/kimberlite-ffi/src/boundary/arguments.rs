@@ -3,7 +3,7 @@
 
 use std::ffi::{CStr, c_char};
 
-use kimberlite_wire::{Error, ErrorCode, limit};
+use kimberlite_wire::{DataClass, Error, ErrorCode, limit};
 
 /// NULL_POINTER for an argument.
 pub(crate) fn null(argument: &str) -> Error {
@@ -117,6 +117,15 @@ impl OutParam<()> {
     pub(crate) fn none() -> OutParam<()> {
         OutParam(std::ptr::null_mut())
     }
+}
+
+/// The data class of a number; INVALID_DATA_CLASS if there is none.
+pub(crate) fn data_class(number: u64) -> Result<DataClass, Error> {
+    u8::try_from(number).ok().and_then(DataClass::from_number).ok_or_else(|| {
+        let detail =
+            format!("data_class is {number}; it must be PHI 0, NonPHI 1 or Deidentified 2");
+        Error::new(ErrorCode::InvalidDataClass, detail)
+    })
 }
 
 #[cfg(test)]

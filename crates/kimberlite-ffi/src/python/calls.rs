@@ -1,16 +1,16 @@
 //! Calls the C functions of reads and appends without ctypes; see `_reads.py`, `_appends.py` and
 //! `_completions.py`. Outputs go to the caller's memory, where an interrupt cannot lose them.
 
-use std::ffi::c_char;
 use std::ptr::null;
 
 use kimberlite_wire::limit;
 
 use super::api::{self, Object};
-use super::generated_options::read_options;
-use super::object::{Outcome, Owned, none, require, unsigned};
+use super::generated_options::{append_options, read_options};
+use super::object::{Outcome, none, require, unsigned};
+use super::strings::Strings;
 use crate::calls::KmbCallOptions;
-use crate::generated::{KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT};
+use crate::generated::{KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_REPORT_REPEAT};
 use crate::numbers::KmbError;
 use crate::queue::{kmb_completion_free, kmb_queue_poll};
 use crate::reads::{KmbFilter, KmbReadOptions, kmb_submit_stream_read};
@@ -26,30 +26,6 @@ fn call_export(release_gil: bool, export: impl FnOnce() -> KmbError) -> Outcome 
         unsafe { api::PyEval_RestoreThread(state) };
     }
     unsigned(code.into())
-}
-
-/// Keeps encoded strings alive during a call.
-#[derive(Default)]
-struct Strings(Vec<Owned>);
-
-type Text = (*const c_char, usize);
-
-impl Strings {
-    fn add(&mut self, text: &Object) -> Outcome<Text> {
-        let encoded = text.to_utf8()?;
-        let text = encoded.as_bytes().map(|bytes| (bytes.as_ptr().cast(), bytes.len()));
-        self.0.push(encoded);
-        text
-    }
-
-    /// Returns a stream's id and name, of which one is set.
-    fn stream(&mut self, stream: &Object) -> Outcome<(u64, Text)> {
-        if stream.has_class(api::PyUnicode_Type()) {
-            Ok((0, self.add(stream)?))
-        } else {
-            Ok((stream.to_u64()?, (null(), 0)))
-        }
-    }
 }
 
 fn flag(is_set: bool, bit: u32) -> u32 {
@@ -139,24 +115,22 @@ pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Ou
     let [condition_class, large_bytes] = constants.unpack()?;
     let [client, queue, stream, batch, options, call, tag, operation, detail] =
         arguments.unpack()?;
-    let [expected_offset, key, idempotent, conditions] = options.unpack()?;
+    let [expected_offset, key, conditions, generated] = options.unpack()?;
     require(key.optional().is_none())?;
     let mut strings = Strings::default();
     let (stream, (stream_name, stream_name_len)) = strings.stream(stream)?;
     let conditions = subject_conditions(condition_class, conditions, &mut strings)?;
+    let generated = append_options(generated, &mut strings)?;
     let options = &KmbAppendOptions {
-        size: size_of::<KmbAppendOptions>() as u32,
         flags: flag(expected_offset.optional().is_some(), KMB_APPEND_EXPECT_OFFSET)
-            | flag(idempotent.to_bool()?, KMB_APPEND_IDEMPOTENT),
+            | KMB_APPEND_REPORT_REPEAT
+            | generated.flags,
         expected_offset: number_or_zero(expected_offset)?,
-        key_producer_id: 0,
-        key_sequence: 0,
         conditions: conditions.as_ptr(),
         condition_count: conditions.len(),
-        attributes: 0,
-        reserved: 0,
         stream_name,
         stream_name_len,
+        ..generated
     };
     let batch = batch.as_batch()?.clone();
     let (client, queue, call) = (client.to_pointer()?, queue.to_pointer()?, call_options(call)?);

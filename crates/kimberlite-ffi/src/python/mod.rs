@@ -17,6 +17,7 @@ mod generated_options;
 mod object;
 mod pages;
 mod rows;
+mod strings;
 
 use std::ffi::{CStr, c_char};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -107,6 +107,14 @@ impl Object {
         Ok(self.to_usize()? as u64)
     }
 
+    /// The value of an `IntEnum` member or a small `int`.
+    pub(super) fn to_enum_value(&self) -> Outcome<u64> {
+        require(self.to_bool().is_err())?;
+        // SAFETY: CPython checks the type.
+        let value = unsafe { api::PyLong_AsSize_t(self) };
+        require(value <= usize::from(u8::MAX)).map(|()| value as u64)
+    }
+
     pub(super) fn to_pointer<T>(&self) -> Outcome<*mut T> {
         self.to_usize().map(std::ptr::with_exposed_provenance_mut)
     }

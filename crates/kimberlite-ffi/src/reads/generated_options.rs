@@ -92,7 +92,7 @@ pub(super) const READ_FLAGS: u32 =
     KMB_READ_BACKWARDS | KMB_READ_BEFORE_OFFSET | KMB_READ_SKIP_EXPIRED;
 
 impl KmbReadOptions {
-    /// For bindings: `numbers` has the contract's options other than booleans, in its order.
+    /// For bindings: `numbers` has the contract's numeric options, in its order.
     /// Missing numbers and all other fields are zero.
     #[inline]
     pub fn from_packed(flags: u32, numbers: impl IntoIterator<Item = u64>) -> Self {
@@ -126,7 +126,7 @@ pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED
     | KMB_SUBSCRIBE_REMOVAL_NOTICES;
 
 impl KmbSubscribeOptions {
-    /// For bindings: `numbers` has the contract's options other than booleans, in its order.
+    /// For bindings: `numbers` has the contract's numeric options, in its order.
     /// Missing numbers and all other fields are zero.
     #[inline]
     pub fn from_packed(flags: u32, numbers: impl IntoIterator<Item = u64>) -> Self {

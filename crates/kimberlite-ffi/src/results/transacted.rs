@@ -3,6 +3,7 @@
 use kimberlite_client::Transacted;
 
 use crate::boundary::quietly;
+use crate::generated::{KMB_REPEAT_NO, KMB_REPEAT_UNKNOWN, KMB_REPEAT_YES};
 use crate::owned::{OwnedResult, ResultPointer};
 
 /// The result of a transaction.
@@ -21,18 +22,35 @@ pub struct KmbTransacted {
     pub timestamp_ns: u64,
 }
 
-pub(crate) type OwnedTransacted = OwnedResult<KmbTransacted, Vec<u64>>;
+pub(crate) type OwnedTransacted = OwnedResult<KmbTransacted, Transacted>;
 
 /// A result for the caller, who frees it.
 pub(crate) fn transacted_pointer(transacted: Transacted) -> ResultPointer<KmbTransacted> {
-    let Transacted { first_offsets: offsets, position, timestamp_ns, .. } = transacted;
+    let Transacted { first_offsets: ref offsets, position, timestamp_ns, .. } = transacted;
     let public = KmbTransacted {
         first_offsets: offsets.as_ptr(),
         count: offsets.len(),
         position,
         timestamp_ns,
     };
-    OwnedTransacted::new(public, offsets).into_pointer()
+    OwnedTransacted::new(public, transacted).into_pointer()
+}
+
+pub(crate) const fn repeat_number(repeated: Option<bool>) -> u32 {
+    match repeated {
+        Some(false) => KMB_REPEAT_NO,
+        Some(true) => KMB_REPEAT_YES,
+        None => KMB_REPEAT_UNKNOWN,
+    }
+}
+
+/// Returns whether an idempotent transaction found its events already stored, as one of
+/// `KMB_REPEAT_*`. transacted: a result from the library, not a copy; NULL gives KMB_REPEAT_UNKNOWN.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_transacted_repeat(transacted: *const KmbTransacted) -> u32 {
+    // SAFETY: the caller passes NULL or a result of its own.
+    let owned = unsafe { transacted.cast::<OwnedTransacted>().as_ref() };
+    repeat_number(owned.and_then(|owned| owned.memory.repeated))
 }
 
 /// Frees the result of a transaction. Call it only once; NULL is ignored.

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::{AppendOptions, Appended, Stop};
+use kimberlite_client::{Appended, Stop, StreamRef};
 use kimberlite_wire::{Attribute, CompletionKind, Error, EventBatch, limit};
 
-use super::append_options::{KmbAppendOptions, Packing, read_append_options};
+use super::append_options::{Packing, WriteOptions, read_append_options};
+use super::generated_options::KmbAppendOptions;
 use super::send_buffer::take_batch;
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
@@ -15,6 +16,7 @@ use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, ClientState, KmbClient};
 use crate::queue::{CompletionPayload, KmbQueue};
+use crate::results::repeat_number;
 
 /// The result of an append.
 #[repr(C)]
@@ -28,7 +30,7 @@ pub struct KmbAppended {
     pub timestamp_ns: u64,
     /// How many events were appended.
     pub count: u32,
-    /// 0.
+    /// With KMB_APPEND_REPORT_REPEAT, one of `KMB_REPEAT_*`; otherwise 0.
     pub reserved: u32,
 }
 
@@ -41,7 +43,11 @@ impl CallResult for KmbAppended {
 
     fn into_payload(self) -> CompletionPayload {
         let values = [self.first_offset, self.position, self.timestamp_ns];
-        CompletionPayload { values, ..CompletionPayload::default() }
+        // The released struct has no fourth value.
+        CompletionPayload {
+            values,
+            result: std::ptr::without_provenance_mut(self.reserved as usize),
+        }
     }
 }
 
@@ -52,22 +58,20 @@ pub(super) fn append(
     client: Arc<ClientState>,
     stream: StreamArgument,
     events: EventBatch,
-    append: AppendOptions,
+    append: WriteOptions,
 ) -> Result<(), Error> {
     let stop = call.cancelled_by_stop();
     call.run(client, async move |client, options| {
         let never = Stop::default();
         let stop = stop.as_deref().unwrap_or(&never);
-        let appended = match stream {
-            StreamArgument::Id(id) => {
-                client.append_with(stop, id, events, &append, &options).await?
-            }
-            StreamArgument::Name(name) => {
-                client.append_named(stop, &name, events, &append, &options).await?
-            }
+        let stream = match stream {
+            StreamArgument::Id(id) => StreamRef::Id(id),
+            StreamArgument::Name(name) => StreamRef::Name(name),
         };
-        let Appended { first_offset, position, timestamp_ns, count } = appended;
-        Ok(KmbAppended { first_offset, position, timestamp_ns, count, reserved: 0 })
+        let result = client.append_result(stop, &stream, events, &append.core, &options).await?;
+        let Appended { first_offset, position, timestamp_ns, count } = result.appended;
+        let reserved = if append.reports_repeat { repeat_number(result.repeated) } else { 0 };
+        Ok(KmbAppended { first_offset, position, timestamp_ns, count, reserved })
     })
 }
 

@@ -75,7 +75,7 @@ pub unsafe extern "C" fn kmb_client_append(
         let events = batch_from_pointers(events, event_lengths, event_count)?;
         let mut appended = MaybeUninit::uninit();
         let call = Call::blocking(OutParam::optional(appended.as_mut_ptr()));
-        append(call, client, stream_id.into(), events, options(None, expected_offset))?;
+        append(call, client, stream_id.into(), events, options(None, expected_offset).into())?;
         first_offset_out.write(appended.assume_init().first_offset);
         Ok(())
     })
@@ -106,7 +106,7 @@ pub unsafe extern "C" fn kmb_append(
         let call = Call::blocking(appended_out).with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
-        append(call, client, stream_id.into(), events, options(None, expected_offset))
+        append(call, client, stream_id.into(), events, options(None, expected_offset).into())
     })
 }
 
@@ -135,7 +135,7 @@ pub unsafe extern "C" fn kmb_append_with_key(
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
-        append(call, client, stream_id.into(), events, options(Some(key), expected_offset))
+        append(call, client, stream_id.into(), events, options(Some(key), expected_offset).into())
     })
 }
 
@@ -162,7 +162,7 @@ pub unsafe extern "C" fn kmb_submit_append(
         let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
-        append(call, client, stream_id.into(), events, options(None, expected_offset))
+        append(call, client, stream_id.into(), events, options(None, expected_offset).into())
     })
 }
 
@@ -190,7 +190,7 @@ pub unsafe extern "C" fn kmb_submit_append_with_key(
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, 0)?;
-        append(call, client, stream_id.into(), events, options(Some(key), expected_offset))
+        append(call, client, stream_id.into(), events, options(Some(key), expected_offset).into())
     })
 }
 
@@ -218,7 +218,7 @@ pub unsafe extern "C" fn kmb_append_events(
         let call = Call::blocking(appended_out).with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
-        append(call, client, stream_id.into(), events, options(None, expected_offset))
+        append(call, client, stream_id.into(), events, options(None, expected_offset).into())
     })
 }
 
@@ -245,7 +245,7 @@ pub unsafe extern "C" fn kmb_append_events_with_key(
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
-        append(call, client, stream_id.into(), events, options(Some(key), expected_offset))
+        append(call, client, stream_id.into(), events, options(Some(key), expected_offset).into())
     })
 }
 
@@ -271,7 +271,7 @@ pub unsafe extern "C" fn kmb_submit_append_events(
         let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
-        append(call, client, stream_id.into(), events, options(None, expected_offset))
+        append(call, client, stream_id.into(), events, options(None, expected_offset).into())
     })
 }
 
@@ -300,7 +300,7 @@ pub unsafe extern "C" fn kmb_submit_append_events_with_key(
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
         let events = packed_batch(data, data_len, lens, count, attributes)?;
-        append(call, client, stream_id.into(), events, options(Some(key), expected_offset))
+        append(call, client, stream_id.into(), events, options(Some(key), expected_offset).into())
     })
 }
 

@@ -1,62 +1,28 @@
 //! The options of appends and transactions, as C passes them.
 
-use std::ffi::c_char;
-
 use kimberlite_client::AppendOptions;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{AppendKey, Error, SubjectCondition, limit};
 
+use super::generated_options::{APPEND_FLAGS, KmbAppendOptions, KmbSubjectCondition};
 use crate::boundary::arguments::{bounded, slice, text};
 use crate::boundary::sized::read_sized;
 use crate::boundary::stream_argument::StreamArgument;
 use crate::generated::{
-    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_FROM_BUFFER, KMB_APPEND_IDEMPOTENT,
+    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_FROM_BUFFER, KMB_APPEND_REPORT_REPEAT,
     KMB_APPEND_WITH_KEY,
 };
 
-/// Requires that a stream has no event with a subject at or after an offset.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct KmbSubjectCondition {
-    /// The stream. In an append, 0 means the stream that is appended to.
-    pub stream_id: u64,
-    /// The next_offset of the last page that was read forwards; 0 if the subject must be new.
-    pub since_offset: u64,
-    /// The subject, in UTF-8.
-    pub subject: *const c_char,
-    /// The length of the subject in bytes.
-    pub subject_len: usize,
+/// The options of the core, and what the result contains.
+pub(super) struct WriteOptions {
+    pub(super) core: AppendOptions,
+    pub(super) reports_repeat: bool,
 }
 
-/// Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the
-/// struct. Functions copy it, and all that it points to, before they return.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct KmbAppendOptions {
-    /// sizeof(KmbAppendOptions).
-    pub size: u32,
-    /// `KMB_APPEND_*`, or-ed together.
-    pub flags: u32,
-    /// With KMB_APPEND_EXPECT_OFFSET, the offset that the first event must get; otherwise 0. Not
-    /// for transactions.
-    pub expected_offset: u64,
-    /// With KMB_APPEND_WITH_KEY, the producer from a KmbDetail or kmb_open_producer; otherwise 0.
-    pub key_producer_id: u64,
-    /// With KMB_APPEND_WITH_KEY, the key's sequence number; otherwise 0.
-    pub key_sequence: u64,
-    /// Conditions that must all hold; otherwise the error is OFFSET_MISMATCH.
-    pub conditions: *const KmbSubjectCondition,
-    /// The number of conditions.
-    pub condition_count: usize,
-    /// The attributes that have a column in data and lens, each as the bit 1 << KMB_ATTRIBUTE_….
-    pub attributes: u32,
-    /// 0.
-    pub reserved: u32,
-    /// The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0. Not
-    /// for transactions.
-    pub stream_name: *const c_char,
-    /// The length of stream_name in bytes.
-    pub stream_name_len: usize,
+impl From<AppendOptions> for WriteOptions {
+    fn from(core: AppendOptions) -> WriteOptions {
+        WriteOptions { core, reports_repeat: false }
+    }
 }
 
 /// How the caller has packed the events.
@@ -80,7 +46,7 @@ pub(super) unsafe fn read_transact_options(
     if packing.in_send_buffer {
         return Err(Error::invalid("a transaction does not accept KMB_APPEND_FROM_BUFFER"));
     }
-    Ok((options, packing.attributes))
+    Ok((options.core, packing.attributes))
 }
 
 /// Returns the stream, the options and the packing.
@@ -90,9 +56,10 @@ pub(super) unsafe fn read_transact_options(
 pub(super) unsafe fn read_append_options(
     stream_id: u64,
     options: *const KmbAppendOptions,
-) -> Result<(StreamArgument, AppendOptions, Packing), Error> {
+) -> Result<(StreamArgument, WriteOptions, Packing), Error> {
     let flags = KMB_APPEND_EXPECT_OFFSET
-        | KMB_APPEND_IDEMPOTENT
+        | APPEND_FLAGS
+        | KMB_APPEND_REPORT_REPEAT
         | KMB_APPEND_WITH_KEY
         | KMB_APPEND_FROM_BUFFER;
     // SAFETY: the caller guarantees it.
@@ -100,8 +67,8 @@ pub(super) unsafe fn read_append_options(
     if given.reserved != 0 {
         return Err(Error::invalid("options.reserved is not 0"));
     }
-    let mut options = AppendOptions::default();
-    options.idempotent = given.flags & KMB_APPEND_IDEMPOTENT != 0;
+    // SAFETY: the caller guarantees it.
+    let mut options = unsafe { given.apply(AppendOptions::default())? };
     // Ignoring a value whose flag was forgotten would skip a safety check.
     if given.flags & KMB_APPEND_EXPECT_OFFSET != 0 {
         options.expected_offset = Some(given.expected_offset);
@@ -128,5 +95,7 @@ pub(super) unsafe fn read_append_options(
     let stream =
         unsafe { StreamArgument::new(stream_id, given.stream_name, given.stream_name_len)? };
     let in_send_buffer = given.flags & KMB_APPEND_FROM_BUFFER != 0;
+    let reports_repeat = given.flags & KMB_APPEND_REPORT_REPEAT != 0;
+    let options = WriteOptions { core: options, reports_repeat };
     Ok((stream, options, Packing { attributes: given.attributes, in_send_buffer }))
 }

@@ -99,7 +99,7 @@ pub unsafe extern "C" fn kmb_genesis_hash(
     boundary!(detail_out, {
         let hash_out = OutParam::new("hash_out", hash_out.cast::<[u8; KMB_HASH_BYTES]>())?;
         let name = text("name", name, name_len)?;
-        let class = super::data_class(data_class)?;
+        let class = super::data_class(data_class.into())?;
         hash_out.write(genesis(tenant_id, stream_id, name, class));
         Ok(())
     })

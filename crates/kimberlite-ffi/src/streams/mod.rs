@@ -4,6 +4,7 @@ mod append;
 mod append_compatibility;
 mod append_options;
 mod blocks;
+mod generated_options;
 mod send_buffer;
 mod transact;
 mod verification;
@@ -11,17 +12,17 @@ mod verification;
 use std::ffi::c_char;
 
 use kimberlite_client::StreamId;
-use kimberlite_wire::{CompletionKind, DataClass, Error, ErrorCode};
+use kimberlite_wire::{CompletionKind, Error};
 
 pub use append::*;
 pub use append_compatibility::*;
-pub use append_options::*;
 pub use blocks::*;
+pub use generated_options::{KmbAppendOptions, KmbSubjectCondition};
 pub use send_buffer::*;
 pub use transact::*;
 pub use verification::*;
 
-use crate::boundary::arguments::{OutParam, c_text, text};
+use crate::boundary::arguments::{OutParam, c_text, data_class, text};
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
@@ -31,15 +32,6 @@ use crate::objects::client::{self, KmbClient};
 use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbStreamList, stream_list_pointer};
-
-/// The data class of a number; INVALID_DATA_CLASS if there is none.
-pub(crate) fn data_class(number: u8) -> Result<DataClass, Error> {
-    DataClass::from_number(number).ok_or_else(|| {
-        let detail =
-            format!("data_class is {number}; it must be PHI 0, NonPHI 1 or Deidentified 2");
-        Error::new(ErrorCode::InvalidDataClass, detail)
-    })
-}
 
 fn create_stream(
     call: Call<u64>,
@@ -51,7 +43,7 @@ fn create_stream(
     if flags & !KMB_CREATE_EXACT_NAME != 0 {
         return Err(Error::invalid("flags must be 0 or KMB_CREATE_EXACT_NAME"));
     }
-    let (name, class) = (name.to_string(), self::data_class(data_class)?);
+    let (name, class) = (name.to_string(), self::data_class(data_class.into())?);
     call.run(client::get(client)?, async move |client, options| {
         let (stream, _) = client.create_stream_with(&name, class, flags != 0, &options).await?;
         Ok(stream.0)

@@ -4,7 +4,8 @@ use kimberlite_client::{AppendOptions, Stop, Transaction};
 use kimberlite_wire::{CompletionKind, Error, StreamAppend, StreamOffset, TransactRequest, limit};
 
 use super::append::packed_batch;
-use super::append_options::{KmbAppendOptions, read_transact_options};
+use super::append_options::read_transact_options;
+use super::generated_options::KmbAppendOptions;
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};

@@ -8,14 +8,18 @@ static const KmbAppendOptions defaults = {.size = sizeof defaults, .attributes =
 
 /* The offset that the last successful call returned. */
 static uint64_t offset;
+/* Its KMB_REPEAT_* value. */
+static uintptr_t repeat;
 
 static KmbError completed(Way w, KmbError submitted, KmbDetail **detail) {
   if (submitted != KMB_OK) return submitted;
   KmbCompletion done = completion_of(w.queue, 1);
-  KmbTransacted *transacted = done.result;
+  KmbTransacted *transacted = done.kind == KMB_COMPLETION_TRANSACT ? done.result : NULL;
+  repeat = transacted != NULL ? kmb_transacted_repeat(transacted) : (uintptr_t)done.result;
   offset = transacted != NULL ? transacted->first_offsets[0] : done.values[0];
-  kmb_transacted_free(transacted);
   *detail = done.detail;
+  done.detail = NULL;
+  kmb_completion_free(&done);
   return done.error;
 }
 
@@ -33,6 +37,7 @@ static KmbError append(Way w, uint64_t stream, const char *event, const KmbAppen
   KmbError error =
       kmb_stream_append(w.client, stream, data, len, ones, 1, options, NULL, &done, detail);
   offset = done.first_offset;
+  repeat = done.reserved;
   return error;
 }
 
@@ -50,6 +55,7 @@ static KmbError transact_one(Way w, uint64_t stream, const char *event,
   KmbError error =
       kmb_transact_with(w.client, &part, 1, 0, data, len, ones, options, NULL, &done, detail);
   if (done != NULL) offset = done->first_offsets[0];
+  repeat = kmb_transacted_repeat(done);
   kmb_transacted_free(done);
   return error;
 }
@@ -74,13 +80,19 @@ static void ids_and_subjects(Way w) {
   uint64_t t = stream_for(w.client, own_name(w, "conditional other"));
   KmbSubjectCondition conditions[] = {{s, 0, TEXT("r")}, {s, 0, TEXT("s")}};
   KmbAppendOptions options = defaults;
-  options.flags = KMB_APPEND_IDEMPOTENT;
+  options.flags = KMB_APPEND_IDEMPOTENT | KMB_APPEND_REPORT_REPEAT;
   options.conditions = conditions;
   options.condition_count = 2;
   for (int i = 0; i < 2; i++) {
     CHECK(OK(transact_one(w, t, "as1", &options, DETAIL)) && offset == 0);
+    CHECK(repeat == (i == 0 ? KMB_REPEAT_NO : KMB_REPEAT_YES));
     CHECK(OK(append(w, s, "as1", &options, DETAIL)) && offset == 0);
+    CHECK(repeat == (i == 0 ? KMB_REPEAT_NO : KMB_REPEAT_YES));
   }
+  /* Without the flag, the result of a repeat is identical to the original. */
+  options.flags = KMB_APPEND_IDEMPOTENT;
+  CHECK(OK(append(w, s, "as1", &options, DETAIL)) && repeat == 0);
+  CHECK(kmb_transacted_repeat(NULL) == KMB_REPEAT_UNKNOWN);
   EXPECT(KMB_ERR_EVENT_ID_CONFLICT, transact_one(w, t, "bs1", &options, DETAIL));
   CHECK(kmb_detail_stream_id(last_detail) == t);
   NAMES(KMB_ERR_OFFSET_MISMATCH, "condition 1", transact_one(w, t, "bs2", &options, DETAIL));
@@ -142,6 +154,11 @@ static void bad_options(Way w) {
   REJECTED(INVALID_ARGUMENT, "KMB_APPEND_EXPECT_OFFSET", append, options.expected_offset = 1);
   REJECTED(INVALID_ARGUMENT, "KMB_APPEND_WITH_KEY", append, options.key_sequence = 1);
   REJECTED(INVALID_ARGUMENT, "producer_id", append, options.flags = KMB_APPEND_WITH_KEY);
+  REJECTED(INVALID_ARGUMENT, "KMB_APPEND_CREATE_STREAM", append, options.create_stream = 1);
+  REJECTED(INVALID_ARGUMENT, "name", transact_one, options.flags = KMB_APPEND_CREATE_STREAM);
+  REJECTED(INVALID_DATA_CLASS, "data_class", append,
+           (options.flags = KMB_APPEND_CREATE_STREAM, options.create_stream = 256));
+  REJECTED(NULL_POINTER, "traceparent", append, options.traceparent_len = 1);
   REJECTED(NULL_POINTER, "conditions", append, options.conditions = NULL);
   REJECTED(LIMIT_EXCEEDED, "conditions", append, options.condition_count = SIZE_MAX);
   REJECTED(NULL_POINTER, "subject", append, condition.subject = NULL);

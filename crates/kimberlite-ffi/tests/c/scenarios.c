@@ -98,16 +98,18 @@ static KmbAppendOptions append_options(const cJSON *a, uint32_t attributes) {
         subject->valuestring, strlen(subject->valuestring)};
     count++;
   }
-  return (KmbAppendOptions){.size = sizeof(KmbAppendOptions),
-                            .flags = flag(a, "expected_offset", KMB_APPEND_EXPECT_OFFSET) |
-                                     flag(a, "idempotent", KMB_APPEND_IDEMPOTENT) |
-                                     flag(a, "producer_id", KMB_APPEND_WITH_KEY),
-                            .expected_offset = number(a, "expected_offset", 0),
-                            .key_producer_id = number(a, "producer_id", 0),
-                            .key_sequence = number(a, "sequence", 0),
-                            .conditions = conditions,
-                            .condition_count = (size_t)count,
-                            .attributes = attributes};
+  KmbAppendOptions options = {.size = sizeof(KmbAppendOptions),
+                              .flags = flag(a, "expected_offset", KMB_APPEND_EXPECT_OFFSET) |
+                                       flag(a, "producer_id", KMB_APPEND_WITH_KEY) |
+                                       KMB_APPEND_REPORT_REPEAT,
+                              .expected_offset = number(a, "expected_offset", 0),
+                              .key_producer_id = number(a, "producer_id", 0),
+                              .key_sequence = number(a, "sequence", 0),
+                              .conditions = conditions,
+                              .condition_count = (size_t)count,
+                              .attributes = attributes};
+  add_append_options(a, &options);
+  return options;
 }
 
 static KmbError op_append(const cJSON *a, cJSON *result) {
@@ -115,14 +117,22 @@ static KmbError op_append(const cJSON *a, cJSON *result) {
   KmbAppended appended;
   KmbCallOptions call = call_of(a);
   KmbAppendOptions options = append_options(a, p.attributes);
-  KmbError error = kmb_stream_append(client_of(a), stream_of(a), p.data, p.data_len, p.lens,
-                                     p.count, &options, &call, &appended, &detail);
+  uint64_t stream = 0;
+  if (argument(a, "create_stream") != NULL && cJSON_IsString(argument(a, "stream"))) {
+    options.stream_name = text(a, "stream", "");
+    options.stream_name_len = strlen(options.stream_name);
+  } else {
+    stream = stream_of(a);
+  }
+  KmbError error = kmb_stream_append(client_of(a), stream, p.data, p.data_len, p.lens, p.count,
+                                     &options, &call, &appended, &detail);
   free_packed(p);
   if (error == KMB_OK) {
     cJSON_AddItemToObject(result, "first_offset", integer(appended.first_offset));
     cJSON_AddItemToObject(result, "count", integer(appended.count));
     cJSON_AddItemToObject(result, "timestamp_ns", integer(appended.timestamp_ns));
     cJSON_AddItemToObject(result, "position", integer(appended.position));
+    cJSON_AddBoolToObject(result, "repeated", appended.reserved == KMB_REPEAT_YES);
   }
   return error;
 }
@@ -161,6 +171,7 @@ static KmbError op_transact(const cJSON *a, cJSON *result) {
   }
   cJSON_AddItemToObject(result, "timestamp_ns", integer(done->timestamp_ns));
   cJSON_AddItemToObject(result, "position", integer(done->position));
+  cJSON_AddBoolToObject(result, "repeated", kmb_transacted_repeat(done) == KMB_REPEAT_YES);
   kmb_transacted_free(done);
   return error;
 }
@@ -435,11 +446,11 @@ static const struct {
     {"create_stream", op_create_stream, " name data_class exact_name "},
     {"append", op_append,
      " stream events types subjects event_ids times metadata expected_offset"
-     " idempotent condition_subjects condition_offsets "},
+     " condition_subjects condition_offsets " APPEND_OPTION_KEYS},
     {"open_producer", op_open_producer, " "},
     {"append_with_key", op_append,
      " stream events types subjects event_ids times metadata expected_offset producer_id sequence"
-     " idempotent condition_subjects condition_offsets "},
+     " condition_subjects condition_offsets " APPEND_OPTION_KEYS},
     {"read", op_read, " stream from_offset max_events max_bytes min_position " READ_OPTION_KEYS},
     {"read_all", op_read_all,
      " stream from_offset page_events with_types with_subjects " READ_OPTION_KEYS},
@@ -451,7 +462,7 @@ static const struct {
     {"transact", op_transact,
      " streams counts offsets events types subjects unchanged_streams unchanged_offsets"
      " producer_id sequence event_ids"
-     " idempotent condition_subjects condition_offsets condition_streams "},
+     " condition_subjects condition_offsets condition_streams " APPEND_OPTION_KEYS},
     {"read_filtered", op_read_filtered,
      " stream from_offset max_events with_types with_subjects " READ_OPTION_KEYS},
     {"follow", op_follow,

@@ -368,8 +368,9 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   Call<AppendResult> append_to(internal::StreamArgument stream, const Batch &events,
                                const WriteOptions &options) {
     const auto decode = [count = events.size()](KmbCompletion &completion) {
+      const auto repeat = reinterpret_cast<std::uintptr_t>(completion.result);
       return AppendResult{completion.values[0], count, internal::time_of(completion.values[2]),
-                          completion.values[1]};
+                          completion.values[1], static_cast<Repeat>(repeat)};
     };
     return started(internal::pass_append<Call<AppendResult>>(
         stream, events, options, sender<AppendResult>(kmb_submit_stream_append, decode)));

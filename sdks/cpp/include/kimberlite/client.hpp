@@ -381,7 +381,7 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
                                    const WriteOptions &options) {
     const auto decode = [](const KmbAppended &done) {
       return AppendResult{done.first_offset, done.count, internal::time_of(done.timestamp_ns),
-                          done.position};
+                          done.position, static_cast<Repeat>(done.reserved)};
     };
     return Failures::give(internal::pass_append<AppendResult>(
         stream, events, options, sender<KmbAppended>(kmb_stream_append, decode)));

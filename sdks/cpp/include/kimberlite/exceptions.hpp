@@ -239,8 +239,8 @@ class ReaderTakenError final : public Error {
   explicit ReaderTakenError(Error error) : Error(std::move(error)) {}
 };
 
-/// An idempotent append reuses an event id, but does not repeat the original append. Retry with
-/// exactly the original events, or give new events new ids.
+/// An idempotent append reuses an event id, but does not repeat the original append. Retry with the
+/// original events. Repeating another principal's append requires a read grant.
 class EventIdConflictError final : public Error {
  public:
   /// Made by the library, and by tests.

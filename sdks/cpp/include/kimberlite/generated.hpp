@@ -203,7 +203,7 @@ enum class ErrorCode : std::uint32_t {
   /// the other owner closes it or is unresponsive for a few seconds.
   ReaderTaken = 30,
   /// An idempotent append reuses an event id, but does not repeat the original append. Retry with
-  /// exactly the original events, or give new events new ids.
+  /// the original events. Repeating another principal's append requires a read grant.
   EventIdConflict = 31,
   /// A required encryption or signing key is missing or wrong. Configure the key that the error
   /// detail names. No data was changed.

@@ -15,6 +15,19 @@ namespace internal {
 
 /// The library's struct, with its size and the generated options.
 template <typename Options>
+KmbAppendOptions pack_append(const Options &options) noexcept {
+  KmbAppendOptions raw{};
+  raw.size = sizeof raw;
+  raw.flags |= options.idempotent ? KMB_APPEND_IDEMPOTENT : 0U;
+  raw.flags |= options.create_stream ? KMB_APPEND_CREATE_STREAM : 0U;
+  raw.create_stream = options.create_stream ? static_cast<std::uint64_t>(*options.create_stream) : 0U;
+  raw.traceparent = options.traceparent.data();
+  raw.traceparent_len = options.traceparent.size();
+  return raw;
+}
+
+/// The library's struct, with its size and the generated options.
+template <typename Options>
 KmbReadOptions pack_read(const Options &options) noexcept {
   KmbReadOptions raw{};
   raw.size = sizeof raw;

@@ -41,13 +41,23 @@ struct WriteOptions {
   /// events, the call returns the outcome of the first attempt or appends them now, but never
   /// twice.
   std::optional<AppendKey> key = std::nullopt;
-  /// Deduplicates by `event_id`, which every event must have. A repeat returns the first result;
-  /// the same id with other content fails with EVENT_ID_CONFLICT.
+  // generated: cpp_fields(append_options, fixed_place=true)
+  /// Deduplicates the write by event id, which every event must have. A repeat returns the first
+  /// result, even in another process. The same id with other content fails with
+  /// `EVENT_ID_CONFLICT`.
   bool idempotent = false;
+  // /generated
   /// Appends only if all conditions hold, and otherwise fails with OFFSET_MISMATCH.
   std::vector<SubjectCondition> conditions{};
   /// The call's deadline.
   Timeout timeout = std::nullopt;
+  // generated: cpp_fields(append_options)
+  /// Creates the stream with this data class if it does not exist, and fails with `STREAM_EXISTS`
+  /// if it has another class. Only for appends by stream name.
+  std::optional<DataClass> create_stream = std::nullopt;
+  /// Adds this W3C trace context to the metadata of each event that has none.
+  std::string traceparent{};
+  // /generated
 };
 
 /// The options of `read` and `events`.

@@ -44,10 +44,9 @@ inline KmbAppendOptions raw_write(const WriteOptions &options, const PackedBatch
                           condition.subject.data(), condition.subject.size()});
   }
   const AppendKey key = options.key.value_or(AppendKey{});
-  KmbAppendOptions raw{};
-  raw.size = sizeof raw;
+  KmbAppendOptions raw = pack_append(options);
   raw.flags |= options.expected_offset ? KMB_APPEND_EXPECT_OFFSET : 0U;
-  raw.flags |= options.idempotent ? KMB_APPEND_IDEMPOTENT : 0U;
+  raw.flags |= KMB_APPEND_REPORT_REPEAT;
   raw.flags |= options.key ? KMB_APPEND_WITH_KEY : 0U;
   raw.expected_offset = options.expected_offset.value_or(0);
   raw.key_producer_id = key.producer_id;

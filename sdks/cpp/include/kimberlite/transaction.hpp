@@ -13,6 +13,7 @@
 #include "error.hpp"
 #include "page.hpp"
 #include "types.hpp"
+#include "write_results.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
@@ -35,23 +36,14 @@ struct Unchanged {
   Offset offset = 0;
 };
 
-/// The result of a transaction.
-struct TransactResult {
-  /// For each append, the offset of its first event.
-  std::vector<Offset> first_offsets;
-  /// When it was committed.
-  Timestamp timestamp;
-  /// Its position, which no other events have.
-  Position position = 0;
-};
-
 namespace internal {
 
 inline TransactResult transact_result(KmbTransacted *done) {
   const std::unique_ptr<KmbTransacted, Freed<kmb_transacted_free>> owned(done);
   return {{done->first_offsets, done->first_offsets + done->count},
           time_of(done->timestamp_ns),
-          done->position};
+          done->position,
+          static_cast<Repeat>(kmb_transacted_repeat(done))};
 }
 
 /// A transaction as `kmb_transact_with` takes it.

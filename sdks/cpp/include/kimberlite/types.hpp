@@ -168,18 +168,6 @@ class At {
   std::uint64_t value_;
 };
 
-/// The result of an append.
-struct AppendResult {
-  /// The offset of the first event; the others follow without gaps.
-  Offset first_offset = 0;
-  /// The number of events appended.
-  std::size_t count = 0;
-  /// When they were committed.
-  Timestamp timestamp;
-  /// The position of the append.
-  Position position = 0;
-};
-
 /// Information about a stream.
 struct StreamInfo {
   /// Its id.

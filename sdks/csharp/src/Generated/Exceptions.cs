@@ -477,7 +477,8 @@ namespace Kimberlite.Client
     }
 
     /// <summary>An idempotent append reuses an event id, but does not repeat the original append.
-    /// Retry with exactly the original events, or give new events new ids.</summary>
+    /// Retry with the original events. Repeating another principal's append requires a read
+    /// grant.</summary>
     public sealed class EventIdConflictException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>

@@ -55,16 +55,27 @@ namespace Kimberlite.Client
         /// <summary>KmbAppendOptions flag: the first event must get expected_offset.</summary>
         internal const uint AppendExpectOffset = 1;
 
-        /// <summary>KmbAppendOptions flag: if the events' ids were already appended, return the
-        /// original result.</summary>
-        internal const uint AppendIdempotent = 2;
-
         /// <summary>KmbAppendOptions flag: key_producer_id and key_sequence are set.</summary>
         internal const uint AppendWithKey = 4;
 
         /// <summary>KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents
         /// the append consumes. Not for transactions.</summary>
         internal const uint AppendFromBuffer = 8;
+
+        /// <summary>KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or
+        /// KMB_REPEAT_UNKNOWN in KmbAppended.reserved, or as its completion's result, cast to a
+        /// pointer.</summary>
+        internal const uint AppendReportRepeat = 32;
+
+        /// <summary>The write appended its events.</summary>
+        internal const uint RepeatNo = 0;
+
+        /// <summary>An idempotent write found its events already stored.</summary>
+        internal const uint RepeatYes = 1;
+
+        /// <summary>The server is too old to report whether an idempotent write was a
+        /// repeat.</summary>
+        internal const uint RepeatUnknown = 2;
 
         /// <summary>KmbDetail flag: a retry may succeed and cannot create duplicates.</summary>
         internal const uint DetailRetryable = 1;
@@ -144,6 +155,14 @@ namespace Kimberlite.Client
         /// <summary>KmbSubscribeOptions flag: Also delivers a removal notice, in order with the
         /// events, whenever events of the selected streams are erased or expire.</summary>
         internal const uint SubscribeRemovalNotices = 4;
+
+        /// <summary>KmbAppendOptions flag: Deduplicates the write by event id, which every event
+        /// must have. A repeat returns the first result, even in another process. The same id with
+        /// other content fails with EVENT_ID_CONFLICT.</summary>
+        internal const uint AppendIdempotent = 2;
+
+        /// <summary>KmbAppendOptions flag: create_stream is set.</summary>
+        internal const uint AppendCreateStream = 16;
 
         /// <summary>The client, cursor or subscription is closed.</summary>
         internal const uint ErrClosed = 20;
@@ -331,7 +350,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbAppendOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 72;
+        internal const int LayoutBytes = 96;
 
         internal uint Size;
         internal uint Flags;
@@ -344,6 +363,9 @@ namespace Kimberlite.Client
         internal uint Reserved;
         internal byte* StreamName;
         internal UIntPtr StreamNameLen;
+        internal ulong CreateStream;
+        internal byte* Traceparent;
+        internal UIntPtr TraceparentLen;
     }
 
     /// <summary>The result of an append.</summary>
@@ -1913,6 +1935,13 @@ namespace Kimberlite.Client
         /// ignored.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_transacted_free(
+            KmbTransacted* @transacted);
+
+        /// <summary>Returns whether an idempotent transaction found its events already stored, as
+        /// one of <c>KMB_REPEAT_*</c>. transacted: a result from the library, not a copy; NULL
+        /// gives KMB_REPEAT_UNKNOWN.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_transacted_repeat(
             KmbTransacted* @transacted);
 
         /// <summary>Frees a completion's verification. Call it only once; NULL is ignored. Never

@@ -3,6 +3,42 @@
 namespace Kimberlite.Client
 {
     /// <content>The generated options.</content>
+    public sealed partial class AppendOptions
+    {
+        /// <summary>Deduplicates the write by event id, which every event must have. A repeat
+        /// returns the first result, even in another process. The same id with other content fails
+        /// with <c>EventIdConflictException</c>.</summary>
+        public bool Idempotent { get; set; }
+
+        /// <summary>Creates the stream with this data class if it does not exist, and fails with
+        /// <c>StreamExistsException</c> if it has another class. Only for appends by stream
+        /// name.</summary>
+        public DataClass? CreateStream { get; set; }
+
+        /// <summary>Adds this W3C trace context to the metadata of each event that has
+        /// none.</summary>
+        public string? Traceparent { get; set; }
+
+        private void Pack(ref KmbAppendOptions options)
+        {
+            options.Flags |= Idempotent ? Abi.AppendIdempotent : 0;
+            options.Flags |= CreateStream.HasValue ? Abi.AppendCreateStream : 0;
+            options.CreateStream = (ulong)CreateStream.GetValueOrDefault();
+        }
+
+        private unsafe uint LendStrings(KmbAppendOptions options, Borrower borrower)
+        {
+            byte[]? traceparent = Traceparent == null ? null : Text.Utf8(Traceparent, "traceparent");
+            fixed (byte* traceparentStart = traceparent)
+            {
+                options.Traceparent = traceparentStart;
+                options.TraceparentLen = (System.UIntPtr)(traceparent?.Length ?? 0);
+                return borrower(&options);
+            }
+        }
+    }
+
+    /// <content>The generated options.</content>
     public sealed partial class ReadOptions
     {
         /// <summary>Returns the newest events first, each with its origin.</summary>

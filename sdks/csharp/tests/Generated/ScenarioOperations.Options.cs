@@ -2,9 +2,17 @@
 
 namespace Kimberlite.Client.Tests.Scenarios
 {
-    /// <content>The options of reads and subscriptions as arguments of steps.</content>
+    /// <content>The generated options as arguments of steps.</content>
     internal sealed partial class ScenarioOperations
     {
+        private static AppendOptions WithOptions(ScenarioArguments given, AppendOptions options)
+        {
+            options.Idempotent = given.Take("idempotent") is true;
+            options.CreateStream = given.Take("create_stream") is string createStream ? Classes[createStream] : (DataClass?)null;
+            options.Traceparent = (string?)given.Take("traceparent");
+            return options;
+        }
+
         private static ReadOptions WithOptions(ScenarioArguments given, ReadOptions options)
         {
             options.Backwards = given.Take("backwards") is true;

@@ -54,19 +54,18 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             List<object?> offsets = Optional(arguments, "condition_offsets");
             List<object?> names = Optional(arguments, "condition_streams");
-            return new AppendOptions
+            return WithOptions(arguments, new AppendOptions
             {
                 Key = OptionalNumber(arguments, "producer_id") is long producer
                     ? new AppendKey(producer, arguments.Number("sequence"))
                     : (AppendKey?)null,
-                Idempotent = arguments.Take("idempotent") is true,
                 Conditions = Optional(arguments, "condition_subjects")
                     .Select((subject, i) => new SubjectCondition(
                         (string)subject!,
                         ScenarioArguments.Number(offsets[i], "condition_offsets"),
                         i < names.Count ? StreamOf(names[i]) : (StreamId?)null))
                     .ToList(),
-            };
+            });
         }
 
         private Result ActingFor(ScenarioArguments arguments)
@@ -111,6 +110,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             TransactResult result = await client.TransactWithAsync(appends, options, unchanged);
             return new Result
             {
+                ["repeated"] = result.Repeated,
                 ["first_offsets"] =
                     result.FirstOffsets.Select(one => (object?)Unsigned(one)).ToList(),
                 ["timestamp_ns"] = Unsigned(result.TimestampNs),

@@ -159,14 +159,17 @@ namespace Kimberlite.Client.Tests.Scenarios
         private async Task<Result> AppendAsync(ScenarioArguments arguments)
         {
             KimberliteClient client = Client(arguments);
-            StreamId stream = Stream(arguments);
+            object? stream = arguments.Need("stream");
             Events events = NewEvents(arguments)(..);
             AppendOptions options = WriteOptions(arguments);
             options.ExpectedOffset = OptionalNumber(arguments, "expected_offset");
             arguments.Done();
-            AppendResult result = await client.AppendWithAsync(stream, events, options);
+            AppendResult result = options.CreateStream != null && stream is string name
+                ? await client.AppendNamedAsync(name, events, options)
+                : await client.AppendWithAsync(StreamOf(stream), events, options);
             return new Result
             {
+                ["repeated"] = result.Repeated,
                 ["first_offset"] = Unsigned(result.FirstOffset),
                 ["count"] = Unsigned(result.Count),
                 ["timestamp_ns"] = Unsigned(result.TimestampNs),

@@ -37,12 +37,18 @@ const (
 	CallStale = 0x1
 	// KmbAppendOptions flag: the first event must get expected_offset.
 	AppendExpectOffset = 0x1
-	// KmbAppendOptions flag: if the events' ids were already appended, return the original result.
-	AppendIdempotent = 0x2
 	// KmbAppendOptions flag: key_producer_id and key_sequence are set.
 	AppendWithKey = 0x4
 	// KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions.
 	AppendFromBuffer = 0x8
+	// KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN in KmbAppended.reserved, or as its completion's result, cast to a pointer.
+	AppendReportRepeat = 0x20
+	// The write appended its events.
+	RepeatNo = 0x0
+	// An idempotent write found its events already stored.
+	RepeatYes = 0x1
+	// The server is too old to report whether an idempotent write was a repeat.
+	RepeatUnknown = 0x2
 	// KmbDetail flag: a retry may succeed and cannot create duplicates.
 	DetailRetryable = 0x1
 	// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events.
@@ -85,6 +91,10 @@ const (
 	SubscribeUntilNow = 0x80
 	// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
 	SubscribeRemovalNotices = 0x4
+	// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
+	AppendIdempotent = 0x2
+	// KmbAppendOptions flag: create_stream is set.
+	AppendCreateStream = 0x10
 	// The client, cursor or subscription is closed.
 	ErrClosed = 20
 )
@@ -234,6 +244,9 @@ type AppendOptions struct {
 	Reserved       uint32
 	StreamName     uintptr
 	StreamNameLen  uintptr
+	CreateStream   uint64
+	Traceparent    uintptr
+	TraceparentLen uintptr
 }
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.
@@ -597,6 +610,7 @@ const (
 	inTenantListFree
 	inToCloudEvents
 	inTransactedFree
+	inTransactedRepeat
 	inVerificationFree
 	inVerifyBlocks
 	inVersion
@@ -708,6 +722,7 @@ var symbols = [...]string{
 	"kmb_tenant_list_free",
 	"kmb_to_cloud_events",
 	"kmb_transacted_free",
+	"kmb_transacted_repeat",
 	"kmb_verification_free",
 	"kmb_verify_blocks",
 	"kmb_version",
@@ -1327,6 +1342,12 @@ func ToCloudEvents(data *byte, dataLen uintptr, lens *uint32, count uintptr, att
 // TransactedFree is kmb_transacted_free: Frees the result of a transaction. Call it only once; NULL is ignored.
 func TransactedFree(transacted uintptr) {
 	purego.SyscallN(addresses[inTransactedFree], transacted)
+}
+
+// TransactedRepeat is kmb_transacted_repeat: Returns whether an idempotent transaction found its events already stored, as one of `KMB_REPEAT_*`. transacted: a result from the library, not a copy; NULL gives KMB_REPEAT_UNKNOWN.
+func TransactedRepeat(transacted uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inTransactedRepeat], transacted)
+	return uint32(r)
 }
 
 // VerificationFree is kmb_verification_free: Frees a completion's verification. Call it only once; NULL is ignored. Never pass one that kmb_verify or kmb_verify_locally wrote into your own memory.

@@ -27,11 +27,11 @@ func (a arguments) filter() *kimberlite.Filter {
 
 // writeOptions returns the options that appends and transactions share.
 func (r *run) writeOptions(args arguments) (options []kimberlite.AppendOption, err error) {
+	if options, err = args.appendOptions(); err != nil {
+		return nil, err
+	}
 	if args["producer_id"] != nil {
 		options = append(options, kimberlite.Key(args.key()))
-	}
-	if args["idempotent"] == true {
-		options = append(options, kimberlite.Idempotent())
 	}
 	for i, subject := range args.texts("condition_subjects") {
 		part := args.element(i)
@@ -108,12 +108,15 @@ func transact(
 	if err != nil {
 		return nil, err
 	}
+	var repeat kimberlite.Repeat
+	options = append(options, kimberlite.ReportRepeat(&repeat))
 	done, err := client.TransactWith(ctx, steps, options...)
 	offsets := []any{}
 	for _, offset := range done.FirstOffsets {
 		offsets = append(offsets, number(offset))
 	}
 	return result{
+		"repeated":      repeat == kimberlite.RepeatYes,
 		"first_offsets": offsets,
 		"timestamp_ns":  nanoseconds(done.Timestamp),
 		"position":      number(done.Position),

@@ -8,6 +8,25 @@ import (
 	kimberlite "github.com/kimberlitedb/kimberlite-go"
 )
 
+const appendOptionKeys = " idempotent create_stream traceparent "
+
+func (a arguments) appendOptions() (options []kimberlite.AppendOption, err error) {
+	if a["idempotent"] == true {
+		options = append(options, kimberlite.Idempotent())
+	}
+	if a["create_stream"] != nil {
+		class, err := dataClass(a.text("create_stream", ""))
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, kimberlite.CreateStream(class))
+	}
+	if a["traceparent"] != nil {
+		options = append(options, kimberlite.Traceparent(a.text("traceparent", "")))
+	}
+	return options, nil
+}
+
 const readOptionKeys = " backwards before_offset skip_expired "
 
 func (a arguments) addReadOptions(params *kimberlite.ReadParams) {

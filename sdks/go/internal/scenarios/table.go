@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	writeKeys  = " idempotent condition_subjects condition_offsets"
+	writeKeys  = appendOptionKeys + "condition_subjects condition_offsets"
 	appendKeys = "stream! events! types subjects event_ids times metadata expected_offset" +
 		writeKeys
 	readKeys      = "stream! from_offset" + readOptionKeys
@@ -123,8 +123,10 @@ func createStream(
 func appending(
 	r *run, ctx context.Context, client *kimberlite.Client, args arguments,
 ) (result, error) {
+	name, byName := args["stream"].(string)
+	byName = byName && args["create_stream"] != nil
 	stream, err := r.stream(args)
-	if err != nil {
+	if err != nil && !byName {
 		return nil, err
 	}
 	events, err := args.data("events")
@@ -139,13 +141,21 @@ func appending(
 		expected := kimberlite.Offset(args.number("expected_offset", 0))
 		options = append(options, kimberlite.ExpectedOffset(expected))
 	}
+	var repeat kimberlite.Repeat
+	options = append(options, kimberlite.ReportRepeat(&repeat))
 	var done kimberlite.AppendResult
-	if full := withAttributes(events, args); full != nil {
+	if full := withAttributes(events, args); byName {
+		for _, data := range events[len(full):] {
+			full = append(full, kimberlite.NewEvent{Data: data})
+		}
+		done, err = client.AppendNamed(ctx, name, full, options...)
+	} else if full != nil {
 		done, err = client.AppendEvents(ctx, stream, full, options...)
 	} else {
 		done, err = client.AppendResult(ctx, stream, events, options...)
 	}
 	return result{
+		"repeated":     repeat == kimberlite.RepeatYes,
 		"first_offset": number(done.FirstOffset),
 		"count":        number(done.Count),
 		"timestamp_ns": nanoseconds(done.Timestamp),

@@ -29,57 +29,54 @@ impl Events {
 }
 
 /// The options of an append or a transaction, copied out of Java's arrays.
-#[derive(Default)]
 struct AppendOptions {
-    /// The flags, the expected offset, and the key's producer and sequence.
-    numbers: [u64; 4],
+    raw: KmbAppendOptions,
     conditions: Vec<KmbSubjectCondition>,
-    _subjects: Vec<u8>,
+    _text: Vec<u8>,
 }
 
 impl AppendOptions {
-    /// After the four numbers, `packed` has a stream, an offset and the subject's length for each
-    /// condition. It is null for the defaults.
+    /// Takes the results of `numbers` and `subjects` in AppendOptions.java.
     fn new(env: *mut JNIEnv, packed: jlongArray, subjects: jbyteArray) -> AppendOptions {
         if packed.is_null() {
-            return AppendOptions::default();
+            let raw = KmbAppendOptions::from_packed(0, []);
+            return AppendOptions { raw, conditions: Vec::new(), _text: Vec::new() };
         }
         let env = Env::new(env);
-        let (packed, subjects) = (env.all_longs(packed), env.all_bytes(subjects));
-        let mut rest = subjects.as_slice();
-        let condition = |numbers: &[u64]| {
-            let subject;
-            (subject, rest) = rest.split_at(numbers[2] as usize);
-            KmbSubjectCondition {
-                stream_id: numbers[0],
-                since_offset: numbers[1],
-                subject: subject.as_ptr().cast(),
-                subject_len: subject.len(),
-            }
+        let (packed, text) = (env.all_longs(packed), env.all_bytes(subjects));
+        let (numbers, after) = packed[6..].split_at(packed[4] as usize);
+        let (lengths, conditions) = after.split_at(packed[5] as usize);
+        let mut rest = text.as_slice();
+        let mut take = |len: u64| {
+            let first;
+            (first, rest) = rest.split_at(len as usize);
+            first
         };
-        let conditions = packed[4..].chunks_exact(3).map(condition).collect();
-        AppendOptions {
-            numbers: std::array::from_fn(|i| packed[i]),
-            conditions,
-            _subjects: subjects,
-        }
+        let raw = KmbAppendOptions {
+            expected_offset: packed[1],
+            key_producer_id: packed[2],
+            key_sequence: packed[3],
+            ..KmbAppendOptions::from_packed(packed[0] as u32, numbers.iter().copied())
+                .with_strings(lengths.iter().copied().map(&mut take))
+        };
+        let condition = |numbers: &[u64]| KmbSubjectCondition {
+            stream_id: numbers[0],
+            since_offset: numbers[1],
+            subject: take(numbers[2]).as_ptr().cast(),
+            subject_len: numbers[2] as usize,
+        };
+        let conditions = conditions.chunks_exact(3).map(condition).collect();
+        AppendOptions { raw, conditions, _text: text }
     }
 
     /// The library's form, which points into this one.
     fn borrowed(&self, events: &Events) -> KmbAppendOptions {
-        let [flags, expected_offset, key_producer_id, key_sequence] = self.numbers;
         KmbAppendOptions {
-            size: size_of::<KmbAppendOptions>() as u32,
-            flags: flags as u32,
-            expected_offset,
-            key_producer_id,
-            key_sequence,
+            flags: self.raw.flags | KMB_APPEND_REPORT_REPEAT,
             conditions: self.conditions.as_ptr(),
             condition_count: self.conditions.len(),
             attributes: events.attributes,
-            reserved: 0,
-            stream_name: std::ptr::null(),
-            stream_name_len: 0,
+            ..self.raw
         }
     }
 }
@@ -128,7 +125,7 @@ pub extern "system" fn Java_com_kimberlite_Native_append(
     })
 }
 
-/// Appends on the calling thread and waits. First offset, position and time go to `out`.
+/// Appends on the calling thread and waits. Offset, position, time and KMB_REPEAT_* go to `out`.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_com_kimberlite_Native_appendHere(
     env: *mut JNIEnv,
@@ -167,7 +164,12 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
                 detail,
             )
         };
-        let numbers = [appended.first_offset, appended.position, appended.timestamp_ns];
+        let numbers = [
+            appended.first_offset,
+            appended.position,
+            appended.timestamp_ns,
+            appended.reserved.into(),
+        ];
         Env::new(env).put_longs(out, &numbers);
         code
     })

@@ -347,7 +347,8 @@ pub extern "system" fn Java_com_kimberlite_Native_transacted(
         let numbers = unsafe {
             let found = &*(transacted as *const KmbTransacted);
             let offsets = slice_of(found.first_offsets, found.count);
-            [&[found.position, found.timestamp_ns], offsets].concat()
+            let repeat = u64::from(kmb_transacted_repeat(transacted as *const KmbTransacted));
+            [&[found.position, found.timestamp_ns, repeat], offsets].concat()
         };
         Env::new(env).put_longs(out, &numbers);
     });

@@ -34,12 +34,18 @@ CALL_STALE: Final = 1
 """KmbCallOptions flag: a lagging member may serve the read or query."""
 APPEND_EXPECT_OFFSET: Final = 1
 """KmbAppendOptions flag: the first event must get expected_offset."""
-APPEND_IDEMPOTENT: Final = 2
-"""KmbAppendOptions flag: if the events' ids were already appended, return the original result."""
 APPEND_WITH_KEY: Final = 4
 """KmbAppendOptions flag: key_producer_id and key_sequence are set."""
 APPEND_FROM_BUFFER: Final = 8
 """KmbAppendOptions flag: data is a buffer from kmb_buffer_reserve, whose contents the append consumes. Not for transactions."""
+APPEND_REPORT_REPEAT: Final = 32
+"""KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN in KmbAppended.reserved, or as its completion's result, cast to a pointer."""
+REPEAT_NO: Final = 0
+"""The write appended its events."""
+REPEAT_YES: Final = 1
+"""An idempotent write found its events already stored."""
+REPEAT_UNKNOWN: Final = 2
+"""The server is too old to report whether an idempotent write was a repeat."""
 DETAIL_RETRYABLE: Final = 1
 """KmbDetail flag: a retry may succeed and cannot create duplicates."""
 DETAIL_OUTCOME_UNKNOWN: Final = 2
@@ -82,8 +88,12 @@ SUBSCRIBE_UNTIL_NOW: Final = 128
 """KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it is opened. Loops over it then end normally."""
 SUBSCRIBE_REMOVAL_NOTICES: Final = 4
 """KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire."""
-APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQ")
-"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len."""
+APPEND_IDEMPOTENT: Final = 2
+"""KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT."""
+APPEND_CREATE_STREAM: Final = 16
+"""KmbAppendOptions flag: create_stream is set."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQ")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")
@@ -889,6 +899,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         ),
     ),
     ("kmb_transacted_free", None, (c_void_p,)),
+    ("kmb_transacted_repeat", c_uint32, (c_void_p,)),
     ("kmb_verification_free", None, (c_void_p,)),
     ("kmb_verify", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_verify_blocks", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p, c_void_p)),

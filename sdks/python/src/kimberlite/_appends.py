@@ -8,8 +8,8 @@ from typing import Any, Callable, Final, NamedTuple, Optional, TypeVar, Union
 from kimberlite._abi import (
     ANY_OFFSET,
     APPEND_EXPECT_OFFSET,
-    APPEND_IDEMPOTENT,
     APPEND_OPTIONS,
+    APPEND_REPORT_REPEAT,
     APPEND_WITH_KEY,
     STREAM_PART,
     SUBJECT_CONDITION,
@@ -22,8 +22,9 @@ from kimberlite._completions import Completion
 from kimberlite._error_base import AppendKey
 from kimberlite._events import StreamId
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_options import Options, pack_append
 from kimberlite._native import quick, string_at, u64, utf8, waiting
-from kimberlite._operations import address_of, call_options, flag, stream_fields
+from kimberlite._operations import address_of, call_options, stream_fields
 from kimberlite._retries import Fields, Write
 
 T = TypeVar("T")
@@ -90,16 +91,17 @@ def _packed_conditions(conditions: Iterable[SubjectCondition], keep: list[bytes]
     return b"".join(parts)
 
 
-_Options = tuple[Optional[int], Optional[AppendKey], bool, Iterable[SubjectCondition]]
-"""``expected_offset``, ``key``, ``idempotent`` and ``conditions``."""
+_Options = tuple[Optional[int], Optional[AppendKey], Iterable[SubjectCondition], Options]
+"""``expected_offset``, ``key``, ``conditions`` and the generated options."""
 
 
 def _packed_options(
     attributes: int, options: _Options, keep: list[bytes], name: Iterable[int] = (0, 0)
 ) -> bytes:
     """Returns a KmbAppendOptions, and adds the memory that it points to to ``keep``."""
-    expected_offset, key, idempotent, conditions = options
-    flags = flag(idempotent, "idempotent", APPEND_IDEMPOTENT)
+    expected_offset, key, conditions, generated = options
+    flags, *numbers = pack_append(generated, keep)
+    flags |= APPEND_REPORT_REPEAT
     offset = producer = sequence = address = count = 0
     if expected_offset is not None:
         flags |= APPEND_EXPECT_OFFSET
@@ -111,7 +113,7 @@ def _packed_options(
         address, count = address_of(array, keep), len(array) // SUBJECT_CONDITION.size
     size = APPEND_OPTIONS.size
     fields = size, flags, offset, producer, sequence, address, count, attributes, 0
-    return APPEND_OPTIONS.pack(*fields, *name)
+    return APPEND_OPTIONS.pack(*fields, *name, *numbers)
 
 
 @accelerated(SubjectCondition, _LARGE_BYTES)
@@ -159,7 +161,8 @@ class StreamAppend(Write[T]):
             self._use_key(key)
 
     def _fields(self, completion: Completion) -> Fields:
-        return completion.value0, self._count, completion.value2, completion.value1
+        repeat = completion.result
+        return completion.value0, self._count, completion.value2, completion.value1, repeat
 
     def _content(self) -> tuple[object, ...]:
         stream, batch, _, _ = self.arguments
@@ -192,7 +195,8 @@ class Transaction(Write[T]):
             string_at(completion.result, TRANSACTED.size)
         )
         offsets: Any = memoryview(string_at(address, count * 8)).cast("Q")
-        return tuple(offsets), timestamp_ns, position
+        repeat = quick.kmb_transacted_repeat(completion.result)
+        return tuple(offsets), timestamp_ns, position, repeat
 
     def _content(self) -> tuple[object, ...]:
         *streams, batch, _, _ = self.arguments

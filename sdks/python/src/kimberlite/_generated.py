@@ -611,7 +611,7 @@ class ReaderTakenError(KimberliteError):
 class EventIdConflictError(KimberliteError):
     """An idempotent append reuses an event id, but does not repeat the original append.
 
-    Retry with exactly the original events, or give new events new ids.
+    Retry with the original events. Repeating another principal's append requires a read grant.
     """
 
     code = 31

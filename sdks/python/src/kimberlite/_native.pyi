@@ -1572,6 +1572,11 @@ class Functions:
         transacted: Any,
         /,
     ) -> None: ...
+    def kmb_transacted_repeat(
+        self,
+        transacted: Any,
+        /,
+    ) -> int: ...
     def kmb_verification_free(
         self,
         verification: Any,

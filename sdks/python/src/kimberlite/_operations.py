@@ -51,6 +51,24 @@ def address_of(data: bytes, keep: list[bytes]) -> int:
     return int.from_bytes(ctypes.c_char_p(data), sys.byteorder)
 
 
+def data_class_number(value: int, name: str) -> int:
+    """Checks that a data class fits into the library's argument."""
+    if not isinstance(value, int) or isinstance(value, bool):
+        raise TypeError(f"{name} must be a DataClass, not {type(value).__name__}")
+    if not 0 <= value <= _U8_MAX:
+        known = ", ".join(f"{one.name} ({one.value})" for one in DataClass)
+        raise InvalidDataClassError(f"{name} is {value}; use {known}")
+    return value
+
+
+def string_fields(value: str | None, name: str, keep: list[bytes]) -> tuple[int, int]:
+    """Returns the address and length of an optional string."""
+    if value is None:
+        return 0, 0
+    text = utf8(value, name)
+    return address_of(text, keep), len(text)
+
+
 def stream_fields(stream: int | str, keep: list[bytes]) -> tuple[int, int, int]:
     """Returns a stream's id, or 0 and the address and length of its name."""
     if isinstance(stream, str):
@@ -86,11 +104,7 @@ def create_stream(
     client: int, name: str, data_class: int, exact_name: bool, timeout_ms: int | None
 ) -> Operation[StreamId]:
     text = utf8(name, "name")
-    if not isinstance(data_class, int) or isinstance(data_class, bool):
-        raise TypeError(f"data_class must be a DataClass, not {type(data_class).__name__}")
-    if not 0 <= data_class <= _U8_MAX:
-        known = ", ".join(f"{value.name} ({value.value})" for value in DataClass)
-        raise InvalidDataClassError(f"data_class is {data_class}; use {known}")
+    data_class = data_class_number(data_class, "data_class")
     flags = flag(exact_name, "exact_name", CREATE_EXACT_NAME)
     arguments = text, len(text), data_class, flags, call_options(timeout_ms)
     return Operation(

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from kimberlite._abi import NO_OFFSET
+from kimberlite._abi import NO_OFFSET, REPEAT_NO, REPEAT_YES
 from kimberlite._attributes import utc
 from kimberlite._events import Offset, Place, Position, StreamId
 from kimberlite._generated import DataClass
 
 if TYPE_CHECKING:
     from kimberlite._records import Reader
+
+_REPEATED = {REPEAT_NO: False, REPEAT_YES: True}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -28,6 +30,14 @@ class AppendResult:
     position: Position
     """The position of the append."""
 
+    @property
+    def repeated(self) -> bool | None:
+        """Whether an idempotent append found its events already stored.
+
+        It is None if the server is too old to report it. A repeat equals the original.
+        """
+        return _REPEATED.get(vars(self).get("_repeat", REPEAT_NO))
+
 
 @dataclasses.dataclass(frozen=True)
 class TransactResult:
@@ -39,6 +49,32 @@ class TransactResult:
     """When it was committed, in nanoseconds since the Unix epoch."""
     position: Position
     """Its position, which no other events have."""
+
+    @property
+    def repeated(self) -> bool | None:
+        """Whether an idempotent transaction found its events already stored.
+
+        It is None if the server is too old to report it. A repeat equals the original.
+        """
+        return _REPEATED.get(vars(self).get("_repeat", REPEAT_NO))
+
+
+_Result = TypeVar("_Result", AppendResult, TransactResult)
+
+
+def _with_repeat(result: _Result, rest: tuple[int, ...]) -> _Result:
+    # It is not a field, so that astuple is unchanged. Pickled keys of earlier versions lack it.
+    if any(rest):
+        vars(result)["_repeat"] = rest[0]
+    return result
+
+
+def append_result(fields: tuple[Any, ...]) -> AppendResult:
+    return _with_repeat(AppendResult(*fields[:4]), fields[4:])
+
+
+def transact_result(fields: tuple[Any, ...]) -> TransactResult:
+    return _with_repeat(TransactResult(*fields[:3]), fields[3:])
 
 
 @dataclasses.dataclass(frozen=True)

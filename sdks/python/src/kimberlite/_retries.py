@@ -13,7 +13,7 @@ from kimberlite._native import error_from_detail, u64
 T = TypeVar("T")
 
 Fields = tuple[Any, ...]
-"""The fields of an AppendResult or a TransactResult."""
+"""The fields of an AppendResult or a TransactResult, then KMB_REPEAT_*."""
 
 
 class CommittedKey(AppendKey):

@@ -134,7 +134,11 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         *,
         expected_offset: int | None = None,
         key: AppendKey | None = None,
+        # generated: python_parameters(append_options)
         idempotent: bool = False,
+        create_stream: DataClass | None = None,
+        traceparent: str | None = None,
+        # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
     ) -> Offset:
@@ -147,15 +151,24 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         offset, the call raises OffsetMismatchError, whose ``value`` is the actual next offset.
         Each ``SubjectCondition`` in ``conditions`` makes the same check for a single subject.
 
-        With ``idempotent``, every event needs an ``event_id``. Repeating the append, even from
-        another process, returns the first result; reusing an id for different content raises
-        EventIdConflictError.
+        Append options:
+            - ``idempotent``: Deduplicates the write by event id, which every event must have. A
+              repeat returns the first result, even in another process. The same id with other
+              content fails with ``EventIdConflictError``.
+            - ``create_stream``: Creates the stream with this data class if it does not exist, and
+              fails with ``StreamExistsError`` if it has another class. Only for appends by stream
+              name.
+            - ``traceparent``: Adds this W3C trace context to the metadata of each event that has
+              none.
 
         After a timeout, a cancellation or a close, the append may have committed. An idempotent
         append can be repeated as it is; retry any other with ``key=append_key_of(error)``.
         """
-        options = expected_offset, key, idempotent, conditions
-        write = StreamAppend(self._handle, stream_id, events, options, timeout_ms, _first_offset)
+        # generated: python_tuple(append_options)
+        options = idempotent, create_stream, traceparent
+        # /generated
+        given = expected_offset, key, conditions, options
+        write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, _first_offset)
         return await self._queue.run(write)
 
     async def append_result(
@@ -165,17 +178,22 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         *,
         expected_offset: int | None = None,
         key: AppendKey | None = None,
+        # generated: python_parameters(append_options)
         idempotent: bool = False,
+        create_stream: DataClass | None = None,
+        traceparent: str | None = None,
+        # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
     ) -> AppendResult:
-        """Appends like ``append``, and also returns the commit time and the position."""
-        from kimberlite._results import AppendResult
+        """Appends like ``append``, and also returns the time, position and ``repeated``."""
+        from kimberlite._results import append_result
 
-        options = expected_offset, key, idempotent, conditions
-        write = StreamAppend(
-            self._handle, stream_id, events, options, timeout_ms, lambda got: AppendResult(*got)
-        )
+        # generated: python_tuple(append_options)
+        options = idempotent, create_stream, traceparent
+        # /generated
+        given = expected_offset, key, conditions, options
+        write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, append_result)
         return await self._queue.run(write)
 
     async def transact(
@@ -184,7 +202,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         *,
         unchanged: Unchanged = (),
         key: AppendKey | None = None,
+        # generated: python_parameters(append_options, transaction=true)
         idempotent: bool = False,
+        traceparent: str | None = None,
+        # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
     ) -> TransactResult:
@@ -202,12 +223,14 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         one append apply to all events together. ``key``, ``idempotent`` and ``conditions`` are as
         in ``append``, except that each condition must name its stream.
         """
-        from kimberlite._results import TransactResult
+        from kimberlite._results import transact_result
 
-        options = None, key, idempotent, conditions
-        write = Transaction(
-            self._handle, appends, unchanged, options, timeout_ms, lambda got: TransactResult(*got)
-        )
+        # generated: python_tuple(append_options, transaction=true)
+        create_stream = None
+        options = idempotent, create_stream, traceparent
+        # /generated
+        given = None, key, conditions, options
+        write = Transaction(self._handle, appends, unchanged, given, timeout_ms, transact_result)
         return await self._queue.run(write)
 
     async def import_events(

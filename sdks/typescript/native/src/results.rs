@@ -10,6 +10,7 @@ use kimberlite_ffi::{
     KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
     KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_TRANSACT,
     KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbRecord, KmbStreamInfo, KmbStreamList, KmbTransacted,
+    kmb_transacted_repeat,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
@@ -82,6 +83,8 @@ pub unsafe fn success(
         }
         KMB_COMPLETION_CREATE_STREAM | KMB_COMPLETION_APPEND => {
             numbers[..3].copy_from_slice(&completion.values);
+            // For an append, this is KMB_REPEAT_*.
+            numbers[3] = given as u64;
             Ok(None)
         }
         _ if given.is_null() => Ok(None),
@@ -105,6 +108,7 @@ pub unsafe fn success(
                 KMB_COMPLETION_TRANSACT => {
                     let done: &KmbTransacted = &*given.cast();
                     numbers[..2].copy_from_slice(&[done.position, done.timestamp_ns]);
+                    numbers[3] = kmb_transacted_repeat(given.cast()).into();
                     array(env, done.first_offsets, done.count, |&offset| U64(offset))
                 }
                 _ => Ok(None),

@@ -1,7 +1,7 @@
 //! Appends and transactions.
 
 use kimberlite_ffi::{
-    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT, KMB_APPEND_WITH_KEY,
+    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_REPORT_REPEAT, KMB_APPEND_WITH_KEY,
     KmbAppendOptions, KmbStreamPart, KmbSubjectCondition, kmb_submit_stream_append,
     kmb_submit_transact_with,
 };
@@ -18,8 +18,12 @@ use crate::stream::Stream;
 pub struct WriteOptions {
     /// The producer and the sequence number.
     pub key: Option<(U64, U64)>,
-    /// Whether events are deduplicated by their ids.
-    pub idempotent: bool,
+    /// The flags of the generated options.
+    pub flags: u32,
+    /// Their numbers.
+    pub numbers: Vec<U64>,
+    /// Their strings.
+    pub strings: Vec<String>,
     /// The stream, offset and subject of each condition.
     pub conditions: Vec<(U64, U64, String)>,
 }
@@ -41,20 +45,21 @@ impl WriteOptions {
         };
         let conditions: Vec<_> = self.conditions.iter().map(condition).collect();
         let (stream_name, stream_name_len) = stream.raw_name();
+        let flags = self.flags
+            | KMB_APPEND_REPORT_REPEAT
+            | flag(expected_offset.is_some(), KMB_APPEND_EXPECT_OFFSET)
+            | flag(self.key.is_some(), KMB_APPEND_WITH_KEY);
         work(&KmbAppendOptions {
-            size: size_of::<KmbAppendOptions>() as u32,
-            flags: flag(expected_offset.is_some(), KMB_APPEND_EXPECT_OFFSET)
-                | flag(self.idempotent, KMB_APPEND_IDEMPOTENT)
-                | flag(self.key.is_some(), KMB_APPEND_WITH_KEY),
             expected_offset: expected_offset.unwrap_or(0),
             key_producer_id: self.key.map_or(0, |(producer, _)| producer.0),
             key_sequence: self.key.map_or(0, |(_, sequence)| sequence.0),
             conditions: conditions.as_ptr(),
             condition_count: conditions.len(),
             attributes,
-            reserved: 0,
             stream_name,
             stream_name_len,
+            ..KmbAppendOptions::from_packed(flags, self.numbers.iter().map(|n| n.0))
+                .with_strings(self.strings.iter().map(String::as_bytes))
         })
     }
 }

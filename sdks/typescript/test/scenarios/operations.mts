@@ -25,8 +25,10 @@ import {
 } from '@kimberlite/client';
 import { ADMIN_CALLS } from './admin.mjs';
 import {
+  APPEND_OPTION_KEYS,
   READ_OPTION_KEYS,
   SUBSCRIBE_OPTION_KEYS,
+  appendOptions,
   readOptions,
   subscribeOptions,
 } from './generated-options.mjs';
@@ -57,6 +59,10 @@ export class Arguments {
 
   json(name: string): Json {
     return this.given[name] ?? null;
+  }
+
+  dataClass(name: string): DataClass | undefined {
+    return this.has(name) ? dataClassOf(this.json(name)) : undefined;
   }
 
   text(name: string, missing: string): string {
@@ -203,9 +209,8 @@ export class Operations {
   writeOptions(given: Arguments): WriteOptions {
     const streams = given.list('condition_streams').map((stream) => this.streamOf(stream));
     return {
-      ...given.call,
+      ...appendOptions(given),
       key: given.has('producer_id') ? given.key : undefined,
-      idempotent: given.json('idempotent') === true,
       conditions: given.list('condition_subjects').map((subject, index) => ({
         subject: textOf(subject),
         sinceOffset: numberOf(given.list('condition_offsets')[index] ?? null),
@@ -261,7 +266,7 @@ function dataClassOf(value: Json): DataClass {
 const APPEND = ['stream', 'events'];
 const ATTRIBUTES = ['types', 'subjects', 'event_ids', 'times', 'metadata'];
 const FILTER = ['with_types', 'with_subjects'];
-const CHECKS = ['idempotent', 'condition_subjects', 'condition_offsets'];
+const CHECKS = [...APPEND_OPTION_KEYS, 'condition_subjects', 'condition_offsets'];
 const RANGE = ['from_offset', ...READ_OPTION_KEYS];
 const SUBSCRIBE = [...FILTER, 'subscription', ...SUBSCRIBE_OPTION_KEYS];
 const FOLLOW = [...SUBSCRIBE, 'prefix', 'data_classes', 'from_position', 'from_now'];
@@ -483,6 +488,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
       const result = await this.client(given).transact(appends, options);
       return {
         first_offsets: result.firstOffsets.map(integer),
+        repeated: result.repeated ?? null,
         timestamp_ns: integer(result.timestampNs),
         position: integer(result.position),
       };
@@ -565,13 +571,15 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
 
 async function append(this: Operations, given: Arguments): Promise<JsonObject> {
   const options = { ...this.writeOptions(given), expectedOffset: given.number('expected_offset') };
+  const name = given.json('stream');
   const result = await this.client(given).appendResult(
-    this.stream(given),
+    given.has('create_stream') && typeof name === 'string' ? name : this.stream(given),
     newEvents(given),
     options,
   );
   return {
     first_offset: integer(result.firstOffset),
+    repeated: result.repeated ?? null,
     count: result.count,
     timestamp_ns: integer(result.timestampNs),
     position: integer(result.position),

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kimberlite_client::{
-    Client, Config, ConnectOptions, Error, ErrorCode, Place, Stop, StreamId, SubscribeOptions,
+    Client, Config, ConnectOptions, Error, ErrorCode, Place, Stop, StreamId, StreamRef,
+    SubscribeOptions,
 };
 use kimberlite_wire::CompletionKind;
-use kimberlite_wire::constant::{ANY_OFFSET, FOREVER};
+use kimberlite_wire::constant::{ANY_OFFSET, FOREVER, REPEAT_UNKNOWN};
 
 use crate::generated_options;
 use crate::handles::{self, Exclusive, Handle};
@@ -17,8 +18,7 @@ use crate::response::{CallResponse, CallResult};
 use crate::results::{of_page, of_rows, of_stream, with_columns};
 use crate::tasks;
 use crate::values::{
-    Stream, at, batch, data_class, filter, options, parameters, place, read_options, stream,
-    transaction, write_options,
+    at, batch, filter, options, parameters, place, read_options, stream, transaction, write_options,
 };
 
 /// Starts an operation.
@@ -79,15 +79,15 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
     let options = options(a);
     match operation {
         CompletionKind::CreateStream => {
-            let class = data_class(a)?;
+            let class = a.data_class()?;
             let (id, _) = client.create_stream_with(&a.text()?, class, a.flag(), &options).await?;
             Ok(CallResponse::of(&[id.0], Vec::new()))
         }
         CompletionKind::ReadPage => {
             let (stream, read) = (stream(a)?, read_options(a)?);
             Ok(of_page(&match stream {
-                Stream::Id(id) => client.read_with(id, &read, &options).await?,
-                Stream::Name(name) => client.read_named(&name, &read, &options).await?,
+                StreamRef::Id(id) => client.read_with(id, &read, &options).await?,
+                StreamRef::Name(name) => client.read_named(&name, &read, &options).await?,
             }))
         }
         CompletionKind::Query => {
@@ -103,8 +103,8 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
             with_columns(CallResponse::of(&[number, schema.position()], Vec::new()), &schema)
         }
         CompletionKind::StreamInfo => Ok(of_stream(&match stream(a)? {
-            Stream::Id(id) => client.stream_info(id, &options).await?,
-            Stream::Name(name) => client.stream_by_name(&name, &options).await?,
+            StreamRef::Id(id) => client.stream_info(id, &options).await?,
+            StreamRef::Name(name) => client.stream_by_name(&name, &options).await?,
         })),
         CompletionKind::Invoke => {
             let (number, arguments) = (a.number() as u32, a.bytes());
@@ -158,17 +158,19 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
     let mut checks = write_options(&mut a)?;
     if operation == CompletionKind::Transact {
         let done = client.transact_with(&stop, transaction(&mut a)?, &checks, &options).await?;
-        let numbers = [done.position, done.timestamp_ns];
+        let numbers = [done.position, done.timestamp_ns, 0, repeat(done.repeated)];
         return Ok(CallResponse::of(&numbers, write(&done.first_offsets, &[])));
     }
     let stream = stream(&mut a)?;
     checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
     let events = batch(&mut a)?;
-    let done = match stream {
-        Stream::Id(id) => client.append_with(&stop, id, events, &checks, &options).await?,
-        Stream::Name(name) => client.append_named(&stop, &name, events, &checks, &options).await?,
-    };
-    Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns], Vec::new()))
+    let result = client.append_result(&stop, &stream, events, &checks, &options).await?;
+    let (done, repeat) = (result.appended, repeat(result.repeated));
+    Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns, repeat], Vec::new()))
+}
+
+fn repeat(repeated: Option<bool>) -> u64 {
+    repeated.map_or(REPEAT_UNKNOWN.into(), u64::from)
 }
 
 /// Runs an administrative call that needs no client.
@@ -186,8 +188,8 @@ pub fn reader(a: &mut Arguments) -> CallResult {
     let options = options(a);
     let (stream, read) = (stream(a)?, read_options(a)?);
     let pages = match stream {
-        Stream::Id(id) => client.pages_with(id, read),
-        Stream::Name(name) => client.pages_named(&name, read),
+        StreamRef::Id(id) => client.pages_with(id, read),
+        StreamRef::Name(name) => client.pages_named(&name, read),
     };
     let pages = pages.with_options(options);
     Ok(CallResponse::of(&[handles::add(Handle::Pages(Exclusive::new(pages).into()))], Vec::new()))

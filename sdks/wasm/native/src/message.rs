@@ -3,7 +3,7 @@
 //! the lengths of the pieces (`u32`), and the pieces themselves.
 
 use bytes::Bytes;
-use kimberlite_wire::Error;
+use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 /// The arguments of a call, which are taken in order.
 pub struct Arguments {
@@ -38,6 +38,15 @@ impl Arguments {
         self.number() != 0
     }
 
+    pub fn data_class(&mut self) -> Result<DataClass, Error> {
+        let number = self.number();
+        u8::try_from(number).ok().and_then(DataClass::from_number).ok_or_else(|| {
+            let detail =
+                format!("data_class is {number}; use PHI (0), NonPHI (1) or Deidentified (2)");
+            Error::new(ErrorCode::InvalidDataClass, detail)
+        })
+    }
+
     pub fn bytes(&mut self) -> Bytes {
         self.pieces.next().unwrap_or_default()
     }
@@ -45,7 +54,7 @@ impl Arguments {
     /// A text. JavaScript refuses strings that have no UTF-8 form.
     pub fn text(&mut self) -> Result<String, Error> {
         String::from_utf8(self.bytes().into())
-            .map_err(|_| Error::new(kimberlite_wire::ErrorCode::InvalidUtf8, "a text is not UTF-8"))
+            .map_err(|_| Error::new(ErrorCode::InvalidUtf8, "a text is not UTF-8"))
     }
 
     /// A number, and that many texts.

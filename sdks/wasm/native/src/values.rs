@@ -1,23 +1,17 @@
 //! Takes the values that operations need from their arguments.
 
 use kimberlite_client::{
-    AppendKey, AppendOptions, At, CallOptions, DataClass, Error, ErrorCode, EventBatch,
-    EventFilter, Place, ReadOptions, StreamAppend, StreamId, StreamOffset, SubjectCondition,
-    Transaction, Value, bind_params, constant,
+    AppendKey, AppendOptions, At, CallOptions, Error, ErrorCode, EventBatch, EventFilter, Place,
+    ReadOptions, StreamAppend, StreamId, StreamOffset, StreamRef, SubjectCondition, Transaction,
+    Value, bind_params, constant,
 };
 use kimberlite_wire::{AtKind, TransactRequest, ValueType};
 
 use crate::generated_options;
 use crate::message::Arguments;
 
-/// How a call selects its stream.
-pub enum Stream {
-    Id(StreamId),
-    Name(String),
-}
-
-pub fn stream(a: &mut Arguments) -> Result<Stream, Error> {
-    Ok(if a.flag() { Stream::Name(a.text()?) } else { Stream::Id(StreamId(a.number())) })
+pub fn stream(a: &mut Arguments) -> Result<StreamRef, Error> {
+    Ok(if a.flag() { StreamRef::Name(a.text()?) } else { StreamRef::Id(StreamId(a.number())) })
 }
 
 /// The options of a call, which precede the operation's own arguments.
@@ -30,16 +24,18 @@ pub fn options(a: &mut Arguments) -> CallOptions {
     }
 }
 
-/// Whether there is a key, the key, whether the write is idempotent, and its conditions.
+/// Whether a write has options; if so, its key, its conditions and the generated ones.
 pub fn write_options(a: &mut Arguments) -> Result<AppendOptions, Error> {
     let mut options = AppendOptions::default();
+    if !a.flag() {
+        return Ok(options);
+    }
     options.key = a.flag().then(|| AppendKey { producer_id: a.number(), sequence: a.number() });
-    options.idempotent = a.flag();
     for _ in 0..a.number() {
         let (stream_id, since_offset) = (a.number(), a.number());
         options.conditions.push(SubjectCondition { stream_id, since_offset, subject: a.text()? });
     }
-    Ok(options)
+    generated_options::append(a, options)
 }
 
 /// The start, the limits, the filter and the generated options of a read.
@@ -92,14 +88,6 @@ pub fn parameters(sql: &str, a: &mut Arguments) -> Result<Vec<Value>, Error> {
         });
     }
     bind_params(sql, &names, values)
-}
-
-pub fn data_class(a: &mut Arguments) -> Result<DataClass, Error> {
-    let number = a.number();
-    u8::try_from(number).ok().and_then(DataClass::from_number).ok_or_else(|| {
-        let detail = format!("data_class is {number}; use PHI (0), NonPHI (1) or Deidentified (2)");
-        Error::new(ErrorCode::InvalidDataClass, detail)
-    })
 }
 
 pub fn place(a: &mut Arguments) -> Place {

@@ -62,8 +62,13 @@ pub const FAILURE: &[Key] = &[
     ("error_stream_id", Number),
 ];
 
-const APPENDED: &[Key] =
-    &[("first_offset", Number), ("count", Number), ("timestamp_ns", Number), ("position", Number)];
+const APPENDED: &[Key] = &[
+    ("first_offset", Number),
+    ("count", Number),
+    ("timestamp_ns", Number),
+    ("position", Number),
+    ("repeated", Bool),
+];
 
 const PAGE: &[Key] = &[
     ("count", Number),
@@ -142,7 +147,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("times", VALUES),
             ("metadata", VALUES),
             ("expected_offset", Number),
-            ("idempotent", Bool),
             ("condition_subjects", TEXTS),
             ("condition_offsets", NUMBERS),
         ],
@@ -162,7 +166,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("expected_offset", Number),
             ("producer_id", Number),
             ("sequence", Number),
-            ("idempotent", Bool),
             ("condition_subjects", TEXTS),
             ("condition_offsets", NUMBERS),
         ],
@@ -295,13 +298,17 @@ pub const OPERATIONS: &[Shape] = &[
             ("unchanged_offsets", NUMBERS),
             ("producer_id", Number),
             ("sequence", Number),
-            ("idempotent", Bool),
             ("condition_subjects", TEXTS),
             ("condition_offsets", NUMBERS),
             ("condition_streams", List(&Stream)),
             ("event_ids", VALUES),
         ],
-        results: &[("first_offsets", NUMBERS), ("timestamp_ns", Number), ("position", Number)],
+        results: &[
+            ("first_offsets", NUMBERS),
+            ("repeated", Bool),
+            ("timestamp_ns", Number),
+            ("position", Number),
+        ],
     },
     Shape {
         name: "read_filtered",

@@ -77,11 +77,6 @@ final class Abi {
     static final int APPEND_EXPECT_OFFSET = 1;
 
     /**
-     * KmbAppendOptions flag: if the events' ids were already appended, return the original result.
-     */
-    static final int APPEND_IDEMPOTENT = 2;
-
-    /**
      * KmbAppendOptions flag: key_producer_id and key_sequence are set.
      */
     static final int APPEND_WITH_KEY = 4;
@@ -91,6 +86,27 @@ final class Abi {
      * consumes. Not for transactions.
      */
     static final int APPEND_FROM_BUFFER = 8;
+
+    /**
+     * KmbAppendOptions flag: an append returns KMB_REPEAT_NO, KMB_REPEAT_YES or KMB_REPEAT_UNKNOWN
+     * in KmbAppended.reserved, or as its completion's result, cast to a pointer.
+     */
+    static final int APPEND_REPORT_REPEAT = 32;
+
+    /**
+     * The write appended its events.
+     */
+    static final int REPEAT_NO = 0;
+
+    /**
+     * An idempotent write found its events already stored.
+     */
+    static final int REPEAT_YES = 1;
+
+    /**
+     * The server is too old to report whether an idempotent write was a repeat.
+     */
+    static final int REPEAT_UNKNOWN = 2;
 
     /**
      * KmbDetail flag: a retry may succeed and cannot create duplicates.
@@ -205,6 +221,18 @@ final class Abi {
      * events of the selected streams are erased or expire.
      */
     static final int SUBSCRIBE_REMOVAL_NOTICES = 4;
+
+    /**
+     * KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A
+     * repeat returns the first result, even in another process. The same id with other content
+     * fails with EVENT_ID_CONFLICT.
+     */
+    static final int APPEND_IDEMPOTENT = 2;
+
+    /**
+     * KmbAppendOptions flag: create_stream is set.
+     */
+    static final int APPEND_CREATE_STREAM = 16;
 
     /**
      * Protected health information: every read and query is audited.

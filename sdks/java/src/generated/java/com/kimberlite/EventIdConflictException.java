@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * An idempotent append reuses an event id, but does not repeat the original append.
  *
- * <p>Retry with exactly the original events, or give new events new ids.
+ * <p>Retry with the original events. Repeating another principal's append requires a read grant.
  */
 public final class EventIdConflictException extends KimberliteException {
     private static final long serialVersionUID = 1L;

@@ -14,24 +14,24 @@ import java.util.Objects;
  * client.append(visits, events, AppendOptions.DEFAULT.withExpectedOffset(7));
  * }</pre>
  */
-public final class AppendOptions {
+public final class AppendOptions extends GeneratedAppendOptions {
     /** An unconditional append. */
     public static final AppendOptions DEFAULT =
-            new AppendOptions(Abi.ANY_OFFSET, null, false, List.of());
+            new AppendOptions(Abi.ANY_OFFSET, null, List.of(), UNSET, NO_STRINGS);
 
     private final long expectedOffset;
     private final AppendKey key;
-    private final boolean idempotent;
     private final List<SubjectCondition> conditions;
 
     private AppendOptions(
             long expectedOffset,
             AppendKey key,
-            boolean idempotent,
-            List<SubjectCondition> conditions) {
+            List<SubjectCondition> conditions,
+            long[] packed,
+            byte[][] strings) {
+        super(packed, strings);
         this.expectedOffset = expectedOffset;
         this.key = key;
-        this.idempotent = idempotent;
         this.conditions = conditions;
     }
 
@@ -44,7 +44,7 @@ public final class AppendOptions {
      */
     public AppendOptions withExpectedOffset(long expectedOffset) {
         return new AppendOptions(
-                checkOffset(expectedOffset, "expectedOffset"), key, idempotent, conditions);
+                checkOffset(expectedOffset, "expectedOffset"), key, conditions, packed, strings);
     }
 
     /**
@@ -57,19 +57,7 @@ public final class AppendOptions {
      */
     public AppendOptions withKey(AppendKey key) {
         return new AppendOptions(
-                expectedOffset, Objects.requireNonNull(key, "key"), idempotent, conditions);
-    }
-
-    /**
-     * Deduplicates by {@linkplain NewEvent#withEventId event id}, which every event must have.
-     * Within the database's deduplication window, a repeat returns the first result, even in
-     * another process. The same id with other content fails with {@link EventIdConflictException}.
-     *
-     * @param idempotent whether to deduplicate
-     * @return a copy with this option
-     */
-    public AppendOptions withIdempotent(boolean idempotent) {
-        return new AppendOptions(expectedOffset, key, idempotent, conditions);
+                expectedOffset, Objects.requireNonNull(key, "key"), conditions, packed, strings);
     }
 
     /**
@@ -93,7 +81,17 @@ public final class AppendOptions {
     public AppendOptions withConditions(Collection<SubjectCondition> conditions) {
         List<SubjectCondition> all = new ArrayList<>(this.conditions);
         all.addAll(conditions);
-        return new AppendOptions(expectedOffset, key, idempotent, List.copyOf(all));
+        return new AppendOptions(expectedOffset, key, List.copyOf(all), packed, strings);
+    }
+
+    @Override
+    AppendOptions withPacked(long[] changed) {
+        return new AppendOptions(expectedOffset, key, conditions, changed, strings);
+    }
+
+    @Override
+    AppendOptions withStrings(byte[][] changed) {
+        return new AppendOptions(expectedOffset, key, conditions, packed, changed);
     }
 
     /** Rejects a negative offset, which the library would read as a very large one. */
@@ -106,21 +104,26 @@ public final class AppendOptions {
     }
 
     /**
-     * The flags, the expected offset and the key, then the stream, offset and subject length of
-     * each condition; null for the defaults.
+     * The flags, the expected offset, the key, the counts of generated numbers and strings, those
+     * numbers, those strings' lengths, and the stream, offset and subject length of each condition;
+     * null for the defaults.
      */
     long[] numbers() {
-        boolean expects = expectedOffset != Abi.ANY_OFFSET;
-        int flags =
-                (expects ? Abi.APPEND_EXPECT_OFFSET : 0)
-                        | (idempotent ? Abi.APPEND_IDEMPOTENT : 0)
-                        | (key == null ? 0 : Abi.APPEND_WITH_KEY);
-        if (flags == 0 && conditions.isEmpty()) {
+        if (this == DEFAULT) {
             return null;
         }
-        LongBuffer numbers = LongBuffer.allocate(4 + 3 * conditions.size());
-        numbers.put(flags).put(expects ? expectedOffset : 0);
+        boolean expects = expectedOffset != Abi.ANY_OFFSET;
+        int flags =
+                (expects ? Abi.APPEND_EXPECT_OFFSET : 0) | (key == null ? 0 : Abi.APPEND_WITH_KEY);
+        int count = packed.length - 1;
+        LongBuffer numbers =
+                LongBuffer.allocate(6 + count + strings.length + 3 * conditions.size());
+        numbers.put(packed[0] | flags).put(expects ? expectedOffset : 0);
         numbers.put(key == null ? 0 : key.producerId()).put(key == null ? 0 : key.sequence());
+        numbers.put(count).put(strings.length).put(packed, 1, count);
+        for (byte[] string : strings) {
+            numbers.put(string.length);
+        }
         for (SubjectCondition condition : conditions) {
             numbers.put(condition.stream() == null ? 0 : condition.stream().value());
             numbers.put(condition.sinceOffset()).put(condition.utf8().length);
@@ -128,12 +131,15 @@ public final class AppendOptions {
         return numbers.array();
     }
 
-    /** The subjects of the conditions, concatenated; null if there are none. */
+    /** The strings and the conditions' subjects, concatenated; null if there are none. */
     byte[] subjects() {
-        if (conditions.isEmpty()) {
+        if (strings == NO_STRINGS && conditions.isEmpty()) {
             return null;
         }
         ByteArrayOutputStream subjects = new ByteArrayOutputStream();
+        for (byte[] string : strings) {
+            subjects.writeBytes(string);
+        }
         for (SubjectCondition condition : conditions) {
             subjects.writeBytes(condition.utf8());
         }

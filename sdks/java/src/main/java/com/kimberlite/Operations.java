@@ -6,7 +6,7 @@ import java.util.function.Function;
 
 /** The operations of both clients, each with its arguments, ready to be run or started. */
 final class Operations {
-    private static final int APPENDED_NUMBERS = 3;
+    private static final int APPENDED_NUMBERS = 4;
 
     private final Connection connection;
     private final CallOptions call;
@@ -118,7 +118,8 @@ final class Operations {
             batch.release();
             Reference.reachabilityFence(connection);
         }
-        return new AppendResult(appended[0], batch.count(), appended[2], appended[1]);
+        Boolean repeated = Completion.repeated(appended[3]);
+        return new AppendResult(appended[0], batch.count(), appended[2], appended[1], repeated);
     }
 
     Operation<AppendResult> append(StreamArgument stream, Batch batch, AppendOptions options) {
@@ -149,7 +150,11 @@ final class Operations {
             @Override
             public AppendResult decode(Completion completion) {
                 return new AppendResult(
-                        completion.first(), batch.count(), completion.third(), completion.second());
+                        completion.first(),
+                        batch.count(),
+                        completion.third(),
+                        completion.second(),
+                        Completion.repeated(completion.result()));
             }
         };
     }

@@ -8,7 +8,7 @@ import java.util.List;
 /** The appends and conditions of a transaction, packed for the library. */
 final class PackedTransaction {
     private static final int PART_NUMBERS = 3;
-    private static final int RESULT_NUMBERS = 2;
+    private static final int RESULT_NUMBERS = 3;
 
     /** A stream, an offset and a count for each append, then for each condition. */
     final long[] parts;
@@ -42,6 +42,7 @@ final class PackedTransaction {
         long[] numbers = new long[RESULT_NUMBERS + appendCount];
         Native.transacted(completion.result(), numbers);
         List<Long> firstOffsets = Arrays.stream(numbers).skip(RESULT_NUMBERS).boxed().toList();
-        return new TransactResult(firstOffsets, numbers[1], numbers[0]);
+        Boolean repeated = Completion.repeated(numbers[2]);
+        return new TransactResult(firstOffsets, numbers[1], numbers[0], repeated);
     }
 }

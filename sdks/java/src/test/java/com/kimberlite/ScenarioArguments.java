@@ -114,8 +114,7 @@ final class ScenarioArguments {
             StreamId id = i < streams.size() ? stream.apply(streams.get(i)) : null;
             conditions.add(new SubjectCondition((String) subject, offset, id));
         }
-        AppendOptions options =
-                AppendOptions.DEFAULT.withIdempotent(flag("idempotent")).withConditions(conditions);
+        AppendOptions options = ScenarioGeneratedOptions.append(this).withConditions(conditions);
         if (left.containsKey("producer_id")) {
             options = options.withKey(new AppendKey(number("producer_id"), number("sequence")));
         }

@@ -2,9 +2,23 @@
 
 package com.kimberlite;
 
-/** The options of reads and subscriptions as arguments of steps. */
+/** The generated options as arguments of steps. */
 final class ScenarioGeneratedOptions {
     private ScenarioGeneratedOptions() {}
+
+    static AppendOptions append(ScenarioArguments given) {
+        AppendOptions options = AppendOptions.DEFAULT;
+        if (given.has("idempotent")) {
+            options = options.withIdempotent(given.flag("idempotent"));
+        }
+        if (given.has("create_stream")) {
+            options = options.withCreateStream(ScenarioOperations.CLASSES.get(given.text("create_stream")));
+        }
+        if (given.has("traceparent")) {
+            options = options.withTraceparent(given.text("traceparent"));
+        }
+        return options;
+    }
 
     static ReadOptions read(ScenarioArguments given) {
         ReadOptions options = ReadOptions.DEFAULT;

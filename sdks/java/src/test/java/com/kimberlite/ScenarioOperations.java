@@ -22,7 +22,7 @@ import java.util.stream.LongStream;
  * The operations of scenarios, performed through this SDK; each returns the fields of its result.
  */
 final class ScenarioOperations implements AutoCloseable {
-    private static final Map<String, DataClass> CLASSES =
+    static final Map<String, DataClass> CLASSES =
             Map.of(
                     "PHI", DataClass.PHI,
                     "NonPHI", DataClass.NON_PHI,
@@ -177,16 +177,23 @@ final class ScenarioOperations implements AutoCloseable {
 
     private Map<String, Object> append(ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
-        StreamId stream = stream(arguments.any("stream"));
+        Object stream = arguments.any("stream");
+        boolean creates = arguments.has("create_stream");
         List<NewEvent> events = arguments.withAttributes(arguments.events());
         AppendOptions options = arguments.appendOptions(this::stream);
         arguments.done();
         AppendResult result =
-                of(
-                        client,
-                        c -> c.append(stream, events, options),
-                        c -> c.append(stream, events, options));
+                creates && stream instanceof String name
+                        ? of(
+                                client,
+                                c -> c.append(name, events, options),
+                                c -> c.append(name, events, options))
+                        : of(
+                                client,
+                                c -> c.append(stream(stream), events, options),
+                                c -> c.append(stream(stream), events, options));
         return Map.of(
+                "repeated", result.repeated(),
                 "first_offset", unsigned(result.firstOffset()),
                 "count", BigInteger.valueOf(result.count()),
                 "timestamp_ns", unsigned(result.timestampNs()),
@@ -361,6 +368,7 @@ final class ScenarioOperations implements AutoCloseable {
                         c -> c.transact(appends, unchanged, options),
                         c -> c.transact(appends, unchanged, options));
         return Map.of(
+                "repeated", result.repeated(),
                 "first_offsets",
                         result.firstOffsets().stream().map(ScenarioValues::unsigned).toList(),
                 "timestamp_ns", unsigned(result.timestampNs()),
