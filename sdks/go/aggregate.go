@@ -8,31 +8,30 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-)
-
-const (
-	defaultMaxAttempts = 100
-	// sequenceField is the metadata field with the number of a subject's earlier events.
-	sequenceField = "subjectsequence"
-	// Positions repeat after a restore, so this also compares the time.
-	removedSince = "SELECT 1 FROM _removals WHERE stream_id = ? AND first_offset < ?" +
-		" AND (position > ? OR timestamp_ns >= ?) LIMIT 1"
+	"time"
 )
 
 // AggregateID selects the events of an aggregate: see [OfStream] and [OfSubject].
 type AggregateID struct {
 	stream     StreamID
+	name       string
 	subject    string
 	hasSubject bool
 }
 
-// OfStream selects all events of a stream.
-func OfStream(stream StreamID) AggregateID { return AggregateID{stream: stream} }
+// OfStream selects all events of a stream, by id or by name.
+func OfStream[T StreamID | string](stream T) AggregateID {
+	id, _ := any(stream).(StreamID)
+	name, _ := any(stream).(string)
+	return AggregateID{stream: id, name: name}
+}
 
 // OfSubject selects the events of one subject, which must not be empty. Commands for different
 // subjects do not conflict.
-func OfSubject(stream StreamID, subject string) AggregateID {
-	return AggregateID{stream, subject, true}
+func OfSubject[T StreamID | string](stream T, subject string) AggregateID {
+	id := OfStream(stream)
+	id.subject, id.hasSubject = subject, true
+	return id
 }
 
 // Snapshot is a state, and the part of the history that it reflects. It can be saved as JSON.
@@ -40,8 +39,10 @@ type Snapshot[S any] struct {
 	_ keyed
 	// State is the result of applying the events.
 	State S
-	// Stream is the aggregate's stream.
+	// Stream is the aggregate's stream; 0 if it was selected by name.
 	Stream StreamID
+	// StreamName is that name; otherwise empty.
+	StreamName string
 	// Subject is the aggregate's subject; empty for a whole stream.
 	Subject string
 	// ResumeOffset is where the next read continues.
@@ -54,6 +55,13 @@ type Snapshot[S any] struct {
 	LastOffset Offset
 	// LastTimestampNS is the commit time of the last event; 0 if there is none.
 	LastTimestampNS int64
+}
+
+func (s *Snapshot[S]) stream() streamArgument {
+	if s.Stream == 0 {
+		return byName(s.StreamName)
+	}
+	return byID(s.Stream)
 }
 
 // Aggregate builds a state S from events E, and runs commands against it. It is safe for concurrent
@@ -73,6 +81,9 @@ type Aggregate[S, E any] struct {
 	MaxAttempts int
 	// SkipRemoved skips erased and expired events instead of returning [ErrRemoved].
 	SkipRemoved bool
+	// CreateStream lets a missing stream name load as the initial state. The first append then
+	// creates the stream with this class.
+	CreateStream *DataClass
 }
 
 // Load returns the current state. Unless saved is nil, it reads only the events after that
@@ -109,6 +120,10 @@ func (a Aggregate[S, E]) Execute(
 			return snapshot, nil
 		}
 		if errors.Is(err, ErrOffsetMismatch) && attempt < cmp.Or(a.MaxAttempts, defaultMaxAttempts) {
+			select {
+			case <-time.After(time.Duration(backoffMS(attempt)) * time.Millisecond):
+			case <-ctx.Done():
+			}
 			snapshot, err = a.catchUp(ctx, client, snapshot)
 		}
 	}
@@ -125,7 +140,8 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 		return failed(ErrInvalidArgument, "the subject is empty; use OfStream for a whole stream")
 	case saved != nil && a.Copy == nil:
 		return failed(ErrInvalidArgument, "an aggregate needs Copy to start from a snapshot")
-	case saved != nil && (saved.Stream != id.stream || saved.Subject != id.subject):
+	case saved != nil &&
+		(saved.Stream != id.stream || saved.StreamName != id.name || saved.Subject != id.subject):
 		return failed(ErrInvalidArgument, "the snapshot belongs to another stream or subject")
 	}
 	return nil
@@ -142,7 +158,7 @@ func (a Aggregate[S, E]) start(
 			return s, err
 		}
 	}
-	s.Stream, s.Subject = id.stream, id.subject
+	s.Stream, s.StreamName, s.Subject = id.stream, id.name, id.subject
 	if a.Initial != nil {
 		s.State = a.Initial()
 	}
@@ -153,8 +169,8 @@ func (a Aggregate[S, E]) start(
 func (a Aggregate[S, E]) resume(
 	ctx context.Context, client *Client, s Snapshot[S],
 ) (Snapshot[S], bool, error) {
-	removals, err := client.Query(ctx, removedSince,
-		s.Stream, s.ResumeOffset, s.Position, s.LastTimestampNS)
+	removals, err := client.Query(ctx, removalsQuery,
+		s.Position, s.LastTimestampNS, s.ResumeOffset, s.Stream, s.StreamName)
 	if err != nil {
 		return s, false, err
 	}
@@ -165,8 +181,8 @@ func (a Aggregate[S, E]) resume(
 	// A restore may have replaced the last event, or the offsets after it.
 	params := a.readParams(s.Subject)
 	params.FromOffset, params.MaxEvents = s.LastOffset, 1
-	page, err := client.ReadWith(ctx, s.Stream, params)
-	if err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
+	page, err := client.read(ctx, s.stream(), params)
+	if err != nil && !errors.Is(err, ErrOffsetOutOfRange) && !errors.Is(err, ErrStreamNotFound) {
 		return s, false, err
 	}
 	if page.Len() == 0 || page.Event(0).Offset != s.LastOffset ||
@@ -175,6 +191,10 @@ func (a Aggregate[S, E]) resume(
 	}
 	s.State, s.Position, s.ResumeOffset = a.Copy(s.State), removals.Position(), s.LastOffset+1
 	return s, true, removals.Err()
+}
+
+func (a Aggregate[S, E]) creates(s *Snapshot[S]) bool {
+	return a.CreateStream != nil && s.Stream == 0
 }
 
 func (a Aggregate[S, E]) readParams(subject string) ReadParams {
@@ -191,7 +211,10 @@ func (a Aggregate[S, E]) catchUp(
 	params := a.readParams(s.Subject)
 	for {
 		params.FromOffset = s.ResumeOffset
-		page, err := client.ReadWith(ctx, s.Stream, params)
+		page, err := client.read(ctx, s.stream(), params)
+		if a.creates(&s) && s.ResumeOffset == 0 && errors.Is(err, ErrStreamNotFound) {
+			return s, nil
+		}
 		if err == nil {
 			err = a.apply(&s, page.Events())
 		}
@@ -209,8 +232,9 @@ func (a Aggregate[S, E]) catchUp(
 func (a Aggregate[S, E]) apply(s *Snapshot[S], events []Event) error {
 	erased := slices.ContainsFunc(events, func(event Event) bool { return isTombstone(event.Type()) })
 	if !a.SkipRemoved && (erased || s.Subject != "" && hasSequenceGap(events, s.EventCount)) {
-		return failed(ErrRemoved, "events of this aggregate in stream %d were erased; "+
-			"set SkipRemoved to load the remaining events", s.Stream)
+		return failed(ErrRemoved, "events of this aggregate in stream %s were erased; "+
+			"set SkipRemoved to load the remaining events",
+			cmp.Or(s.StreamName, strconv.FormatUint(uint64(s.Stream), 10)))
 	}
 	for _, event := range events {
 		value, ok, err := a.Codec.decode(event, s.Stream)
@@ -259,7 +283,15 @@ func (a Aggregate[S, E]) commit(
 			events[i].Metadata = fmt.Sprintf("{%q:%d}", sequenceField, s.EventCount+uint64(i))
 		}
 	}
-	result, err := client.AppendEvents(ctx, s.Stream, events, unchanged)
+	options := []AppendOption{unchanged}
+	if a.creates(s) {
+		options = append(options, CreateStream(*a.CreateStream))
+	}
+	packed, err := packEvents(events)
+	if err != nil {
+		return err
+	}
+	result, err := client.append(ctx, s.stream(), packed, options)
 	if err != nil {
 		return err
 	}

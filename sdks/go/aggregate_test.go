@@ -202,3 +202,22 @@ func TestAggregatesRejectMistakes(t *testing.T) {
 		}
 	})
 }
+
+// With a data class, loading a missing name creates nothing, and the first command creates it.
+func TestFirstCommandCreatesStream(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		if a.id == kimberlite.OfStream(a.stream) {
+			a.id = kimberlite.OfStream("new")
+		} else {
+			a.id = kimberlite.OfSubject("new", "account/7")
+		}
+		plain := a.Aggregate
+		a.CreateStream = kimberlite.Ptr(kimberlite.DataClassPHI)
+		empty := must(a.Load(background, a.client, a.id, nil))
+		a.expectBalance(&empty, 0, 0)
+		a.expectError(kimberlite.ErrStreamNotFound)(plain.Load(background, a.client, a.id, nil))
+		saved := must(a.execute(deposits(2)))
+		must(a.execute(deposits(1)))
+		a.expectBalance(&saved, 3, 1)
+	})
+}

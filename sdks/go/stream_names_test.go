@@ -23,6 +23,11 @@ func TestNamesSelectStreams(t *testing.T) {
 	if page := must(client.ReadNamed(background, "café", two)); page.Len() != 2 || all != "cba" {
 		t.Error(page.Len(), all)
 	}
+	live := must(client.SubscribeNamed(background, "CAFé", kimberlite.SubscribeParams{FromOffset: 2}))
+	defer live.Close()
+	if len(must(live.Next(background))) != 1 || live.Place().StreamID != id {
+		t.Error(live.Place())
+	}
 	for name, want := range map[string]error{
 		"café":                   kimberlite.ErrOffsetMismatch,
 		"missing":                kimberlite.ErrStreamNotFound,

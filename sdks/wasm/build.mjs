@@ -16,15 +16,18 @@ for (const sources of ['../typescript/src', 'src']) {
   cpSync(sources, 'build/src', { recursive: true });
 }
 // Only a process can have databases in memory, and addons.
-for (const name of ['testing.ts', 'testing.mts', 'index.mts', 'addons.ts', 'bundled.ts']) {
+for (const name of [
+  'testing.ts',
+  'testing.mts',
+  'index.mts',
+  'typed.mts',
+  'addons.ts',
+  'bundled.ts',
+]) {
   rmSync(`build/src/${name}`);
 }
 // Tracing is an entry point of the package for Node.
 for (const name of ['opentelemetry.ts', 'opentelemetry.mts', 'trace-context.ts']) {
-  rmSync(`build/src/${name}`);
-}
-// So are typed events.
-for (const name of ['typed.ts', 'typed.mts', 'aggregate.ts', 'event-codec.ts']) {
   rmSync(`build/src/${name}`);
 }
 
@@ -42,9 +45,9 @@ const options = { outdir: 'dist', format: 'esm', target: 'es2022', sourcemap: tr
 buildSync({ ...options, entryPoints: ['build/src/files.ts'] });
 buildSync({
   ...options,
-  entryPoints: ['build/src/index.ts'],
+  entryPoints: ['build/src/index.ts', 'build/src/typed.ts'],
   bundle: true,
-  external: ['./files.js'],
+  external: ['./files.js', './index.js'],
   minify: true,
   // Stack traces and consoles show the names of functions and classes.
   keepNames: true,

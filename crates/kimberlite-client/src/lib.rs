@@ -89,3 +89,5 @@ pub use wait::block_on::{before_blocking, block_on_for};
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use wait::poller::{Poller, ReadySockets};
+#[doc(hidden)]
+pub use wait::timer::sleep;

@@ -150,5 +150,21 @@ namespace Kimberlite.Client.Tests
             var error = await Check.ThrowsAsync<EventDecodeException>(() => DepositAsync(1));
             Check.Equal((id.Stream, 1L), (error.StreamId!.Value, error.Offset));
         });
+
+        /// <summary>With a data class, loading a missing name creates nothing, and the first
+        /// command does.</summary>
+        [Test]
+        public Task FirstCommandCreatesStream() => ForBothAsync(async () =>
+        {
+            id = id.Subject == null ? AggregateId.OfStream("c") : AggregateId.OfSubject("d", "x");
+            var creating = Account;
+            creating.CreateStream = DataClass.Phi;
+            var saved = await creating.LoadAsync(client, id);
+            await Check.ThrowsAsync<StreamNotFoundException>(() => Account.LoadAsync(client, id));
+            saved = await creating.ExecuteAsync(client, id, _ => new[] { new Deposited(2) }, saved);
+            await ExpectAsync(saved, 2, 0);
+            using Subscription live = await client.SubscribeNamedAsync(id.StreamName!);
+            Check.Equal(1, (await live.NextPageAsync(Timeout.InfiniteTimeSpan))!.Count);
+        });
     }
 }

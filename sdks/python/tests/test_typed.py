@@ -27,6 +27,7 @@ from kimberlite import (
     OffsetMismatchError,
     RemovedError,
     StreamId,
+    StreamNotFoundError,
     TimedOutError,
 )
 from kimberlite.testing import recorded_event
@@ -335,3 +336,32 @@ def test_snapshots_do_not_hide_a_rollback(tmp_path: Path, subject: Optional[str]
         check(deposit(client, subject, range(30)).state)
         client.erase("request", stream=stream, offsets=[0])
         check([2, *range(30)])
+
+
+@both_scopes
+def test_first_command_creates_the_stream(client: Client, subject: Optional[str]) -> None:
+    creating = replace(AMOUNTS, create_stream=DataClass.PHI)
+    empty = creating.load(client, "new", subject=subject)
+    with pytest.raises(StreamNotFoundError):
+        AMOUNTS.load(client, "new", subject=subject)
+
+    def loses_the_race(state: list[int]) -> list[Deposited]:
+        if not state:
+            creating.execute(client, "new", count, subject=subject)
+        return count(state)
+
+    after = creating.execute(client, "new", loses_the_race, subject=subject, snapshot=empty)
+    assert after.state == [0, 1]
+    assert client.stream_info("new").data_class is DataClass.PHI
+    with client.subscribe("NEW", 1) as subscription:
+        assert CODEC.decode(next(iter(subscription))) == Deposited(1)
+
+
+def test_conflicts_pause(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    pauses: list[float] = []
+    monkeypatch.setattr("kimberlite._aggregates.time", Mock(sleep=pauses.append))
+    with pytest.raises(OffsetMismatchError):
+        AMOUNTS.execute(client, "events", lambda _: count(deposit(client, None, [1]).state))
+    assert (len(pauses), pauses[0]) == (99, 0)
+    assert max(pauses[:4]) <= 0.008 < max(pauses) <= 0.032
+    assert len(set(pauses)) > 6

@@ -1,9 +1,12 @@
 /** Loads a state, decides and appends, with optimistic concurrency control. */
 
+import { Attribute } from './abi.js';
 import { type EventCodec, type TypedEvent, isErased, rejectOptions } from './event-codec.js';
+import { MAX_ATTEMPTS, REMOVALS_QUERY, SEQUENCE_FIELD, backoffMs } from './generated-aggregate.js';
 import {
   type CallOptions,
   type Client,
+  type DataClass,
   InvalidArgumentError,
   type NewEvent,
   type Offset,
@@ -12,8 +15,8 @@ import {
   type Page,
   type Position,
   RemovedError,
-  type StreamEvent,
   type StreamId,
+  StreamNotFoundError,
 } from './index.js';
 
 /** The state of a stream or subject, from which a later call can continue. */
@@ -50,6 +53,8 @@ export interface AggregateOptions<S, E extends TypedEvent> {
   maxAttempts?: number | undefined;
   /** Whether to skip erased and expired events instead of failing with `REMOVED`. */
   skipRemoved?: boolean | undefined;
+  /** Lets a missing stream name load as the initial state; the first append creates the stream. */
+  createStream?: DataClass | undefined;
 }
 
 /** What to load, and how long to wait. */
@@ -64,20 +69,28 @@ export interface LoadOptions<S> {
   snapshot?: Snapshot<S> | undefined;
 }
 
-/** The metadata field with the number of a subject's earlier events. */
-const SEQUENCE = 'subjectsequence';
-
 /** Whether the last numbered event was decided on more events than precede it now. */
-function hasGap(events: readonly StreamEvent[], earlier: number): boolean {
-  for (let index = events.length - 1; index >= 0; index -= 1) {
-    const json = events[index]?.metadataJson;
-    const sequence = json && (JSON.parse(json) as Record<string, unknown>)[SEQUENCE];
+function hasGap(page: Page, earlier: number): boolean {
+  const metadata = page.texts(Attribute.Metadata);
+  for (let index = page.length - 1; metadata && index >= 0; index -= 1) {
+    const json = metadata.at(index);
+    const sequence = json && (JSON.parse(json) as Record<string, unknown>)[SEQUENCE_FIELD];
     if (Number.isInteger(sequence)) {
       return (sequence as number) > earlier + index;
     }
   }
   return false;
 }
+
+async function pause(conflicts: number): Promise<void> {
+  const pauseMs = backoffMs(conflicts);
+  if (pauseMs > 0) {
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+  }
+}
+
+const offsetAt = (page: Page, index: number): Offset =>
+  Number(page.offsets?.[index] ?? page.firstOffset + index);
 
 const erased = (event: string, stream: StreamId | string): RemovedError =>
   new RemovedError(
@@ -93,7 +106,16 @@ export class Aggregate<S, E extends TypedEvent> {
 
   /** Validates the definition. */
   constructor(options: AggregateOptions<S, E>) {
-    const { codec, initial, evolve, copy, maxAttempts = 100, skipRemoved, ...rest } = options;
+    const {
+      codec,
+      initial,
+      evolve,
+      copy,
+      maxAttempts = MAX_ATTEMPTS,
+      skipRemoved,
+      createStream,
+      ...rest
+    } = options;
     rejectOptions(rest);
     if (typeof initial !== 'function' || typeof evolve !== 'function') {
       throw new TypeError('initial and evolve must be functions');
@@ -101,7 +123,7 @@ export class Aggregate<S, E extends TypedEvent> {
     if (!Number.isInteger(maxAttempts) || maxAttempts < 1) {
       throw new InvalidArgumentError('maxAttempts must be a positive integer');
     }
-    this.#options = { codec, initial, evolve, copy, maxAttempts, skipRemoved };
+    this.#options = { codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream };
   }
 
   /** Returns the current state of a stream, or of one subject in it. */
@@ -135,6 +157,7 @@ export class Aggregate<S, E extends TypedEvent> {
       throw new InvalidArgumentError('snapshot belongs to another stream or subject');
     }
     const subjects = subject === undefined ? undefined : [subject];
+    const createStream = typeof stream === 'string' ? this.#options.createStream : undefined;
     let current = snapshot && (await this.#resume(client, snapshot, { timeoutMs, signal }));
     current ??= {
       state: initial(),
@@ -150,18 +173,26 @@ export class Aggregate<S, E extends TypedEvent> {
       let page: Page;
       do {
         const read = { fromOffset: current.resumeOffset, subjects, skipExpired, timeoutMs, signal };
-        page = await client.readPage(stream, read);
+        try {
+          page = await client.readPage(stream, read);
+        } catch (error) {
+          const mayBeMissing = createStream !== undefined && current.resumeOffset === 0;
+          if (mayBeMissing && error instanceof StreamNotFoundError) {
+            break;
+          }
+          throw error;
+        }
         this.#apply(current, page);
       } while (page.resumeOffset < page.streamEndOffset);
       const { events, values } = this.#encode(current, await decide(current.state));
       if (events.length === 0) {
         return current;
       }
-      const sinceOffset = page.resumeOffset;
+      const sinceOffset = current.resumeOffset;
       const unchanged =
         subject === undefined
-          ? { expectedOffset: sinceOffset, timeoutMs, signal }
-          : { conditions: [{ subject, sinceOffset }], timeoutMs, signal };
+          ? { expectedOffset: sinceOffset, createStream, timeoutMs, signal }
+          : { conditions: [{ subject, sinceOffset }], createStream, timeoutMs, signal };
       try {
         const appended = await client.appendResult(stream, events, unchanged);
         current.resumeOffset = appended.firstOffset + events.length;
@@ -169,6 +200,7 @@ export class Aggregate<S, E extends TypedEvent> {
         current.lastTimestampNs = String(appended.timestampNs);
       } catch (error) {
         if (error instanceof OffsetMismatchError && attempt < maxAttempts) {
+          await pause(attempt);
           continue;
         }
         throw error;
@@ -196,20 +228,16 @@ export class Aggregate<S, E extends TypedEvent> {
       throw new TypeError('snapshot needs integers for its position, offsets and eventCount');
     }
     const timestampNs = BigInt(saved.lastTimestampNs);
-    // Positions can repeat after a restore, so the query also compares times.
-    const removals = await client.query(
-      'SELECT 1 FROM _removals WHERE (position > ? OR timestamp_ns >= ?) AND first_offset < ? ' +
-        `AND ${typeof stream === 'string' ? 'stream = ? COLLATE NOCASE' : 'stream_id = ?'} LIMIT 1`,
-      [position, timestampNs, resumeOffset, stream],
-      options,
-    );
+    const key = typeof stream === 'string' ? [0, stream] : [stream, ''];
+    const params = [position, timestampNs, resumeOffset, ...key];
+    const removals = await client.query(REMOVALS_QUERY, params, options);
     if (removals.length > 0) {
       return undefined;
     }
     const subjects = subject === undefined ? undefined : [subject];
     const read = { ...options, fromOffset: lastOffset, maxEvents: 1, subjects, skipExpired };
     const [last] = await client.read(stream, read).catch((error: unknown) => {
-      if (error instanceof OffsetOutOfRangeError) {
+      if (error instanceof OffsetOutOfRangeError || error instanceof StreamNotFoundError) {
         return [];
       }
       throw error;
@@ -224,15 +252,16 @@ export class Aggregate<S, E extends TypedEvent> {
 
   #apply(current: Snapshot<S>, page: Page): void {
     const { codec, evolve, skipRemoved } = this.#options;
-    if (current.subject !== undefined && !skipRemoved && hasGap(page.events, current.eventCount)) {
+    if (current.subject !== undefined && !skipRemoved && hasGap(page, current.eventCount)) {
       throw erased(`an event of the subject before offset ${page.resumeOffset}`, current.stream);
     }
-    for (const event of page.events) {
-      const value = codec.decode(event, current.stream);
+    const decode = codec.pageDecoder(page, current.stream);
+    for (let index = 0; index < page.length; index += 1) {
+      const value = decode(index);
       if (value !== undefined) {
         current.state = evolve(current.state, value);
-      } else if (isErased(event.type) && !skipRemoved) {
-        throw erased(`the event at offset ${event.offset}`, current.stream);
+      } else if (!skipRemoved && isErased(page.events[index]?.type)) {
+        throw erased(`the event at offset ${offsetAt(page, index)}`, current.stream);
       }
     }
     // A later page's position would hide an erasure of events that are already applied.
@@ -241,10 +270,9 @@ export class Aggregate<S, E extends TypedEvent> {
     }
     current.resumeOffset = page.resumeOffset;
     current.eventCount += page.length;
-    const last = page.events.at(-1);
-    if (last) {
-      current.lastOffset = last.offset;
-      current.lastTimestampNs = String(last.timestampNs);
+    if (page.length > 0) {
+      current.lastOffset = offsetAt(page, page.length - 1);
+      current.lastTimestampNs = String(page.timestampsNs[page.length - 1]);
     }
   }
 
@@ -256,7 +284,7 @@ export class Aggregate<S, E extends TypedEvent> {
     const values: E[] = [];
     for (const value of decision) {
       const { data, decoded } = this.#options.codec.roundTrip(value);
-      const metadataJson = subject && `{"${SEQUENCE}":${eventCount + events.length}}`;
+      const metadataJson = subject && `{"${SEQUENCE_FIELD}":${eventCount + events.length}}`;
       events.push({ data, type: value.type, subject, metadataJson });
       values.push(decoded);
     }

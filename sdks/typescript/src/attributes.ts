@@ -54,7 +54,8 @@ function firstOf(
   return columns.attributes & bit ? columnCount(columns.attributes & (bit - 1)) * count : undefined;
 }
 
-function textsOf(
+/** @internal */
+export function textsOf(
   columns: AttributeColumns,
   attribute: Attribute,
   count: number,

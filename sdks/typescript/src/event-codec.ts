@@ -1,9 +1,11 @@
 /** Converts between events and the members of a discriminated union. */
 
+import { Attribute } from './abi.js';
 import {
   InvalidArgumentError,
   type NewEvent,
   type Offset,
+  type Page,
   type StreamEvent,
   type StreamId,
   SystemEventType,
@@ -77,6 +79,12 @@ export function rejectOptions(rest: object): void {
   for (const name in rest) {
     throw new TypeError(`${name} is not an option of this call`);
   }
+}
+
+function textOf(data: StreamEvent['data'], start: number, end: number): string {
+  // toString is faster than the decoder, but replaces invalid UTF-8.
+  const text = data.toString('utf8', start, end);
+  return text.includes('\uFFFD') ? strictUtf8.decode(data.subarray(start, end)) : text;
 }
 
 function objectOf(value: unknown): Json {
@@ -182,6 +190,34 @@ export class EventCodec<E extends TypedEvent> {
   }
 
   /**
+   * Returns a function that decodes each event of a page, in order. It creates no event objects
+   * unless it needs {@link decode} for an event without a value.
+   *
+   * @internal
+   */
+  pageDecoder(page: Page, stream: StreamId | string): (index: number) => E | undefined {
+    const { data, lengths } = page;
+    const types = page.texts(Attribute.Type);
+    const all = data.toString();
+    const isAscii = all.length === data.length && !all.includes('\uFFFD');
+    let end = 0;
+    return (index) => {
+      const start = end;
+      end += lengths[index] ?? 0;
+      const decode = this.#decoders.get(types?.at(index));
+      if (decode) {
+        try {
+          return decode(isAscii ? all.slice(start, end) : textOf(data, start, end));
+        } catch {
+          // Decoding the event object reports the error.
+        }
+      }
+      const event = page.events[index];
+      return event && this.decode(event, stream);
+    };
+  }
+
+  /**
    * Returns an event's value, or `undefined` if it is erased or ignored. Throws an
    * {@link EventDecodeError}, which names `stream` or else the event's own stream.
    */
@@ -194,9 +230,7 @@ export class EventCodec<E extends TypedEvent> {
       throw new EventDecodeError('unknown_type', stream ?? event.stream, event.offset, event.type);
     }
     try {
-      // toString is faster than the decoder, but replaces invalid UTF-8.
-      const text = event.data.toString();
-      return decode(text.includes('\uFFFD') ? strictUtf8.decode(event.data) : text);
+      return decode(textOf(event.data, 0, event.data.length));
     } catch {
       throw new EventDecodeError('invalid_data', stream ?? event.stream, event.offset, event.type);
     }

@@ -1,4 +1,5 @@
-import { type AttributeColumns, columnCount } from './attributes.js';
+import type { Attribute } from './abi.js';
+import { type AttributeColumns, columnCount, textsOf } from './attributes.js';
 import { EventDecoder, type PageParts } from './event-decoder.js';
 import type { StreamEvent } from './events.js';
 import type { Offset, Position } from './ids.js';
@@ -52,6 +53,11 @@ export class Page implements Iterable<StreamEvent> {
       origins: this.#origins,
     };
     return new EventDecoder(parts, this.firstOffset);
+  }
+
+  /** The values of a text attribute, if any event has it. @internal */
+  texts(attribute: Attribute): ReturnType<typeof textsOf> {
+    return this.#attributes && textsOf(this.#attributes, attribute, this.length);
   }
 
   /** The number of events. */

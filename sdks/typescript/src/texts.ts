@@ -45,7 +45,7 @@ export class TextReader {
     if (this.lastBytes === 0 || end - start > WINDOW_BYTES / 2) {
       return values.toString('utf8', start, end);
     }
-    if (end > this.windowEnd) {
+    if (end > this.windowEnd || start < this.windowStart) {
       this.windowStart = start;
       this.windowEnd = Math.min(start + WINDOW_BYTES, values.length);
       this.window = values.toString('utf8', start, this.windowEnd);

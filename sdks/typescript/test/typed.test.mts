@@ -11,6 +11,7 @@ import {
   OffsetMismatchError,
   RemovedError,
   type StreamId,
+  StreamNotFoundError,
   TimeoutError,
 } from '@kimberlite/client';
 import { recordedEvent, testClient } from '@kimberlite/client/testing';
@@ -196,4 +197,45 @@ inBothScopes('a snapshot is used only in its own history', async (client, id, su
   for (const length of [1, 2, 3]) {
     assert.deepEqual((await amounts.execute(other, id, count, options)).state, range(length));
   }
+});
+
+inBothScopes('the first command creates a missing stream', async (client, _, subject) => {
+  await assert.rejects(amounts.load(client, 'new', { subject }), StreamNotFoundError);
+  const creating = new Aggregate({
+    ...definition,
+    copy: structuredClone,
+    createStream: DataClass.PHI,
+  });
+  const snapshot = await creating.load(client, 'new', { subject });
+  await assert.rejects(client.subscribe('new'), StreamNotFoundError);
+  await Promise.all(
+    range(4).map(() => creating.execute(client, 'new', count, { subject, snapshot })),
+  );
+  assert.deepEqual((await amounts.load(client, 'new', { subject })).state, range(4));
+  assert.equal((await client.streamInfo('new')).dataClass, DataClass.PHI);
+  await using subscription = await client.subscribe('NEW', { fromOffset: 3 });
+  assert.equal((await subscription.nextEvents()).length, 1);
+});
+
+inBothScopes('a page decodes like its events', async (client, id, subject) => {
+  const event = (note: string, encoding: BufferEncoding = 'utf8') => ({
+    type: 'deposited',
+    subject,
+    data: Buffer.from(`{"amount":1,"note":"${note}"}`, encoding),
+    metadata: { note },
+  });
+  await client.append(id, [
+    event('é'),
+    { type: 'viewed', subject, data: '?' },
+    event('\uFFFD'),
+    event('a'),
+    event('b'),
+  ]);
+  assert.deepEqual((await amounts.load(client, id, { subject })).state, [1, 1, 1, 1]);
+  const other = await client.createStream('other', DataClass.NonPHI);
+  await client.append(other, [event('a'), event('é', 'latin1')]);
+  await assert.rejects(amounts.load(client, other, { subject }), {
+    name: 'EventDecodeError',
+    offset: 1,
+  });
 });

@@ -16,6 +16,7 @@ import {
   setLogger,
   toCloudEvent,
 } from '../dist/index.js';
+import { Aggregate, EventCodec } from '../dist/typed.js';
 import { Server, rejectingAddress } from './server.mjs';
 import { test, until } from '../../typescript/test/harness.mjs';
 
@@ -254,4 +255,24 @@ withClient('an object binds parameters by name', async (client) => {
   }
   assert.deepEqual(joined, ['éFFé7']);
   await assert.rejects(client.query(sql, { a: null }), /"@b" has no value/);
+});
+
+withClient('competing commands create their stream, which is followed by name', async (client) => {
+  const codec = new EventCodec<{ type: 'noted'; data: { text: string } }>({ noted: null });
+  const notes = new Aggregate({
+    codec,
+    initial: () => '',
+    evolve: (all, { data }) => all + data.text,
+    createStream: DataClass.NonPHI,
+  });
+  const note = () =>
+    notes.execute(client, 'notes', (all) => [{ type: 'noted', data: { text: `é${all.length}` } }]);
+  await Promise.all([note(), note()]);
+  assert.equal((await notes.load(client, 'notes')).state, 'é0é2');
+  await using subscription = await client.subscribe('notes', { fromNow: true });
+  await note();
+  assert.deepEqual(
+    (await subscription.nextEvents()).map((event) => codec.decode(event)?.data.text),
+    ['é4'],
+  );
 });

@@ -100,6 +100,12 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("consume", "sdks/go", &["generated_consume_params.go"]),
     ("consume", JAVA, &["GeneratedConsumeOptions.java"]),
     ("consume", "sdks/csharp/src/Generated", &["ConsumeOptions.cs"]),
+    ("aggregate", "crates/kimberlite/src/typed", &["generated.rs"]),
+    ("aggregate", "sdks/python/src/kimberlite", &["_generated_aggregate.py"]),
+    ("aggregate", "sdks/typescript/src", &["generated-aggregate.ts"]),
+    ("aggregate", "sdks/go", &["generated_aggregate.go"]),
+    ("aggregate", JAVA, &["AggregateRules.java"]),
+    ("aggregate", "sdks/csharp/src/Generated", &["AggregateRules.cs"]),
     ("docs", "docs/reference", &["operations.md", "errors.md", "limits.md", "options.md"]),
     ("docs", "docs/reference", &["enums.md", "c-abi.md"]),
 ];

@@ -94,7 +94,7 @@ impl Drop for Timer {
 }
 
 /// Sleeps, under any executor.
-pub(crate) async fn sleep(duration: Duration) -> Result<(), Error> {
+pub async fn sleep(duration: Duration) -> Result<(), Error> {
     let mut timer = Timer::after(duration);
     std::future::poll_fn(|context| timer.poll(context)).await
 }

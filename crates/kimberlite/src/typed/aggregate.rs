@@ -1,20 +1,19 @@
 //! Loads a state, decides and appends, with optimistic concurrency control.
 
+use std::time::Duration;
+
 use kimberlite_client::{
-    AppendOptions, Error, ErrorCode, EventFilter, Page, ReadOptions, StreamRef, SubjectCondition,
-    Value, block_on,
+    AppendOptions, DataClass, Error, ErrorCode, EventFilter, Page, ReadOptions, StreamRef,
+    SubjectCondition, block_on, sleep,
 };
 use serde_core::Serialize;
 use serde_core::de::DeserializeOwned;
 
 use super::codec::{EventCodec, is_erased};
+use super::generated::{MAX_ATTEMPTS, REMOVALS_QUERY, SEQUENCE_FIELD, backoff_ms};
 use super::snapshot::{Snapshot, StateSource};
 use crate::blocking;
 use crate::client::Client;
-
-/// The metadata field with the number of a subject's earlier events.
-const SEQUENCE: &str = "subjectsequence";
-const MAX_ATTEMPTS: u32 = 100;
 
 /// Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
 /// aggregate serves all streams and threads. Each call uses the client's options and actor.
@@ -25,12 +24,20 @@ pub struct Aggregate<S, E> {
     evolve: fn(&mut S, E),
     max_attempts: u32,
     skip_removed: bool,
+    create_stream: Option<DataClass>,
 }
 
 impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
     /// `initial` creates the state before the first event, and `evolve` applies an event to it.
     pub fn new(codec: EventCodec<E>, initial: fn() -> S, evolve: fn(&mut S, E)) -> Self {
-        Aggregate { codec, initial, evolve, max_attempts: MAX_ATTEMPTS, skip_removed: false }
+        Aggregate {
+            codec,
+            initial,
+            evolve,
+            max_attempts: MAX_ATTEMPTS,
+            skip_removed: false,
+            create_stream: None,
+        }
     }
 
     /// Sets how often a command may decide before it fails with OFFSET_MISMATCH; 100 by default.
@@ -44,6 +51,15 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
     /// Skips erased and expired events instead of failing with REMOVED.
     pub fn skip_removed(self) -> Self {
         Aggregate { skip_removed: true, ..self }
+    }
+
+    /// Lets a missing stream name load as the initial state. The first append creates the stream.
+    pub fn create_stream(self, class: DataClass) -> Self {
+        Aggregate { create_stream: Some(class), ..self }
+    }
+
+    fn class_to_create(&self, stream: &StreamRef) -> Option<DataClass> {
+        self.create_stream.filter(|_| matches!(stream, StreamRef::Name(_)))
     }
 
     /// Returns the current state. An event that cannot be decoded is INVALID_ARGUMENT.
@@ -82,6 +98,9 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
             };
             if error.code != ErrorCode::OffsetMismatch || attempts == self.max_attempts {
                 return Err(error.into());
+            }
+            if let pause_ms @ 1.. = backoff_ms(attempts) {
+                sleep(Duration::from_millis(pause_ms)).await?;
             }
             attempts += 1;
             self.catch_up(client, &mut snapshot).await?;
@@ -123,23 +142,19 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
 
     /// Replaces a snapshot with an empty one if a removal or a restore may have affected it.
     async fn resume(&self, client: &Client, saved: Snapshot<S>) -> Result<Snapshot<S>, Error> {
-        let (is_stream, stream) = match &saved.stream {
-            StreamRef::Id(id) => ("stream_id = ?", Value::Int64(id.0 as i64)),
-            StreamRef::Name(name) => ("stream = ? COLLATE NOCASE", Value::String(name.clone())),
+        let (id, name) = match &saved.stream {
+            StreamRef::Id(id) => (id.0 as i64, String::new()),
+            StreamRef::Name(name) => (0, name.clone()),
         };
-        // Positions can repeat after a restore, so the query also compares times.
-        let sql = format!(
-            "SELECT 1 FROM _removals WHERE (position > ? OR timestamp_ns >= ?) \
-             AND first_offset < ? AND {is_stream} LIMIT 1"
-        );
         let (offset, time) = (saved.last_offset, saved.last_timestamp_ns);
-        let params = (saved.position as i64, time as i64, saved.resume_offset as i64, stream);
-        let removals = client.query(&sql, params).await?;
+        let params = (saved.position as i64, time as i64, saved.resume_offset as i64, id, name);
+        let removals = client.query(REMOVALS_QUERY, params).await?;
         let last = ReadOptions::from_offset(offset).max_events(1);
         let is_valid = removals.row_count() == 0
             && match self.read(client, &saved.stream, saved.subject.as_deref(), last).await {
                 Ok(page) => page.events().any(|e| e.offset == offset && e.timestamp_ns == time),
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => false,
+                Err(error) if error.code == ErrorCode::StreamNotFound => false,
                 Err(error) => return Err(error),
             };
         if !is_valid {
@@ -169,8 +184,13 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
     async fn catch_up(&self, client: &Client, snapshot: &mut Snapshot<S>) -> Result<(), Error> {
         loop {
             let next = ReadOptions::from_offset(snapshot.resume_offset);
-            let page =
-                self.read(client, &snapshot.stream, snapshot.subject.as_deref(), next).await?;
+            let (stream, subject) = (&snapshot.stream, snapshot.subject.as_deref());
+            let may_be_missing =
+                snapshot.resume_offset == 0 && self.class_to_create(stream).is_some();
+            let page = match self.read(client, stream, subject, next).await {
+                Err(e) if may_be_missing && e.code == ErrorCode::StreamNotFound => return Ok(()),
+                page => page?,
+            };
             self.apply(snapshot, &page).map_err(|mut error| {
                 error.detail = format!("stream {}: {}", snapshot.stream, error.detail);
                 error
@@ -218,13 +238,17 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         for value in decision {
             let (mut event, decoded) = self.codec.round_trip(&value)?;
             if let Some(subject) = snapshot.subject.as_deref() {
-                event = event.subject(subject).metadata(format!(r#"{{"{SEQUENCE}":{count}}}"#));
+                event =
+                    event.subject(subject).metadata(format!(r#"{{"{SEQUENCE_FIELD}":{count}}}"#));
             }
             events.push(event);
             values.push(decoded);
             count = count.saturating_add(1);
         }
-        let (options, seen) = (AppendOptions::default(), snapshot.resume_offset);
+        let (mut options, seen) = (AppendOptions::default(), snapshot.resume_offset);
+        if let Some(class) = self.class_to_create(&snapshot.stream) {
+            options = options.create_stream(class);
+        }
         let options = match snapshot.subject.as_deref() {
             Some(subject) => options.condition(SubjectCondition::new(subject, seen)),
             None => options.expected_offset(seen),
@@ -248,7 +272,7 @@ fn has_gap(page: &Page, earlier: u64) -> bool {
     let compare = |index: usize| {
         let json = page.attributes(index)?.metadata?;
         let metadata: serde_json::Value = serde_json::from_str(json).ok()?;
-        Some(metadata.get(SEQUENCE)?.as_u64()? > earlier.saturating_add(index as u64))
+        Some(metadata.get(SEQUENCE_FIELD)?.as_u64()? > earlier.saturating_add(index as u64))
     };
     (0..page.count()).rev().find_map(compare).unwrap_or(false)
 }

@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod codec;
+mod generated;
 mod snapshot;
 mod variants;
 

@@ -189,3 +189,17 @@ fn an_unknown_event_stops_the_command() {
     let detail = kimberlite::core::block_on(command).unwrap_err().detail;
     assert!(detail.contains("accounts") && detail.contains("offset 0"), "{detail}");
 }
+
+/// With a data class, loading a missing name creates nothing, and the first command does.
+#[test]
+fn the_first_command_creates_the_stream() {
+    let creating = amounts().create_stream(DataClass::Phi);
+    for source in [StateSource::<Vec<i64>>::from("new"), ("new", "account/7").into()] {
+        let client = Client::connect("memory:").unwrap();
+        let empty = creating.load_blocking(&client, source.clone()).unwrap();
+        let missing = amounts().load_blocking(&client, source.clone()).unwrap_err();
+        assert_eq!(missing.code, ErrorCode::StreamNotFound);
+        creating.execute_blocking(&client, empty, |_| deposits([5])).unwrap();
+        assert_eq!(amounts().load_blocking(&client, source).unwrap().state, [5]);
+    }
+}

@@ -6,18 +6,13 @@ using System.Threading.Tasks;
 
 namespace Kimberlite.Client
 {
-    /// <summary>Builds a state from events, and runs commands against it. It is immutable, so one
-    /// instance serves all streams and threads.</summary>
+    /// <summary>Builds a state from events, and runs commands against it. It holds no state, so
+    /// one instance serves all streams and threads.</summary>
     /// <typeparam name="TState">The state's type.</typeparam>
     /// <typeparam name="TEvent">The events' common type.</typeparam>
     public sealed class Aggregate<TState, TEvent>
         where TEvent : class
     {
-        // Positions repeat after a restore, so this also compares the time.
-        private const string RemovedSince =
-            "SELECT 1 FROM _removals WHERE stream_id = ? AND first_offset < ?"
-            + " AND (position > ? OR timestamp_ns >= ?) LIMIT 1";
-
         private readonly EventCodec<TEvent> codec;
         private readonly Func<TState> initial;
         private readonly Func<TState, TEvent, TState> evolve;
@@ -40,7 +35,7 @@ namespace Kimberlite.Client
             Func<TState> initial,
             Func<TState, TEvent, TState> evolve,
             Func<TState, TState>? copy = null,
-            int maxAttempts = 100,
+            int maxAttempts = AggregateRules.MaxAttempts,
             bool skipRemoved = false)
         {
             this.codec = codec ?? throw new InvalidArgumentException("codec is null");
@@ -52,6 +47,10 @@ namespace Kimberlite.Client
                 : throw new InvalidArgumentException("maxAttempts must be at least 1");
             this.skipRemoved = skipRemoved;
         }
+
+        /// <summary>Lets a missing stream name load as the initial state. The first append then
+        /// creates the stream with this class.</summary>
+        public DataClass? CreateStream { get; set; }
 
         /// <summary>Loads the current state.</summary>
         /// <param name="client">The client.</param>
@@ -89,7 +88,13 @@ namespace Kimberlite.Client
             _ = client ?? throw new InvalidArgumentException("client is null");
             Snapshot<TState> current =
                 await ResumeAsync(client, id, saved, cancellationToken).ConfigureAwait(false)
-                ?? new() { State = initial(), Stream = id.Stream, Subject = id.Subject };
+                ?? new()
+                {
+                    State = initial(),
+                    Stream = id.Stream,
+                    StreamName = id.StreamName,
+                    Subject = id.Subject,
+                };
             for (int attempt = 1; ; attempt++)
             {
                 await CatchUpAsync(client, current, cancellationToken).ConfigureAwait(false);
@@ -112,6 +117,8 @@ namespace Kimberlite.Client
                 }
                 catch (OffsetMismatchException) when (attempt < maxAttempts)
                 {
+                    await Task.Delay(AggregateRules.BackoffMs(attempt), cancellationToken)
+                        .ConfigureAwait(false);
                     continue;
                 }
                 decision.ForEach(one => current.State = evolve(current.State, one.Decoded));
@@ -119,7 +126,7 @@ namespace Kimberlite.Client
             }
         }
 
-        private static Task<AppendResult> AppendAsync(
+        private Task<AppendResult> AppendAsync(
             KimberliteClient client,
             Snapshot<TState> seen,
             NewEvent[] events,
@@ -139,8 +146,22 @@ namespace Kimberlite.Client
             {
                 options.ExpectedOffset = seen.ResumeOffset;
             }
-            return client.AppendWithAsync(seen.Stream, events, options, token);
+            if (seen.StreamName == null)
+            {
+                return client.AppendWithAsync(seen.Stream, events, options, token);
+            }
+            options.CreateStream = CreateStream;
+            return client.AppendNamedAsync(seen.StreamName, events, options, token);
         }
+
+        private static Task<Page> ReadAsync(
+            KimberliteClient client,
+            Snapshot<TState> of,
+            ReadOptions options,
+            CancellationToken token) =>
+            of.StreamName == null
+                ? client.ReadWithAsync(of.Stream, options, token)
+                : client.ReadNamedAsync(of.StreamName, options, token);
 
         /// <summary>Returns a copy of the snapshot; null if there is no usable one.</summary>
         private async Task<Snapshot<TState>?> ResumeAsync(
@@ -157,16 +178,18 @@ namespace Kimberlite.Client
             {
                 throw new InvalidArgumentException("starting from a snapshot requires copy");
             }
-            if (saved.Stream != id.Stream || saved.Subject != id.Subject)
+            if (saved.Stream != id.Stream || saved.StreamName != id.StreamName
+                || saved.Subject != id.Subject)
             {
                 throw new InvalidArgumentException("saved belongs to another stream or subject");
             }
             object[] parameters =
             {
-                id.Stream.Value, saved.ResumeOffset, saved.Position, saved.LastTimestampNs,
+                saved.Position, saved.LastTimestampNs, saved.ResumeOffset,
+                id.Stream.Value, id.StreamName ?? "",
             };
-            QueryResult<Row> removals =
-                await client.QueryAsync(RemovedSince, parameters, token).ConfigureAwait(false);
+            QueryResult<Row> removals = await client
+                .QueryAsync(AggregateRules.RemovalsQuery, parameters, token).ConfigureAwait(false);
             // A restore may have replaced the last event, or the offsets after it.
             if (removals.Count > 0
                 || !await HasLastEventAsync(client, saved, token).ConfigureAwait(false))
@@ -186,12 +209,11 @@ namespace Kimberlite.Client
             (options.FromOffset, options.MaxEvents) = (saved.LastOffset, 1);
             try
             {
-                Page page =
-                    await client.ReadWithAsync(saved.Stream, options, token).ConfigureAwait(false);
+                Page page = await ReadAsync(client, saved, options, token).ConfigureAwait(false);
                 return page.Any(last =>
                     last.Offset == saved.LastOffset && last.TimestampNs == saved.LastTimestampNs);
             }
-            catch (OffsetOutOfRangeException)
+            catch (Exception e) when (e is OffsetOutOfRangeException or StreamNotFoundException)
             {
                 return false;
             }
@@ -211,8 +233,15 @@ namespace Kimberlite.Client
             do
             {
                 options.FromOffset = current.ResumeOffset;
-                page = await client.ReadWithAsync(current.Stream, options, token)
-                    .ConfigureAwait(false);
+                try
+                {
+                    page = await ReadAsync(client, current, options, token).ConfigureAwait(false);
+                }
+                catch (StreamNotFoundException) when (
+                    CreateStream != null && current.StreamName != null && current.ResumeOffset == 0)
+                {
+                    return;
+                }
                 Apply(current, page);
             }
             while (page.ResumeOffset < page.StreamEndOffset);
@@ -224,8 +253,9 @@ namespace Kimberlite.Client
                 && (page.Any(IsTombstone)
                     || current.Subject != null && SubjectSequence.HasGap(page, current.EventCount)))
             {
+                string stream = current.StreamName ?? current.Stream.ToString();
                 throw new RemovedException(
-                    $"events of this aggregate in stream {current.Stream} were erased; set "
+                    $"events of this aggregate in stream {stream} were erased; set "
                     + "skipRemoved to load the remaining events");
             }
             foreach (Event stored in page)

@@ -8,8 +8,11 @@ namespace Kimberlite.Client
         /// <summary>The result of applying the events.</summary>
         public TState State { get; set; } = default!;
 
-        /// <summary>The aggregate's stream.</summary>
+        /// <summary>The aggregate's stream; 0 if it was selected by name.</summary>
         public StreamId Stream { get; set; }
+
+        /// <summary>That name; otherwise null.</summary>
+        public string? StreamName { get; set; }
 
         /// <summary>The aggregate's subject; null for a whole stream.</summary>
         public string? Subject { get; set; }

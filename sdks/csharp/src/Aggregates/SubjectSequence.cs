@@ -7,7 +7,7 @@ namespace Kimberlite.Client
     /// events, which a subject filter does not return.</summary>
     internal static class SubjectSequence
     {
-        private const string Name = "\"subjectsequence\"";
+        private const string Name = "\"" + AggregateRules.SequenceField + "\"";
 
         /// <summary>The field, another string or a brace. Not every framework has a JSON parser,
         /// and the database has validated the text.</summary>

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Awaitable, Iterable
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Callable, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
 
 from kimberlite._abi import READ_EVENTS
 from kimberlite._appends import SubjectCondition
@@ -15,11 +16,15 @@ from kimberlite._attributes import NewEvent
 from kimberlite._event_codec import ERASED_TYPES, EventCodec
 from kimberlite._events import Event, StreamId
 from kimberlite._generated import (
+    Attribute,
+    DataClass,
     InvalidArgumentError,
     OffsetMismatchError,
     OffsetOutOfRangeError,
     RemovedError,
+    StreamNotFoundError,
 )
+from kimberlite._generated_aggregate import MAX_ATTEMPTS, REMOVALS_QUERY, SEQUENCE_FIELD, backoff_ms
 from kimberlite._pages import Page
 from kimberlite._results import AppendResult
 
@@ -29,14 +34,6 @@ if TYPE_CHECKING:
 
 S = TypeVar("S")
 E = TypeVar("E")
-
-# The metadata field with the number of a subject's earlier events.
-_SEQUENCE: Final = "subjectsequence"
-# Positions can repeat after a restore, so the query also compares times.
-_REMOVALS: Final = (
-    "SELECT 1 FROM _removals WHERE (position > ? OR timestamp_ns >= ?) AND first_offset < ?"
-    " AND (stream_id = ? OR stream = ? COLLATE NOCASE) LIMIT 1"
-)
 
 
 @dataclass
@@ -76,10 +73,12 @@ class Aggregate(Generic[S, E]):
     """Returns the state after an event. It may modify its argument, and should not raise."""
     copy: Callable[[S], S] = deepcopy
     """Copies the state of a snapshot, so that a call never modifies it."""
-    max_attempts: int = 100
+    max_attempts: int = MAX_ATTEMPTS
     """How often a command may decide before it raises OffsetMismatchError."""
     skip_removed: bool = False
     """Whether to skip erased and expired events instead of raising RemovedError."""
+    create_stream: DataClass | None = None
+    """Lets a missing stream name load as the initial state; the first append creates the stream."""
 
     def __post_init__(self) -> None:
         if self.max_attempts < 1:
@@ -120,12 +119,18 @@ class Aggregate(Generic[S, E]):
         """
         command = _Command(self, client, stream, subject, timeout_ms)
         if snapshot is not None and not (removals := command.query_removals(snapshot)):
-            with suppress(OffsetOutOfRangeError):
+            with suppress(OffsetOutOfRangeError, StreamNotFoundError):
                 last = command.read(snapshot.last_offset, max_events=1)
                 command.resume(snapshot, last, removals.position)
         while True:
-            while command.apply(command.read(command.current.resume_offset)):
-                pass
+            try:
+                page = command.read(command.current.resume_offset)
+            except StreamNotFoundError:
+                if not command.may_be_missing():
+                    raise
+            else:
+                if command.apply(page):
+                    continue
             if not command.encode(decide(command.current.state)):
                 return command.current
             try:
@@ -133,6 +138,7 @@ class Aggregate(Generic[S, E]):
             except OffsetMismatchError:
                 if command.attempts >= self.max_attempts:
                     raise
+                time.sleep(backoff_ms(command.attempts) / 1000)
             else:
                 return command.committed(appended)
 
@@ -163,12 +169,18 @@ class Aggregate(Generic[S, E]):
         """``execute`` for asyncio; ``decide`` may be a coroutine function."""
         command = _Command(self, client, stream, subject, timeout_ms)
         if snapshot is not None and not (removals := await command.query_removals(snapshot)):
-            with suppress(OffsetOutOfRangeError):
+            with suppress(OffsetOutOfRangeError, StreamNotFoundError):
                 last = await command.read(snapshot.last_offset, max_events=1)
                 command.resume(snapshot, last, removals.position)
         while True:
-            while command.apply(await command.read(command.current.resume_offset)):
-                pass
+            try:
+                page = await command.read(command.current.resume_offset)
+            except StreamNotFoundError:
+                if not command.may_be_missing():
+                    raise
+            else:
+                if command.apply(page):
+                    continue
             decision: Any = decide(command.current.state)
             if not command.encode(await decision if hasattr(decision, "__await__") else decision):
                 return command.current
@@ -177,6 +189,7 @@ class Aggregate(Generic[S, E]):
             except OffsetMismatchError:
                 if command.attempts >= self.max_attempts:
                     raise
+                await _pause(command.attempts)
             else:
                 return command.committed(appended)
 
@@ -196,6 +209,7 @@ class _Command(Generic[S, E]):
             raise InvalidArgumentError("subject must be a non-empty string, or None for the stream")
         self.current = Snapshot(aggregate.initial(), stream, subject, 0, 0, 0, 0, 0)
         self.attempts = 0
+        self._create_stream = aggregate.create_stream if isinstance(stream, str) else None
         self._aggregate, self._client, self._timeout_ms = aggregate, client, timeout_ms
         self._events: list[NewEvent] = []
         self._values: list[E] = []
@@ -203,9 +217,9 @@ class _Command(Generic[S, E]):
     def query_removals(self, saved: Snapshot[S]) -> Any:
         if (saved.stream, saved.subject) != (self.current.stream, self.current.subject):
             raise InvalidArgumentError("snapshot belongs to another stream or subject")
-        stream = (None, saved.stream) if isinstance(saved.stream, str) else (saved.stream, None)
+        stream = (0, saved.stream) if isinstance(saved.stream, str) else (saved.stream, "")
         params = saved.position, saved.last_timestamp_ns, saved.resume_offset, *stream
-        return self._client.query(_REMOVALS, params, timeout_ms=self._timeout_ms)
+        return self._client.query(REMOVALS_QUERY, params, timeout_ms=self._timeout_ms)
 
     def resume(self, saved: Snapshot[S], last: Page, position: int) -> None:
         if [(e.offset, e.timestamp_ns) for e in last] == [
@@ -225,12 +239,19 @@ class _Command(Generic[S, E]):
             timeout_ms=self._timeout_ms,
         )
 
+    def may_be_missing(self) -> bool:
+        return self._create_stream is not None and self.current.resume_offset == 0
+
     def apply(self, page: Page) -> bool:
         """Applies a page, and returns whether another follows."""
         aggregate, current, events = self._aggregate, self.current, list(iter(page))
         codec, evolve = aggregate.codec, aggregate.evolve
         state, stream = current.state, current.stream
-        if current.subject and not aggregate.skip_removed and _has_gap(events, current.event_count):
+        if (
+            current.subject
+            and not aggregate.skip_removed
+            and _has_gap(page, events, current.event_count)
+        ):
             raise _erased(f"an event of the subject before offset {page.resume_offset}", stream)
         for event in events:
             value = codec.decode(event, stream)
@@ -253,7 +274,7 @@ class _Command(Generic[S, E]):
         self._events, self._values = [], []
         for sequence, value in enumerate(decision, self.current.event_count):
             name, data, decoded = self._aggregate.codec._round_trip(value)  # pyright: ignore[reportPrivateUsage]
-            metadata = subject and f'{{"{_SEQUENCE}":{sequence}}}'
+            metadata = subject and f'{{"{SEQUENCE_FIELD}":{sequence}}}'
             self._events.append(NewEvent(data, type=name, subject=subject, metadata=metadata))
             self._values.append(decoded)
         return bool(self._events)
@@ -266,6 +287,7 @@ class _Command(Generic[S, E]):
             self._events,
             expected_offset=None if subject else seen,
             conditions=[SubjectCondition(subject, seen)] if subject else (),
+            create_stream=self._create_stream,
             timeout_ms=self._timeout_ms,
         )
 
@@ -280,11 +302,20 @@ class _Command(Generic[S, E]):
         return current
 
 
-def _has_gap(events: list[Event], earlier: int) -> bool:
+async def _pause(conflicts: int) -> None:
+    # Blocking programs do not pay for importing asyncio.
+    import asyncio
+
+    await asyncio.sleep(backoff_ms(conflicts) / 1000)
+
+
+def _has_gap(page: Page, events: list[Event], earlier: int) -> bool:
     """Whether the last numbered event was decided on more events than precede it now."""
+    if not page._columns.attributes >> Attribute.METADATA & 1:  # pyright: ignore[reportPrivateUsage]
+        return False
     for index in reversed(range(len(events))):
-        if (text := events[index].metadata_json) and _SEQUENCE in text:
-            sequence = json.loads(text).get(_SEQUENCE)
+        if (text := events[index].metadata_json) and SEQUENCE_FIELD in text:
+            sequence = json.loads(text).get(SEQUENCE_FIELD)
             if type(sequence) is int:
                 return sequence > earlier + index
     return False

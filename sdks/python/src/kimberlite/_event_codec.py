@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, Callable, Final, Generic, Literal, NoReturn, TypeVar
+from typing import Any, Callable, Final, Generic, Literal, NoReturn, TypeVar, cast
 
 from kimberlite._attributes import NewEvent
 from kimberlite._events import Event
@@ -20,7 +20,7 @@ def _reject(_constant: str) -> NoReturn:
     raise ValueError
 
 
-_parse: Final = json.JSONDecoder(parse_constant=_reject).raw_decode
+_scan: Final = cast("Any", json.JSONDecoder(parse_constant=_reject)).scan_once
 
 
 def _dumper(default: Converter) -> Callable[[Any], str]:
@@ -155,7 +155,10 @@ def _parsing(convert: Converter) -> Converter:
     def decode(data: bytes) -> Any:
         # This avoids the encoding detection and regular expressions of json.loads.
         text = data.strip().decode()
-        parsed, end = _parse(text)
+        try:
+            parsed, end = _scan(text, 0)
+        except StopIteration:
+            raise ValueError from None
         if end != len(text) or type(parsed) is not dict:
             raise ValueError
         return convert(parsed)

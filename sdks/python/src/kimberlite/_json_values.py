@@ -18,7 +18,6 @@ Converter = Callable[[Any], Any]
 
 _UNIONS: Final = (Union, getattr(types, "UnionType", Union))
 _TIME: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d:\d\d))")
-_MISSING: Final = dataclasses.MISSING
 
 
 class MismatchError(Exception):
@@ -92,6 +91,7 @@ class Converters:
 
     def __init__(self) -> None:
         self._known: dict[Any, Converter] = dict(_FROM_JSON)
+        self._fields: dict[Any, tuple[str, ...]] = {}
 
     def of(self, hint: Any) -> Converter:
         """Returns the converter for an annotation; an unsupported one raises TypeError."""
@@ -112,7 +112,9 @@ class Converters:
 
     def to_json(self, value: Any) -> Any:
         """Like ``to_json``, but rejects a dataclass that would decode as its base or as a dict."""
-        if value.__class__ not in self._known and hasattr(value, "__dataclass_fields__"):
+        if (names := self._fields.get(value.__class__)) is not None:
+            return {name: getattr(value, name) for name in names}
+        if hasattr(value, "__dataclass_fields__"):
             raise MismatchError(f"no annotation names the class {value.__class__.__name__}")
         return to_json(value)
 
@@ -151,36 +153,42 @@ class Converters:
         return convert
 
     def _dataclass(self, cls: Any) -> Converter:
-        fields: list[tuple[str, Any]] = []
-        converters: dict[str, Converter] = {}
-        optional: set[str] = set()
-
-        def convert(data: Any) -> Any:
-            get = data.get
-            values: dict[str, Any] = {}
-            for name, hint in fields:
-                value = get(name)
-                if type(value) is hint:
-                    values[name] = value
-                elif name in data or name not in optional:
-                    try:
-                        values[name] = converters[name](value)
-                    except MismatchError as error:
-                        raise MismatchError(error.problem, name, *error.path) from None
-                    except Exception:
-                        problem = "does not match its annotation" if name in data else "is missing"
-                        raise MismatchError(problem, name) from None
-            return cls(**values)
-
-        self._known[cls] = convert
         hints = get_type_hints(cls)
-        for field in dataclasses.fields(cls):
-            if field.init:
-                fields.append((field.name, hints[field.name]))
-                converters[field.name] = self.of(hints[field.name])
-                if field.default is not _MISSING or field.default_factory is not _MISSING:
-                    optional.add(field.name)
-        return convert
+        fields = {field.name: field for field in dataclasses.fields(cls) if field.init}
+        converters: dict[str, Converter] = {}
+
+        def convert_field(name: str, data: Any) -> Any:
+            if name not in data:
+                field = fields[name]
+                if field.default is not dataclasses.MISSING:
+                    return field.default
+                if field.default_factory is not dataclasses.MISSING:
+                    return field.default_factory()
+            try:
+                return converters[name](data.get(name))
+            except MismatchError as error:
+                raise MismatchError(error.problem, name, *error.path) from None
+            except Exception:
+                problem = "does not match its annotation" if name in data else "is missing"
+                raise MismatchError(problem, name) from None
+
+        self._known[cls] = _constructor(cls, {name: hints[name] for name in fields}, convert_field)
+        self._fields[cls] = tuple(fields)
+        converters.update({name: self.of(hints[name]) for name in fields})
+        return self._known[cls]
+
+
+def _constructor(cls: Any, hints: dict[str, Any], convert_field: object) -> Converter:
+    """Compiles the call of a dataclass, because a loop over fields costs as much as parsing."""
+    arguments = ", ".join(
+        f"{name}=v if type(v := get({name!r})) is hint_{name} else convert_field({name!r}, data)"
+        for name in hints
+    )
+    scope = {f"hint_{name}": hint for name, hint in hints.items()}
+    scope.update(cls=cls, convert_field=convert_field)
+    # The source contains only the names of fields, as does that of the class's own __init__.
+    exec(f"def convert(data): get = data.get; return cls({arguments})", scope)  # noqa: S102
+    return cast("Converter", scope["convert"])
 
 
 def _one_of(members: Sequence[Any]) -> Converter:

@@ -7,9 +7,16 @@ import { test } from '../../../typescript/test/harness.mjs';
 
 test('a page loads at most 330 KB, compressed', async () => {
   const dist = new URL('../../dist/', import.meta.url);
-  const loaded = (await readdir(dist)).filter((name) => /\.(js|wasm)$/.test(name));
+  const loaded = (await readdir(dist)).filter(
+    (name) => /\.(js|wasm)$/.test(name) && name !== 'typed.js',
+  );
   const files = await Promise.all(loaded.map((name) => readFile(new URL(name, dist))));
   const bytes = files.reduce((sum, file) => sum + gzipSync(file).length, 0);
   assert.ok(bytes > 100_000 && bytes <= 330_000, `${bytes} bytes`);
   console.log(`${loaded.length} files, ${bytes} bytes compressed`);
+});
+
+test('typed events add at most 4 KB to a page that imports them', async () => {
+  const bytes = gzipSync(await readFile(new URL('../../dist/typed.js', import.meta.url))).length;
+  assert.ok(bytes <= 4_000, `${bytes} bytes`);
 });

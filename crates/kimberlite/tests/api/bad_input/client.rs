@@ -81,6 +81,7 @@ fn client() {
         ("Poller::enter", "accepts every function"),
         ("Poller::wait", "accepts every duration"),
         ("Poller::receive", "ignores sockets that it has not borrowed"),
+        ("sleep", "accepts every duration"),
         ("before_blocking", "accepts every function"),
         ("Config::options", "takes every option; connect judges them, as the other rows show"),
         ("PackedCells::of", "takes every result but one of 4 GiB"),

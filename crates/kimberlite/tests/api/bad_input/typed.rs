@@ -31,6 +31,12 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
     row("Aggregate::max_attempts", "at least 1", count().max_attempts(0).map(drop));
     row("Aggregate::load", "subject", block_on(count().load(&client, empty)).map(drop));
     row("Aggregate::load_blocking", "subject", count().load_blocking(blocking, empty).map(drop));
+    let creating = count().create_stream(kimberlite::DataClass::Phi);
+    row(
+        "Aggregate::create_stream",
+        "name is empty",
+        creating.load_blocking(blocking, "").map(drop),
+    );
     let (source, decide) = (("events", "sensor/1"), |_: &u32| Ok::<_, Error>(vec![nan()]));
     let executed = block_on(count().execute(&client, source, decide));
     row("Aggregate::execute", "Measured", executed.map(drop));

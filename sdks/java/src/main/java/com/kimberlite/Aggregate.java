@@ -6,6 +6,8 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.BiFunction;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -20,18 +22,11 @@ import java.util.regex.Pattern;
  * @param <E> the events' common type
  */
 public final class Aggregate<S, E> {
-    private static final int DEFAULT_MAX_ATTEMPTS = 100;
-
     /** The metadata field with the number of a subject's earlier events. */
-    private static final String SEQUENCE = "\"subjectsequence\"";
+    private static final String SEQUENCE = "\"" + AggregateRules.SEQUENCE_FIELD + "\"";
 
     private static final Pattern SEQUENCE_MEMBER =
             Pattern.compile(SEQUENCE + "\\s*:\\s*(\\d{1,18})\\s*[,}]");
-
-    /** Positions repeat after a restore, so this also compares the time. */
-    private static final String REMOVED_SINCE =
-            "SELECT 1 FROM _removals WHERE stream_id = ? AND first_offset < ?"
-                    + " AND (position > ? OR timestamp_ns >= ?) LIMIT 1";
 
     private final EventCodec<E> codec;
     private final Supplier<S> initial;
@@ -39,6 +34,7 @@ public final class Aggregate<S, E> {
     private final UnaryOperator<S> copy;
     private final int maxAttempts;
     private final boolean skipRemoved;
+    private final DataClass createStream;
 
     /**
      * Creates an aggregate.
@@ -49,7 +45,7 @@ public final class Aggregate<S, E> {
      *     throw
      */
     public Aggregate(EventCodec<E> codec, Supplier<S> initial, BiFunction<S, E, S> evolve) {
-        this(codec, initial, evolve, null, DEFAULT_MAX_ATTEMPTS, false);
+        this(codec, initial, evolve, null, AggregateRules.MAX_ATTEMPTS, false, null);
     }
 
     private Aggregate(
@@ -58,13 +54,15 @@ public final class Aggregate<S, E> {
             BiFunction<S, E, S> evolve,
             UnaryOperator<S> copy,
             int maxAttempts,
-            boolean skipRemoved) {
+            boolean skipRemoved,
+            DataClass createStream) {
         this.codec = Objects.requireNonNull(codec, "codec");
         this.initial = Objects.requireNonNull(initial, "initial");
         this.evolve = Objects.requireNonNull(evolve, "evolve");
         this.copy = copy;
         this.maxAttempts = maxAttempts;
         this.skipRemoved = skipRemoved;
+        this.createStream = createStream;
     }
 
     /**
@@ -74,7 +72,8 @@ public final class Aggregate<S, E> {
      * @return a copy with this option
      */
     public Aggregate<S, E> withCopy(UnaryOperator<S> copy) {
-        return new Aggregate<>(codec, initial, evolve, copy, maxAttempts, skipRemoved);
+        return new Aggregate<>(
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
     }
 
     /**
@@ -87,7 +86,8 @@ public final class Aggregate<S, E> {
         if (maxAttempts < 1) {
             throw new InvalidArgumentException("maxAttempts must be at least 1");
         }
-        return new Aggregate<>(codec, initial, evolve, copy, maxAttempts, skipRemoved);
+        return new Aggregate<>(
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
     }
 
     /**
@@ -97,7 +97,19 @@ public final class Aggregate<S, E> {
      * @return a copy with this option
      */
     public Aggregate<S, E> withSkipRemoved(boolean skipRemoved) {
-        return new Aggregate<>(codec, initial, evolve, copy, maxAttempts, skipRemoved);
+        return new Aggregate<>(
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
+    }
+
+    /**
+     * Lets a missing stream name load as the initial state. The first append creates the stream.
+     *
+     * @param createStream the class of its data
+     * @return a copy with this option
+     */
+    public Aggregate<S, E> withCreateStream(DataClass createStream) {
+        return new Aggregate<>(
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
     }
 
     /**
@@ -108,7 +120,9 @@ public final class Aggregate<S, E> {
      * @return the state
      */
     public Snapshot<S> load(KimberliteClient client, AggregateId id) {
-        return catchUp(client, new Snapshot<>(initial.get(), id.stream, id.subject, 0, 0, 0, 0, 0));
+        return catchUp(
+                client,
+                new Snapshot<>(initial.get(), id.stream, id.streamName, id.subject, 0, 0, 0, 0, 0));
     }
 
     /**
@@ -127,16 +141,17 @@ public final class Aggregate<S, E> {
         if (copy == null) {
             throw new InvalidArgumentException("starting from a snapshot requires withCopy");
         }
-        if (!id.stream.equals(saved.stream()) || !Objects.equals(id.subject, saved.subject())) {
+        if (!id.equals(new AggregateId(saved.stream(), saved.streamName(), saved.subject()))) {
             throw new InvalidArgumentException("the snapshot belongs to another stream or subject");
         }
-        List<Long> params =
+        List<Object> params =
                 List.of(
-                        id.stream.value(),
-                        saved.resumeOffset(),
                         saved.position(),
-                        saved.lastTimestampNs());
-        QueryResult<Row> removals = client.query(REMOVED_SINCE, params);
+                        saved.lastTimestampNs(),
+                        saved.resumeOffset(),
+                        saved.streamNumber(),
+                        Objects.toString(id.streamName, ""));
+        QueryResult<Row> removals = client.query(AggregateRules.REMOVALS_QUERY, params);
         // A restore may have replaced the last event, or the offsets after it.
         if (!removals.isEmpty() || !hasLastEvent(client, saved)) {
             return load(client, id);
@@ -148,13 +163,19 @@ public final class Aggregate<S, E> {
     private boolean hasLastEvent(KimberliteClient client, Snapshot<S> saved) {
         ReadOptions one = readOptions(saved.subject()).withMaxEvents(1);
         try {
-            Page page = client.read(saved.stream(), one.withFromOffset(saved.lastOffset()));
+            Page page = read(client, saved, one.withFromOffset(saved.lastOffset()));
             return !page.isEmpty()
                     && page.get(0).offset() == saved.lastOffset()
                     && page.get(0).timestampNs() == saved.lastTimestampNs();
-        } catch (OffsetOutOfRangeException e) {
+        } catch (OffsetOutOfRangeException | StreamNotFoundException e) {
             return false;
         }
+    }
+
+    private Page read(KimberliteClient client, Snapshot<S> of, ReadOptions options) {
+        return of.stream() == null
+                ? client.read(of.streamName(), options)
+                : client.read(of.stream(), options);
     }
 
     private ReadOptions readOptions(String subject) {
@@ -206,6 +227,7 @@ public final class Aggregate<S, E> {
                 if (attempt == maxAttempts) {
                     throw e;
                 }
+                pause(attempt);
                 current = catchUp(client, current);
                 continue;
             }
@@ -215,6 +237,11 @@ public final class Aggregate<S, E> {
             }
             return current;
         }
+    }
+
+    private static void pause(int conflicts) {
+        LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(AggregateRules.backoffMs(conflicts)));
+        Waiting.checkInterrupt();
     }
 
     private AppendResult append(KimberliteClient client, Snapshot<S> seen, List<Encoded<E>> all) {
@@ -230,14 +257,29 @@ public final class Aggregate<S, E> {
                 events.set(i, events.get(i).withSubject(seen.subject()).withMetadata(metadata));
             }
         }
-        return client.append(seen.stream(), events, options);
+        if (seen.stream() != null) {
+            return client.append(seen.stream(), events, options);
+        }
+        if (createStream != null) {
+            options = options.withCreateStream(createStream);
+        }
+        return client.append(seen.streamName(), events, options);
     }
 
     private Snapshot<S> catchUp(KimberliteClient client, Snapshot<S> current) {
         ReadOptions options = readOptions(current.subject());
         Page page;
         do {
-            page = client.read(current.stream(), options.withFromOffset(current.resumeOffset()));
+            try {
+                page = read(client, current, options.withFromOffset(current.resumeOffset()));
+            } catch (StreamNotFoundException e) {
+                if (createStream == null
+                        || current.stream() != null
+                        || current.resumeOffset() != 0) {
+                    throw e;
+                }
+                return current;
+            }
             current = apply(current, page);
         } while (page.resumeOffset() < page.streamEndOffset());
         return current;
@@ -245,16 +287,16 @@ public final class Aggregate<S, E> {
 
     private Snapshot<S> apply(Snapshot<S> before, Page page) {
         if (!skipRemoved && before.subject() != null && hasSequenceGap(page, before.eventCount())) {
-            throw erased(before.stream());
+            throw erased(before.streamLabel());
         }
         Snapshot<S> current = before;
         for (Event event : page) {
             S state = current.state();
-            Optional<E> value = codec.decode(event, before.stream().value());
+            Optional<E> value = codec.decode(event, before.streamNumber());
             if (value.isPresent()) {
                 state = evolve.apply(state, value.get());
             } else if (!skipRemoved && EventCodec.isTombstone(event.type().orElse(""))) {
-                throw erased(before.stream());
+                throw erased(before.streamLabel());
             }
             current = current.after(state, event.offset(), event.timestampNs());
         }
@@ -274,7 +316,7 @@ public final class Aggregate<S, E> {
         return false;
     }
 
-    private static RemovedException erased(StreamId stream) {
+    private static RemovedException erased(String stream) {
         String problem = "events of this aggregate in stream " + stream + " were erased";
         return new RemovedException(problem + "; use withSkipRemoved to load the remaining events");
     }

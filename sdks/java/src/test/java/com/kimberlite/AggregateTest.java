@@ -156,4 +156,20 @@ class AggregateTest {
         assertEquals(stream, failure.streamId().orElseThrow());
         assertEquals(1, failure.offset());
     }
+
+    /** With a data class, loading a missing name creates nothing, and the first command does. */
+    @Test
+    void firstCommandCreatesStream() {
+        AggregateId named =
+                id.subject == null
+                        ? AggregateId.ofStream("new")
+                        : AggregateId.ofSubject("new", id.subject);
+        var creating = account.withCreateStream(DataClass.PHI);
+        Snapshot<long[]> empty = creating.load(client, named);
+        assertThrows(StreamNotFoundException.class, () -> account.load(client, named));
+        var saved = creating.execute(client, named, empty, state -> List.of(new Deposited(5)));
+        assertEquals(5, account.load(client, named, saved).state()[0]);
+        assertEquals(1, evolved.get());
+        assertEquals(DataClass.PHI, client.stream("new").dataClass());
+    }
 }
