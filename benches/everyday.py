@@ -1,7 +1,7 @@
 """The service of ``cargo xtask bench everyday`` in Python; with ``--postgres``, on psycopg.
 
 src/experiment/everyday/service.rs describes its input and output, and bare.rs the server of
-``--bare``.
+``--bare``. With ``--helper``, commands use an ``Aggregate``.
 """
 
 from __future__ import annotations
@@ -11,11 +11,13 @@ import os
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from itertools import islice
 
 import psycopg
 
 from kimberlite import Client, NewEvent, SubjectCondition
+from kimberlite.typed import Aggregate, EventCodec
 
 MAX_CALLERS = 32
 PAGE_ROWS = 10_000
@@ -56,6 +58,37 @@ class Kimberlite:
         with self.client.follow(0, prefix="account-") as subscription:
             events = islice(subscription, count)
             return [json.loads(e.data)["amount"] for e in events if e.type == EVENT_TYPE]
+
+
+@dataclass
+class Deposit:
+    amount: int
+    currency: str
+    reference: str
+
+
+def evolve(amounts: list[int], event: Deposit) -> list[int]:
+    amounts.append(event.amount)
+    return amounts
+
+
+class Helper(Kimberlite):
+    """Runs the same commands with typed events."""
+
+    account: Aggregate[list[int], Deposit] = Aggregate(
+        EventCodec({EVENT_TYPE: Deposit}), list, evolve
+    )
+
+    def command(self, _caller: int, kind: str, aggregate: int) -> list[int]:
+        def decide(amounts: list[int]) -> list[Deposit]:
+            version = len(amounts)
+            amount = (31 * aggregate + 7 * version) % 1000
+            return [Deposit(amount, "EUR", f"{aggregate * 1000 + version:016x}")]
+
+        subject = f"account/{aggregate}" if kind in ("subject", "phi") else None
+        name = TABLES[kind] if subject else f"account-{aggregate}"
+        stream = name if kind == "name" else self.ids[name]
+        return self.account.execute(self.client, stream, decide, subject=subject).state[:-1]
 
 
 class Postgres:
@@ -131,6 +164,8 @@ class Bare:
 def connect(address: str, token: str) -> Kimberlite | Postgres | Bare:
     if "--bare" in sys.argv:
         return Bare(address)
+    if "--helper" in sys.argv:
+        return Helper(address, token)
     return Postgres(address) if "--postgres" in sys.argv else Kimberlite(address, token)
 
 

@@ -69,10 +69,13 @@ struct Arguments {
     /// program on the same runtime that does not use the SDK.
     #[arg(long, value_names = ["NAME", "PROGRAM", "EMPTY", "LIBRARY_BYTES", "RUNTIME"])]
     sdk: Vec<String>,
-    /// A language's programs for `everyday`. The first one also takes `--bare`; Rust's is
-    /// `kimberlite-bench service`.
+    /// A language's programs for `everyday`. The first one also takes `--bare` and `--helper`;
+    /// Rust's is `kimberlite-bench service`.
     #[arg(long, value_names = ["LANGUAGE", "KIMBERLITE", "POSTGRES"])]
     service: Vec<String>,
+    /// Limits `everyday` to the overhead of the aggregate helper.
+    #[arg(long)]
+    only_helper: bool,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames
     /// of a web page.
     #[arg(long)]
@@ -100,6 +103,7 @@ fn run() -> Result<(), Failure> {
     match std::env::args_os().skip(1).collect::<Vec<_>>().join(std::ffi::OsStr::new(" ")).to_str() {
         Some("service") => return experiment::everyday::client::serve(),
         Some("service --bare") => return experiment::everyday::bare::client(),
+        Some("service --helper") => return experiment::everyday::client::serve_with_helper(),
         Some("bare-server") => return experiment::everyday::bare::server(),
         _ => {}
     }

@@ -100,6 +100,9 @@ pub struct Options {
     /// Limits `sdks` and `everyday` to these SDKs, separated by commas.
     #[arg(long, value_delimiter = ',')]
     sdk: Vec<Sdk>,
+    /// Limits `everyday` to the overhead of the aggregate helper.
+    #[arg(long, conflicts_with = "write")]
+    only_helper: bool,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
     #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
     profile: String,
@@ -226,6 +229,7 @@ fn measure(
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
+    bench.args(options.only_helper.then_some("--only-helper"));
     if let Some(program) = baseline {
         bench.arg("--baseline").arg(program);
     }

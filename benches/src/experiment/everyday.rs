@@ -5,61 +5,38 @@ pub mod bare;
 pub mod client;
 mod cpu;
 mod dataset;
+mod overhead;
 mod postgres;
 mod service;
+mod side;
 mod tables;
+mod turns;
 mod workload;
 
 use std::path::Path;
-use std::time::Instant;
 
-use self::cpu::CpuTimer;
-use self::dataset::{Dataset, Turn};
+use self::dataset::Dataset;
 use self::service::MAX_CALLERS;
+use self::side::Side;
 use self::tables::{BARE, KIMBERLITE, Row, SIDES};
 use self::workload::{WORKLOADS, Workload};
 use crate::Failure;
 use crate::context::{BenchContext, remove};
 use crate::coprocess::Coprocess;
 use crate::report::Report;
-use crate::server::TOKEN;
-
-/// A language's program and the server that it is connected to.
-struct Side {
-    program: Coprocess,
-    server_pid: u32,
-}
-
-impl Side {
-    fn open(program: &str, address: &str, server_pid: u32) -> Result<Side, Failure> {
-        let mut program = Coprocess::start(program)?;
-        program.request(&format!("open {address} {TOKEN}"))?;
-        Ok(Side { program, server_pid })
-    }
-
-    /// Returns the elapsed time, client CPU time and server CPU time, in µs per command or event.
-    fn measure(&mut self, turn: &Turn) -> Result<[f64; 3], Failure> {
-        let server = CpuTimer::start(self.server_pid)?;
-        let client = CpuTimer::start(self.program.pid())?;
-        let start = Instant::now();
-        let found = self.program.figures(&turn.line)?;
-        let spent = [start.elapsed(), client.elapsed(), server.elapsed()];
-        let expected = [turn.expected.events as f64, turn.expected.amount as f64];
-        if found != expected {
-            return Err(format!("the events and their sum are {found:?}, not {expected:?}").into());
-        }
-        Ok(spent.map(|time| time.as_secs_f64() * 1e6 / turn.count as f64))
-    }
-}
 
 /// Loads each dataset once, and measures every language on it.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let mut report = Report::default();
-    measure_dataset(context, &mut report, 1, false)?;
-    for (name, scale, is_encrypted) in [("encrypted", 1, true), ("large", 10, false)] {
-        let outcome = measure_dataset(context, &mut report, scale, is_encrypted);
-        report.part(&format!("the {name} dataset"), outcome);
+    if !context.arguments.only_helper {
+        measure_dataset(context, &mut report, 1, false)?;
+        for (name, scale, is_encrypted) in [("encrypted", 1, true), ("large", 10, false)] {
+            let outcome = measure_dataset(context, &mut report, scale, is_encrypted);
+            report.part(&format!("the {name} dataset"), outcome);
+        }
     }
+    let outcome = overhead::measure(context, &mut report);
+    report.part("the aggregate helper", outcome);
     report.part("the cleanup", remove(&context.path("everyday")));
     Ok(report)
 }
@@ -139,7 +116,7 @@ fn measure_language(
             let mut row = Row::new(language, workload, callers);
             for round in 0..warm_ups + rounds {
                 let turn = match kind {
-                    Some(kind) => dataset.commands(*kind, callers, commands),
+                    Some(kind) => dataset.turns.commands(*kind, callers, commands),
                     None => dataset.catch_up(),
                 };
                 for (index, (side, name)) in sides.iter_mut().zip(SIDES).enumerate() {

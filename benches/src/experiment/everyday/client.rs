@@ -4,18 +4,25 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use kimberlite::typed::{Aggregate, EventCodec, StateSource};
 use kimberlite_client::{
     AppendOptions, CallOptions, Client, Config, EventBatch, EventFilter, NewEvent, Page,
     ReadOptions, Stop, StreamId, SubjectCondition, block_on,
 };
+use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Runtime};
 
-use super::service::{self, EVENT_TYPE, Kind, Service, Totals, body};
+use super::service::{self, EVENT_TYPE, Kind, Service, Totals, amount, body};
 use crate::Failure;
 
 /// Responds to standard input until it ends.
 pub fn serve() -> Result<(), Failure> {
     service::serve::<Kimberlite>()
+}
+
+/// Like [`serve`], but commands use an [`Aggregate`].
+pub fn serve_with_helper() -> Result<(), Failure> {
+    service::serve::<Helper>()
 }
 
 pub(super) fn event(aggregate: usize, version: usize) -> Result<NewEvent, Failure> {
@@ -87,5 +94,56 @@ impl Service for Kimberlite {
             add_page(&mut totals, &page.ok_or("the subscription has too few events")?, missing)?;
         }
         Ok(totals)
+    }
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Change {
+    Deposited { amount: usize, currency: String, reference: String },
+}
+
+struct Helper {
+    plain: Kimberlite,
+    client: kimberlite::Client,
+    account: Aggregate<Totals, Change>,
+}
+
+fn evolve(totals: &mut Totals, Change::Deposited { amount, .. }: Change) {
+    totals.events += 1;
+    totals.amount += amount;
+}
+
+impl Service for Helper {
+    fn open(address: &str, token: &str) -> Result<Helper, Failure> {
+        let plain = Kimberlite::open(address, token)?;
+        let account = Aggregate::new(EventCodec::new()?, Totals::default, evolve);
+        Ok(Helper { client: plain.client.clone().into(), plain, account })
+    }
+
+    fn block_on<T>(&self, callers: usize, work: impl Future<Output = T>) -> T {
+        self.plain.block_on(callers, work)
+    }
+
+    async fn command(&self, _: usize, kind: Kind, aggregate: usize) -> Result<Totals, Failure> {
+        let ids = &self.plain.ids;
+        let source: StateSource<Totals> = match kind {
+            Kind::Id => ids[&format!("account-{aggregate}")].into(),
+            Kind::Name => format!("account-{aggregate}").as_str().into(),
+            Kind::Subject | Kind::Phi => (ids[kind.table()], format!("account/{aggregate}")).into(),
+        };
+        let mut loaded = Totals::default();
+        let decide = |state: &Totals| {
+            loaded = Totals { events: state.events, amount: state.amount };
+            let (amount, currency) = (amount(aggregate, state.events), "EUR".into());
+            let reference = format!("{:016x}", aggregate * 1000 + state.events);
+            Ok::<_, Failure>(vec![Change::Deposited { amount, currency, reference }])
+        };
+        self.account.execute(&self.client, source, decide).await?;
+        Ok(loaded)
+    }
+
+    async fn catch_up(&self, events: usize) -> Result<Totals, Failure> {
+        self.plain.catch_up(events).await
     }
 }

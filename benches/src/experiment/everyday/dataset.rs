@@ -1,7 +1,5 @@
 //! The same aggregates in both databases, and the results that the programs must report.
 
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -13,7 +11,8 @@ use kimberlite_client::{
 use super::client::event;
 use super::cpu::wait_until_idle;
 use super::postgres::Postgres;
-use super::service::{EVENT_TYPE, Kind, Totals, amount};
+use super::service::{EVENT_TYPE, Kind, Totals};
+use super::turns::{Turn, Turns, balance};
 use super::workload::EVENTS;
 use crate::Failure;
 use crate::context::BenchContext;
@@ -24,22 +23,11 @@ const BATCH: usize = 250;
 /// One kind of command for each copy of the aggregates.
 const COPIES: [Kind; 3] = [Kind::Id, Kind::Subject, Kind::Phi];
 
-/// Work that both programs get.
-pub struct Turn {
-    pub line: String,
-    /// The number of commands, or of events in a catch-up.
-    pub count: usize,
-    pub expected: Totals,
-}
-
 pub struct Dataset {
     pub server: Server,
     pub postgres: Postgres,
+    pub turns: Turns,
     aggregates: usize,
-    /// The number of commands so far, by table and aggregate.
-    appended: HashMap<(&'static str, usize), usize>,
-    /// The number of random choices so far.
-    draws: u64,
 }
 
 impl Dataset {
@@ -59,26 +47,7 @@ impl Dataset {
         // Writeback and background indexing must not overlap the first measurements.
         wait_until_idle(server.pid())?;
         rustix::fs::syncfs(std::fs::File::open(folder)?)?;
-        Ok(Dataset { server, postgres, aggregates, appended: HashMap::new(), draws: 0 })
-    }
-
-    /// Commands for random aggregates. These are distinct, so that no callers conflict.
-    pub fn commands(&mut self, kind: Kind, callers: usize, count: usize) -> Turn {
-        let (mut line, mut expected) = (format!("{} {callers}", kind.word()), Totals::default());
-        let mut chosen = HashSet::new();
-        while chosen.len() < count {
-            self.draws += 1;
-            let random = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.draws);
-            let aggregate = random as usize % self.aggregates;
-            if chosen.insert(aggregate) {
-                let appended = self.appended.entry((kind.table(), aggregate)).or_default();
-                expected.events += EVENTS + *appended;
-                expected.amount += balance(aggregate, EVENTS + *appended);
-                *appended += 1;
-                line += &format!(" {aggregate}");
-            }
-        }
-        Turn { line, count, expected }
+        Ok(Dataset { server, postgres, aggregates, turns: Turns::new(0..aggregates) })
     }
 
     /// A catch-up over the initial events.
@@ -105,8 +74,9 @@ impl Dataset {
             self.postgres.sql(&format!("SELECT {}", counts.join(" + ")))?.parse()?,
             self.postgres.sql("SELECT count(*) FROM audit")?.parse()?,
         ];
-        let all = self.appended.values().sum();
-        let audited = self.appended.iter().filter(|((table, _), _)| *table == Kind::Phi.table());
+        let all = self.turns.appended.values().sum();
+        let audited =
+            self.turns.appended.iter().filter(|((table, _), _)| *table == Kind::Phi.table());
         let expected: [usize; 3] = [all, all, audited.map(|(_, count)| count).sum()];
         if found != expected {
             return Err(format!(
@@ -118,11 +88,7 @@ impl Dataset {
     }
 }
 
-fn balance(aggregate: usize, events: usize) -> usize {
-    (0..events).map(|version| amount(aggregate, version)).sum()
-}
-
-fn start_server(
+pub fn start_server(
     context: &BenchContext,
     folder: &Path,
     is_encrypted: bool,
@@ -138,7 +104,7 @@ fn start_server(
     Server::start(&context.arguments.built, folder, &["--config", &config.to_string_lossy()])
 }
 
-async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Failure> {
+pub async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Failure> {
     let call = &CallOptions::default();
     let names: Vec<String> = (0..aggregates).map(|number| format!("account-{number}")).collect();
     let mut ids = Vec::new();

@@ -42,15 +42,20 @@ impl Row {
         let target =
             [time, if has_client_target { 1.0 } else { f64::INFINITY }, server_cpu][column];
         let [ours, theirs] = [side, POSTGRES].map(|side| &self.micros[column][side]);
-        // Rounding up keeps a miss from looking like the target.
-        let ratio = (100.0 * ours.median() / theirs.median()).ceil() / 100.0;
-        if ratio <= target { format!("{ratio:.2}") } else { format!("**{ratio:.2}, missed**") }
+        marked(ours.median() / theirs.median(), target)
     }
 
     fn ratio_with_times(&self, side: usize, column: usize) -> String {
         let [ours, theirs] = [side, POSTGRES].map(|side| short(self.micros[column][side].median()));
         format!("{} ({ours} / {theirs} µs)", self.ratio(side, column))
     }
+}
+
+/// Formats a ratio, in bold if it misses its target.
+pub fn marked(ratio: f64, target: f64) -> String {
+    // Rounding up keeps a miss from looking like the target.
+    let ratio = (100.0 * ratio).ceil() / 100.0;
+    if ratio <= target { format!("{ratio:.2}") } else { format!("**{ratio:.2}, missed**") }
 }
 
 /// The time and the server's CPU time, with a column for each language.

@@ -1,13 +1,14 @@
 /**
  * The service of `cargo xtask bench everyday` in TypeScript; with `--postgres`, on pg.
  * benches/src/experiment/everyday/service.rs describes its input and output, and bare.rs the
- * server of `--bare`.
+ * server of `--bare`. With `--helper`, commands use an `Aggregate`.
  */
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { connect } from 'node:net';
 import { Client } from '@kimberlite/client';
+import { Aggregate, EventCodec } from '@kimberlite/client/typed';
 import { answerLines } from './empty.mjs';
 
 const MAX_CALLERS = 32;
@@ -50,16 +51,36 @@ interface Connection {
   end(): Promise<void>;
 }
 
-function body(aggregate: number, version: number): Buffer {
+interface Deposit {
+  amount: number;
+  currency: string;
+  reference: string;
+}
+
+function deposit(aggregate: number, version: number): Deposit {
   const amount = (31 * aggregate + 7 * version) % 1000;
   const reference = (aggregate * 1000 + version).toString(16).padStart(16, '0');
-  return Buffer.from(JSON.stringify({ amount, currency: 'EUR', reference }));
+  return { amount, currency: 'EUR', reference };
 }
+
+const body = (aggregate: number, version: number): Buffer =>
+  Buffer.from(JSON.stringify(deposit(aggregate, version)));
+
+const account = new Aggregate({
+  codec: new EventCodec<{ type: typeof EVENT_TYPE; data: Deposit }>({ [EVENT_TYPE]: null }),
+  initial: () => new Totals(),
+  evolve: (state, { data }) => {
+    state.events += 1;
+    state.amount += data.amount;
+    return state;
+  },
+});
 
 /** All callers share one client. */
 async function kimberlite(address: string, authToken: string | undefined): Promise<Service> {
   const client = await Client.connect({ addresses: [address], tenantId: 1, authToken });
   const ids = new Map((await client.streams()).map(({ name, streamId }) => [name, streamId]));
+  const usesHelper = process.argv.includes('--helper');
   return {
     async command(totals, kind, aggregate) {
       const subject = `account/${aggregate}`;
@@ -67,6 +88,19 @@ async function kimberlite(address: string, authToken: string | undefined): Promi
       const name = SHARED[kind] ?? `account-${aggregate}`;
       const stream = kind === 'name' ? name : ids.get(name);
       assert(stream !== undefined);
+      if (usesHelper) {
+        await account.execute(
+          client,
+          stream,
+          ({ events, amount }) => {
+            totals.events += events;
+            totals.amount += amount;
+            return [{ type: EVENT_TYPE, data: deposit(aggregate, events) }];
+          },
+          { subject: bySubject ? subject : undefined },
+        );
+        return;
+      }
       const page = await client.readPage(stream, bySubject ? { subjects: [subject] } : {});
       totals.add(page);
       const event = { data: body(aggregate, page.length), type: EVENT_TYPE, subject };

@@ -1,0 +1,37 @@
+//! Runs and times a service.
+
+use std::time::Instant;
+
+use super::cpu::CpuTimer;
+use super::turns::Turn;
+use crate::Failure;
+use crate::coprocess::Coprocess;
+use crate::server::TOKEN;
+
+/// A language's program and the server that it is connected to.
+pub struct Side {
+    program: Coprocess,
+    server_pid: u32,
+}
+
+impl Side {
+    pub fn open(program: &str, address: &str, server_pid: u32) -> Result<Side, Failure> {
+        let mut program = Coprocess::start(program)?;
+        program.request(&format!("open {address} {TOKEN}"))?;
+        Ok(Side { program, server_pid })
+    }
+
+    /// Returns the elapsed time, client CPU time and server CPU time, in µs per command or event.
+    pub fn measure(&mut self, turn: &Turn) -> Result<[f64; 3], Failure> {
+        let server = CpuTimer::start(self.server_pid)?;
+        let client = CpuTimer::start(self.program.pid())?;
+        let start = Instant::now();
+        let found = self.program.figures(&turn.line)?;
+        let spent = [start.elapsed(), client.elapsed(), server.elapsed()];
+        let expected = [turn.expected.events as f64, turn.expected.amount as f64];
+        if found != expected {
+            return Err(format!("the events and their sum are {found:?}, not {expected:?}").into());
+        }
+        Ok(spent.map(|time| time.as_secs_f64() * 1e6 / turn.count as f64))
+    }
+}
