@@ -54,6 +54,8 @@ TEST_F(OptionsTest, NamesSelectStreams) {
     all += std::to_string(event.offset);
   }
   EXPECT_EQ(all, "012");
+  EXPECT_EQ(client.subscribe_named("s").place().stream_id, stream);
+  EXPECT_EQ(async.subscribe_named("s").get().place().stream_id, stream);
   EXPECT_THROW(client.read_named({}), kimberlite::InvalidArgumentError);
   EXPECT_THROW(async.append_named("missing", {"a"}).get(), kimberlite::StreamNotFoundError);
 }
