@@ -5,7 +5,14 @@ python retention.py
 
 from datetime import timedelta
 
-from kimberlite import Client, DataClass, NewEvent, RetainedError
+from kimberlite import (
+    Client,
+    DataClass,
+    NewEvent,
+    RetainedError,
+    SystemEventType,
+    parse_removal_notice,
+)
 
 with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:
     trades = client.create_stream("trades", DataClass.NON_PHI)
@@ -31,6 +38,21 @@ with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:
     print(receipt.erased, "erased,", receipt.kept, "kept")
     print(client.removal_status(reference="request-81").is_removed)
     # cut-end
+
+    # cut-begin notices
+    copies: dict[tuple[str, int], bytes] = {}
+    with client.reader("search-index", removal_notices=True, until_now=True) as reader:
+        for event in reader:
+            if event.type == SystemEventType.REMOVAL:
+                notice = parse_removal_notice(event.data.decode())
+                for removed in notice.ranges:
+                    for offset in range(removed.first_offset, removed.end_offset):
+                        copies.pop((notice.stream, offset), None)
+            else:
+                copies[event.stream, event.offset] = event.data
+            reader.commit(event)
+    # cut-end
+    assert list(copies) == [("trades", 0)]
 
     try:
         client.delete_tenant(1)
