@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"github.com/kimberlitedb/kimberlite-go"
+	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
 )
 
 // A duration below a millisecond does not become 0, and a cancelled call sets no policy.
 func TestPoliciesTakeDurationsAndContexts(t *testing.T) {
-	client := must(kimberlite.Connect(kimberlite.Config{
-		Addresses: []string{"memory:?allow_removal=true"}, TenantID: 1,
-	}))
-	defer client.Close()
+	client := kimberlitetest.Open(t)
 	cancelled, cancel := context.WithCancel(background)
 	cancel()
 	for _, step := range []struct {
@@ -35,10 +33,7 @@ func TestPoliciesTakeDurationsAndContexts(t *testing.T) {
 
 // The forms that name their scope never widen a missing one to the whole tenant.
 func TestScopedPoliciesRejectAnEmptyScope(t *testing.T) {
-	client := must(kimberlite.Connect(kimberlite.Config{
-		Addresses: []string{"memory:?allow_removal=true"}, TenantID: 1,
-	}))
-	defer client.Close()
+	client := kimberlitetest.Open(t)
 	options := kimberlite.SetPolicyOptions{KeepFor: time.Hour}
 	expect := func(want error) func(kimberlite.SetPolicyResult, error) {
 		return func(_ kimberlite.SetPolicyResult, err error) {

@@ -1,4 +1,4 @@
-//! Databases for tests.
+//! Databases for tests. They allow erasure.
 
 use kimberlite_client::Error;
 
@@ -17,5 +17,5 @@ use crate::blocking::Client;
 /// # Ok::<(), kimberlite::Error>(())
 /// ```
 pub fn database() -> Result<Client, Error> {
-    Client::connect("memory:")
+    Client::connect("memory:?allow_removal")
 }

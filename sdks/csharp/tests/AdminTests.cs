@@ -13,8 +13,8 @@ namespace Kimberlite.Client.Tests
         [Test]
         public async Task NoValueTurnsIntoAnOmittedOne()
         {
-            await using KimberliteClient client =
-                await KimberliteClient.ConnectAsync("memory:?allow_removal=true");
+            await using var database = await Testing.TestDatabase.OpenAsync();
+            KimberliteClient client = database.Client;
             foreach (Func<SetPolicyOptions> mistake in new Func<SetPolicyOptions>[]
             {
                 () => null!,

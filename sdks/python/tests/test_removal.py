@@ -2,12 +2,13 @@
 
 from pathlib import Path
 
-from kimberlite import Client, DataClass
+from kimberlite import DataClass
+from kimberlite.testing import database
 
 
 def test_an_import_replaces_tombstones(tmp_path: Path) -> None:
     """The export of a stream with an erased event can be imported, and keeps its offsets."""
-    with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:
+    with database() as client:
         visits, copy = (client.create_stream(name, DataClass.PHI) for name in ("visits", "copy"))
         client.append(visits, [b"a", b"b"])
         client.erase("request-1", stream=visits, offsets=[0])

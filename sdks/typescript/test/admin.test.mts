@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict';
 import './addon.mjs';
-import { CancelledError, Client } from '@kimberlite/client';
+import { CancelledError } from '@kimberlite/client';
+import { testClient } from '@kimberlite/client/testing';
 import { test } from '../test/harness.mjs';
 
 test('a mistaken option or an aborted signal changes nothing', async () => {
-  const client = await Client.connect({ addresses: ['memory:?allow_removal=true'], tenantId: 1 });
+  const client = await testClient();
   const mistakes: object[] = [
     { streamId: 2 },
     { stream: undefined },

@@ -66,7 +66,7 @@ fn deposits(amounts: impl IntoIterator<Item = i64>) -> Result<Vec<Entry>, Error>
 /// A new database for a stream by id, and one for a subject of a stream by name.
 fn databases() -> [(Client, StreamId, StateSource<Vec<i64>>); 2] {
     [false, true].map(|by_subject| {
-        let client = Client::connect("memory:?allow_removal").unwrap();
+        let client = kimberlite::testing::database().unwrap();
         let id = client.create_stream("accounts", DataClass::NonPhi).unwrap();
         (client, id, if by_subject { ("Accounts", "account/7").into() } else { id.into() })
     })

@@ -9,9 +9,9 @@ inline namespace KIMBERLITE_MODE {
 namespace testing {
 
 /// Opens a client with its own in-memory database, for one test. The database lasts as long as the
-/// client.
+/// client, and allows erasure.
 inline auto open(Options options = {}) {
-  options.addresses = {"memory:"};
+  options.addresses = {"memory:?allow_removal"};
   return Client::connect(options);
 }
 

@@ -22,11 +22,12 @@ namespace Kimberlite.Client.Testing
         /// <summary>A client for its tenant 1.</summary>
         public KimberliteClient Client { get; }
 
-        /// <summary>Opens an empty database that no other test can access.</summary>
+        /// <summary>Opens an empty database that no other test can access. It allows
+        /// erasure.</summary>
         /// <returns>The database, which must be disposed.</returns>
         public static async Task<TestDatabase> OpenAsync()
         {
-            string address = $"memory:test-{Guid.NewGuid():N}";
+            string address = $"memory:test-{Guid.NewGuid():N}?allow_removal";
             var client = await KimberliteClient.ConnectAsync(address).ConfigureAwait(false);
             return new TestDatabase(address, client);
         }

@@ -1,4 +1,4 @@
-"""Databases for tests: each test gets its own, in memory.
+"""Databases for tests: each test gets its own, in memory, with erasure allowed.
 
 With pytest, use the fixture ``kimberlite_client``, which comes with the installed package. If
 plugins are not loaded automatically, add ``pytest_plugins = ["kimberlite_pytest"]`` to conftest.py.
@@ -18,7 +18,7 @@ from kimberlite.client import Client
 @contextlib.contextmanager
 def database(tenant_id: int = 1) -> Generator[Client]:
     """Opens a client with its own in-memory database; both are closed at the end of the block."""
-    with Client.connect(addresses=["memory:"], tenant_id=tenant_id) as client:
+    with Client.connect(addresses=["memory:?allow_removal"], tenant_id=tenant_id) as client:
         yield client
 
 
