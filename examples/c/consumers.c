@@ -16,13 +16,14 @@ static void deposit(KmbClient *client, uint64_t accounts) {
   const uint8_t data[] = "100" "deposit-1";
   const uint32_t lens[] = {3, 9};
   KmbAppendOptions options = {.size = sizeof options,
-                              .flags = KMB_APPEND_IDEMPOTENT,
+                              .flags = KMB_APPEND_IDEMPOTENT | KMB_APPEND_REPORT_REPEAT,
                               .attributes = 1u << KMB_ATTRIBUTE_EVENT_ID};
   for (int attempt = 0; attempt < 2; attempt++) {
     KmbError error = kmb_stream_append(client, accounts, data, sizeof data - 1, lens, 1, &options,
                                        NULL, &appended, &detail);
     check("deposit", error, &detail);
     assert(appended.first_offset == 0);
+    assert(appended.reserved == (attempt == 0 ? KMB_REPEAT_NO : KMB_REPEAT_YES));
   }
   /* cut-end */
 }

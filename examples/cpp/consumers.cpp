@@ -19,8 +19,10 @@ void deposit(kimberlite::Client &client, kimberlite::StreamId ledger) {
   options.idempotent = true;
   const auto first = client.append(ledger, {event}, options);
   const auto repeat = client.append(ledger, {event}, options);  // appends nothing
+  check(repeat.repeated == kimberlite::Repeat::Yes);
   // cut-end
-  check(repeat.position == first.position);
+  const auto [offset, count, time, position] = first;
+  check(repeat.position == position);
 }
 
 void withdraw(kimberlite::Client &client, kimberlite::StreamId ledger) {

@@ -15,6 +15,7 @@ internal static class Consumers
         AppendResult first = await client.AppendWithAsync(ledger, deposit, once);
         // A retry, even from another process, returns the first result.
         AppendResult again = await client.AppendWithAsync(ledger, deposit, once);
+        Require(again.Repeated == true, "the retry was not a repeat");
         // cut-end
         Require(again.Equals(first), "the deposit was appended twice");
     }

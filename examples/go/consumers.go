@@ -26,9 +26,11 @@ func idempotent(ctx context.Context, client *kimberlite.Client, ledger kimberlit
 		return err
 	}
 	// A retry, even from another process, returns the first result.
-	again, err := client.AppendEvents(ctx, ledger, deposit, kimberlite.Idempotent())
+	var repeat kimberlite.Repeat
+	again, err := client.AppendEvents(ctx, ledger, deposit,
+		kimberlite.Idempotent(), kimberlite.ReportRepeat(&repeat))
 	// cut-end
-	if err == nil && again != first {
+	if err == nil && (again != first || repeat != kimberlite.RepeatYes) {
 		return errors.New("the deposit was appended twice")
 	}
 	return err

@@ -32,6 +32,7 @@ final class Consumers {
         AppendOptions once = AppendOptions.DEFAULT.withIdempotent(true);
         AppendResult first = client.append(ledger, List.of(deposit), once);
         AppendResult repeat = client.append(ledger, List.of(deposit), once); // appends nothing
+        check(repeat.repeated());
         // cut-end
         check(repeat.equals(first));
     }

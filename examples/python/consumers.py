@@ -19,9 +19,10 @@ with Client.connect(["memory:"], tenant_id=1) as client:
 
     # cut-begin idempotent
     deposit = NewEvent(b'{"amount": 100}', subject="account/7", event_id="deposit-1")
-    first = client.append(accounts, [deposit], idempotent=True)
-    again = client.append(accounts, [deposit], idempotent=True)
+    first = client.append_result(accounts, [deposit], idempotent=True)
+    again = client.append_result(accounts, [deposit], idempotent=True)
     assert again == first
+    assert again.repeated
     # cut-end
 
     # cut-begin condition

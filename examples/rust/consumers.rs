@@ -19,7 +19,8 @@ pub fn run() -> Result<usize, Error> {
     let deposit = [NewEvent::new("100").subject("account/7").event_id("deposit-1")];
     let options = AppendOptions::default().idempotent();
     let first = client.append_with(accounts, &deposit, &options)?;
-    assert_eq!(client.append_with(accounts, &deposit, &options)?, first);
+    let again = client.append_result(accounts, &deposit, &options)?;
+    assert_eq!((again.appended, again.repeated), (first, Some(true)));
     // cut-end
 
     // cut-begin condition

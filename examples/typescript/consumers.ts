@@ -13,9 +13,10 @@ const payments = await client.createStream('payments', DataClass.NonPHI);
 
 // cut-begin idempotent
 const payment = { data: '{"amount": 100}', subject: 'account/7', eventId: 'payment-17' };
-const first = await client.append(payments, [payment], { idempotent: true });
-const repeat = await client.append(payments, [payment], { idempotent: true });
-assert.equal(repeat, first);
+const first = await client.appendResult(payments, [payment], { idempotent: true });
+const repeat = await client.appendResult(payments, [payment], { idempotent: true });
+assert.deepEqual(repeat, first);
+assert.equal(repeat.repeated, true);
 // cut-end
 
 // cut-begin condition
