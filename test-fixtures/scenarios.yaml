@@ -1090,8 +1090,8 @@ scenarios:
 
   - name: query_syntax_error
     steps:
-      - query: {sql: "SELEC 1", expected_error: QUERY_SYNTAX, expected_error_detail_contains: SELEC, expected_error_retryable: false}
-      - query: {sql: "SELECT * FROM nowhere", expected_error: QUERY_SYNTAX, expected_error_detail_contains: nowhere}
+      - query: {sql: "SELEC 1", expected_error: QUERY_SYNTAX, expected_error_detail_contains: SELEC, expected_error_reason: 0, expected_error_retryable: false}
+      - query: {sql: "SELECT * FROM nowhere", expected_error: QUERY_SYNTAX, expected_error_detail_contains: nowhere, expected_error_reason: 8}
       - query: {sql: "", expected_error: QUERY_SYNTAX}
       - query: {sql: "SELECT 1; SELECT 2", expected_error: QUERY_SYNTAX}
 
@@ -1259,7 +1259,7 @@ scenarios:
       - list_streams: {client: reader, expected_names: [s]}
       - subscribe: {client: reader, stream: s}
       - next: {expected_events: [a]}
-      - append: {client: reader, stream: s, events: [b], expected_error: PERMISSION_DENIED, expected_error_detail_contains: Writer, expected_error_retryable: false}
+      - append: {client: reader, stream: s, events: [b], expected_error: PERMISSION_DENIED, expected_error_detail_contains: Writer, expected_error_reason: 0, expected_error_retryable: false}
       - create_stream: {client: reader, name: t, data_class: NonPHI, expected_error: PERMISSION_DENIED}
       - create_tenant: {client: reader, tenant: 7, expected_error: PERMISSION_DENIED}
       - query: {client: reader, sql: "SELECT * FROM _audit", expected_error: PERMISSION_DENIED}
@@ -1287,7 +1287,7 @@ scenarios:
       - acting_for: {client: service, user: dr-lee, purpose: treatment, as: lee}
     steps:
       - create_stream: {client: service, name: s, data_class: PHI}
-      - append: {client: service, stream: s, events: [x], expected_error: PERMISSION_DENIED, expected_error_detail_contains: acting_for}
+      - append: {client: service, stream: s, events: [x], expected_error: PERMISSION_DENIED, expected_error_detail_contains: acting_for, expected_error_reason: 1}
       - append: {client: lee, stream: s, events: [a], subjects: [patient/7], expected_first_offset: 0}
       - transact: {client: service, streams: [s], counts: [1], offsets: [null], events: [x], expected_error: PERMISSION_DENIED}
       - read: {client: service, stream: s, expected_error: PERMISSION_DENIED}
@@ -1600,7 +1600,7 @@ scenarios:
     steps:
       - place_hold: {client: writer, name: a, expected_error: PERMISSION_DENIED}
       - place_hold: {client: operator, name: a, expected_created: true}
-      - release_hold: {client: operator, name: a, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
+      - release_hold: {client: operator, name: a, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal, expected_error_reason: 4}
       - set_policy: {client: operator, keep_for_ms: 1, expected_error: PERMISSION_DENIED}
 
   - name: signed_history
@@ -1820,7 +1820,7 @@ scenarios:
       - expire: {expected_expired: 2, expected_kept: 0, expected_ranges: [[$s, 0, 2]], expected_readers: []}
       - append: {stream: s, events: [c], types: [t], expected_first_offset: 2}
       - next: {subscription: live, expected_events: [c]}
-      - read: {stream: s, expected_error: REMOVED, expected_error_retryable: false}
+      - read: {stream: s, expected_error: REMOVED, expected_error_reason: 5, expected_error_retryable: false}
       - read_all: {stream: s, backwards: true, expected_error: REMOVED}
       - read: {stream: s, skip_expired: true, expected_offsets: [2], expected_resume_offset: 3}
       - read_all: {stream: s, skip_expired: true, expected_offsets: [2]}

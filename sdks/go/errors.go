@@ -49,6 +49,8 @@ type Error struct {
 	AppendKey *AppendKey
 	// StreamID is the stream of an [ErrOffsetMismatch] or [ErrEventIDConflict]; otherwise 0.
 	StreamID StreamID
+	// Reason is the cause, where the code has several. Use it instead of matching Detail.
+	Reason ErrorReason
 
 	cause error
 }
@@ -108,6 +110,7 @@ func nativeError(code uint32, address uintptr) *Error {
 	e.Retryable = detail.Flags&native.DetailRetryable != 0
 	e.RetryAfter = time.Duration(detail.RetryAfterMS) * time.Millisecond
 	e.Value = detail.Value
+	e.Reason = ErrorReason(native.DetailReason(address))
 	e.StreamID = StreamID(native.DetailStreamID(address))
 	if detail.Flags&native.DetailOutcomeUnknown != 0 {
 		e.AppendKey = &AppendKey{ProducerID: detail.KeyProducerID, Sequence: detail.KeySequence}

@@ -138,14 +138,14 @@ func (c *EventCodec[E]) Decode(event Event) (value E, ok bool, err error) {
 func (c *EventCodec[E]) decode(event Event, stream StreamID) (value E, ok bool, err error) {
 	decoder, known := c.decoders[event.Type()]
 	if !known && !c.ignoreUnknown && !isTombstone(event.Type()) {
-		return value, false, undecodable(DecodeUnknownType, event, stream,
+		return value, false, undecodable(ErrorReasonUnknownType, event, stream,
 			"the type is unknown; add it to Types, Upcasters or Ignore")
 	}
 	if decoder.shape == nil {
 		return value, false, nil
 	}
 	if value, err = c.convert(decoder, event.Data); err != nil {
-		return value, false, undecodable(DecodeInvalidData, event, stream, err.Error())
+		return value, false, undecodable(ErrorReasonInvalidData, event, stream, err.Error())
 	}
 	return value, true, nil
 }
@@ -165,21 +165,11 @@ func (c *EventCodec[E]) convert(decoder eventDecoder[E], data []byte) (none E, e
 	return value, nil
 }
 
-// DecodeReason says why an event cannot be decoded.
-type DecodeReason string
-
-const (
-	// DecodeUnknownType means that the codec does not list the event's type.
-	DecodeUnknownType DecodeReason = "unknown_type"
-	// DecodeInvalidData means that the data does not match its struct, or that an upcaster failed.
-	DecodeInvalidData DecodeReason = "invalid_data"
-)
-
 // EventDecodeError reports an event that cannot be decoded. It matches [ErrInvalidArgument], and
 // omits the parser's error, which can contain event data.
 type EventDecodeError struct {
 	// Reason says why.
-	Reason DecodeReason
+	Reason ErrorReason
 	// Stream is the event's stream; 0 if it is not known.
 	Stream StreamID
 	// Offset is the event's offset.
@@ -190,7 +180,7 @@ type EventDecodeError struct {
 	problem string
 }
 
-func undecodable(reason DecodeReason, event Event, stream StreamID, problem string) error {
+func undecodable(reason ErrorReason, event Event, stream StreamID, problem string) error {
 	return &EventDecodeError{reason, stream, event.Offset, event.Type(), problem}
 }
 
@@ -199,6 +189,8 @@ func (e *EventDecodeError) Error() string { return e.Unwrap().Error() }
 
 // Unwrap returns an [Error] with the code [ErrInvalidArgument].
 func (e *EventDecodeError) Unwrap() error {
-	return failed(ErrInvalidArgument, "the event of type %q at offset %d cannot be decoded: %s",
+	err := failed(ErrInvalidArgument, "the event of type %q at offset %d cannot be decoded: %s",
 		e.EventType, e.Offset, e.problem)
+	err.Reason = e.Reason
+	return err
 }

@@ -74,7 +74,12 @@ func recorded(eventType, data string) kimberlite.Event {
 	return kimberlitetest.RecordedEvent(kimberlite.NewEvent{Type: eventType, Data: []byte(data)}, 7)
 }
 
-func expectUndecodable(t *testing.T, event kimberlite.Event, reason kimberlite.DecodeReason) {
+var reasons = map[string]kimberlite.ErrorReason{
+	"unknown_type": kimberlite.ErrorReasonUnknownType,
+	"invalid_data": kimberlite.ErrorReasonInvalidData,
+}
+
+func expectUndecodable(t *testing.T, event kimberlite.Event, reason kimberlite.ErrorReason) {
 	t.Helper()
 	_, _, err := accountCodec.Decode(event)
 	var failure *kimberlite.EventDecodeError
@@ -93,14 +98,14 @@ func TestCodecPassesTheSharedCases(t *testing.T) {
 	var fixture struct {
 		Cases []struct {
 			Name, Type, Data string
-			Error            kimberlite.DecodeReason
+			Error            string
 			Decoded          *struct{ Type, Data any }
 		}
 	}
 	must(0, json.Unmarshal(must(os.ReadFile("../../test-fixtures/typed-events.json")), &fixture))
 	for _, test := range fixture.Cases {
 		if test.Error != "" {
-			expectUndecodable(t, recorded(test.Type, test.Data), test.Error)
+			expectUndecodable(t, recorded(test.Type, test.Data), reasons[test.Error])
 			continue
 		}
 		value, ok, err := accountCodec.Decode(recorded(test.Type, test.Data))
@@ -135,9 +140,9 @@ func TestCodecChecksNestedValues(t *testing.T) {
 		{`:0}`, `:0,"AMOUNT":1}`}, {`:0}`, `:9223372036854775808}`}, {`Any`, "\xff"},
 	} {
 		data := strings.Replace(valid, change[0], change[1], 1)
-		expectUndecodable(t, recorded("nested", data), kimberlite.DecodeInvalidData)
+		expectUndecodable(t, recorded("nested", data), kimberlite.ErrorReasonInvalidData)
 	}
-	expectUndecodable(t, recorded("failing", "{}"), kimberlite.DecodeInvalidData)
+	expectUndecodable(t, recorded("failing", "{}"), kimberlite.ErrorReasonInvalidData)
 }
 
 // Values and definitions that would lose data are rejected.

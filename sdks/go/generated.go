@@ -61,6 +61,79 @@ func (v SubscriptionState) String() string {
 	return unknown("SubscriptionState", uint64(v))
 }
 
+// ErrorReason is the cause of an error whose code has several. Later versions may add reasons.
+type ErrorReason uint8
+
+const (
+	// The error has no reason, or one that this version does not know.
+	ErrorReasonUnspecified ErrorReason = 0
+	// PERMISSION_DENIED: the token requires a person, and the call names none.
+	ErrorReasonActorRequired ErrorReason = 1
+	// PERMISSION_DENIED: the database is open read-only.
+	ErrorReasonReadOnly ErrorReason = 2
+	// PERMISSION_DENIED: removal is disabled in this database.
+	ErrorReasonRemovalDisabled ErrorReason = 3
+	// PERMISSION_DENIED: the caller does not have allow_removal.
+	ErrorReasonRemovalNotAllowed ErrorReason = 4
+	// REMOVED: the offset is before the first retained one.
+	ErrorReasonEventsExpired ErrorReason = 5
+	// REMOVED: the event to prove or verify was erased.
+	ErrorReasonEventErased ErrorReason = 6
+	// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+	ErrorReasonQueryTimeLimit ErrorReason = 7
+	// QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+	ErrorReasonUnknownTable ErrorReason = 8
+	// CORRUPTION: the database has found and recorded a damaged block of events.
+	ErrorReasonDamagedBlock ErrorReason = 9
+	// PROTOCOL: the leader cannot decode a write that another member relayed.
+	ErrorReasonUnknownRelayedWrite ErrorReason = 10
+	// INVALID_ARGUMENT: a server cannot start, because its port is in use.
+	ErrorReasonAddressInUse ErrorReason = 11
+	// INVALID_ARGUMENT: a server would accept plaintext from other machines.
+	ErrorReasonInsecureListener ErrorReason = 12
+	// INVALID_ARGUMENT: a codec does not list the event's type.
+	ErrorReasonUnknownType ErrorReason = 13
+	// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+	ErrorReasonInvalidData ErrorReason = 14
+)
+
+// String returns the value's name, which is the same in every language.
+func (v ErrorReason) String() string {
+	switch v {
+	case ErrorReasonUnspecified:
+		return "Unspecified"
+	case ErrorReasonActorRequired:
+		return "ActorRequired"
+	case ErrorReasonReadOnly:
+		return "ReadOnly"
+	case ErrorReasonRemovalDisabled:
+		return "RemovalDisabled"
+	case ErrorReasonRemovalNotAllowed:
+		return "RemovalNotAllowed"
+	case ErrorReasonEventsExpired:
+		return "EventsExpired"
+	case ErrorReasonEventErased:
+		return "EventErased"
+	case ErrorReasonQueryTimeLimit:
+		return "QueryTimeLimit"
+	case ErrorReasonUnknownTable:
+		return "UnknownTable"
+	case ErrorReasonDamagedBlock:
+		return "DamagedBlock"
+	case ErrorReasonUnknownRelayedWrite:
+		return "UnknownRelayedWrite"
+	case ErrorReasonAddressInUse:
+		return "AddressInUse"
+	case ErrorReasonInsecureListener:
+		return "InsecureListener"
+	case ErrorReasonUnknownType:
+		return "UnknownType"
+	case ErrorReasonInvalidData:
+		return "InvalidData"
+	}
+	return unknown("ErrorReason", uint64(v))
+}
+
 // The errors. Each is an [error] to compare with: errors.Is(err, ErrStreamNotFound).
 const (
 	// ErrNullPointer: A required pointer is null. Pass a valid pointer for the argument named in

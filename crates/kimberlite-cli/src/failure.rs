@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use kimberlite::{Error, ErrorCode};
+use kimberlite::{Error, ErrorCode, ErrorReason};
 
 /// The exit codes. They are a stable interface, documented in docs/guides/cli.md.
 pub(crate) mod exit {
@@ -176,31 +176,38 @@ fn code_of(code: ErrorCode) -> u8 {
 
 /// Whether a call was refused only because it names no person.
 pub(crate) fn needs_actor(error: &Error) -> bool {
-    error.code == ErrorCode::PermissionDenied && error.detail.contains("require_actor")
+    error.reason() == ErrorReason::ActorRequired
 }
 
 /// What a user of the command can do; the general advice of the API is for programs.
 fn hint_of(error: &Error) -> Option<&'static str> {
-    Some(match error.code {
+    match error.reason() {
+        ErrorReason::ActorRequired => {
+            Some("name the person with --acting-for USER or KIMBERLITE_ACTING_FOR")
+        }
+        ErrorReason::EventsExpired => {
+            Some("read, tail, follow and export continue with --skip-expired")
+        }
+        // Their details name the remedy.
+        ErrorReason::ReadOnly
+        | ErrorReason::RemovalDisabled
+        | ErrorReason::RemovalNotAllowed
+        | ErrorReason::QueryTimeLimit => None,
+        _ => hint_of_code(error.code),
+    }
+}
+
+fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
         ErrorCode::ConnectionFailed => {
             "check --address and that the server is running; `kimberlite dev` starts one"
         }
         ErrorCode::AuthFailed => "pass the token with --token-file FILE or KIMBERLITE_TOKEN",
-        _ if needs_actor(error) => {
-            "name the person with --acting-for USER or KIMBERLITE_ACTING_FOR"
-        }
-        // Its detail names the cure.
-        ErrorCode::PermissionDenied if error.detail.contains("open read-only") => return None,
-        ErrorCode::PermissionDenied if error.detail.contains("removal") => return None,
         ErrorCode::PermissionDenied => "use a token with the required role on this tenant",
-        ErrorCode::Removed if error.detail.contains("has expired") => {
-            "read, tail, follow and export continue with --skip-expired"
-        }
         ErrorCode::TenantNotFound => "check --tenant",
         ErrorCode::StreamNotFound => {
             "`kimberlite streams list` shows all streams, `kimberlite streams create` creates one"
         }
-        ErrorCode::Timeout if error.detail.contains("query.timeout_ms") => return None,
         ErrorCode::Timeout => "allow more time with --timeout-ms",
         ErrorCode::ClusterUnavailable | ErrorCode::Overloaded => "try again in a moment",
         ErrorCode::StreamExists => "use another name, or the existing data class",

@@ -49,7 +49,7 @@ pub use append_options::AppendOptions;
 pub use cancellation::Stop;
 pub use client::Client;
 pub use cloud_events::format::to_cloud_event;
-pub use cloud_events::parse::from_cloud_events;
+pub use cloud_events::parse::{from_cloud_event, from_cloud_events};
 pub use config::{At, CallOptions, Config, ExpectedOffset};
 pub use connect_options::ConnectOptions;
 pub use kimberlite_wire::block::{BlockView, Hash};
@@ -57,10 +57,10 @@ pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, BackupGeneration, BackupState, ClientOptions,
     ClusterChange, ClusterStatusResponse, Column, CopyLogRequest, CopyLogResponse, DataClass,
-    DeliveryAction, Error, ErrorCode, EventBatch, EventFilter, MemberStatus, NewEvent, Place,
-    ReaderInfo, RemovalRecord, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition,
-    SubscriptionState, Value, ValueType, VerifyResponse, constant, limit, sql_table,
-    system_event_type,
+    DeliveryAction, Error, ErrorCode, ErrorReason, EventBatch, EventFilter, MemberStatus, NewEvent,
+    Place, ReaderInfo, RemovalRecord, Role, StreamAppend, StreamInfo, StreamOffset,
+    SubjectCondition, SubscriptionState, Value, ValueType, VerifyResponse, constant, limit,
+    sql_table, system_event_type,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;

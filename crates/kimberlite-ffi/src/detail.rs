@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::ffi::{CString, c_char};
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 use crate::generated::{KMB_DETAIL_OUTCOME_UNKNOWN, KMB_DETAIL_RETRYABLE, KMB_OK};
 use crate::numbers::KmbError;
@@ -39,8 +39,8 @@ pub struct KmbDetail {
     pub message_len: usize,
 }
 
-/// Owns the message and the stream id, for which the released struct has no field.
-pub(crate) type OwnedDetail = OwnedResult<KmbDetail, (CString, u64)>;
+/// Owns the message, and the stream id and reason, for which the released struct has no fields.
+pub(crate) type OwnedDetail = OwnedResult<KmbDetail, (CString, u64, ErrorReason)>;
 
 /// The number that C gets for an error. An error's fields are public, so its number can be 0; a
 /// failure must not look like a success, whose outputs the caller would read.
@@ -50,6 +50,7 @@ pub(crate) fn number(e: &Error) -> KmbError {
 
 fn owned(e: Error) -> Box<OwnedDetail> {
     let (code, stream_id) = (number(&e), e.stream_id().unwrap_or(0));
+    let (reason, retry_after_ms) = (e.reason(), e.retry_delay_ms());
     let message = c_string(e.detail);
     let mut flags = 0;
     if e.code.is_retryable() {
@@ -61,7 +62,7 @@ fn owned(e: Error) -> Box<OwnedDetail> {
     let public = KmbDetail {
         code,
         flags,
-        retry_after_ms: e.retry_after_ms,
+        retry_after_ms,
         reserved: 0,
         value: e.value,
         key_producer_id: e.outcome_unknown.map_or(0, |key| key.producer_id),
@@ -69,7 +70,7 @@ fn owned(e: Error) -> Box<OwnedDetail> {
         message: message.as_ptr(),
         message_len: message.as_bytes().len(),
     };
-    OwnedResult::new(public, (message, stream_id))
+    OwnedResult::new(public, (message, stream_id, reason))
 }
 
 /// A text for C; a NUL inside it, which only a faulty server sends, becomes a space.

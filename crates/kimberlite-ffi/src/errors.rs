@@ -35,6 +35,16 @@ pub unsafe extern "C" fn kmb_detail_stream_id(detail: *const KmbDetail) -> u64 {
     unsafe { detail.cast::<OwnedDetail>().as_ref() }.map_or(0, |detail| detail.memory.1)
 }
 
+/// The error's cause, as a `KMB_REASON_*` constant; 0 if it is unspecified, and for NULL.
+///
+/// detail: a pointer that the library returned, not a pointer to a copy of the struct.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_detail_reason(detail: *const KmbDetail) -> u32 {
+    // SAFETY: every detail from the library is the first field of an `OwnedDetail`.
+    let detail = unsafe { detail.cast::<OwnedDetail>().as_ref() };
+    detail.map_or(0, |detail| detail.memory.2.number().into())
+}
+
 /// Frees a detail from a `detail_out` or a completion. Call it only once; NULL is ignored.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_detail_free(detail: *mut KmbDetail) {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::io;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 use crate::damage::SegmentDamage;
 
@@ -72,7 +72,9 @@ pub(crate) fn in_doubt(what: impl Display, error: &io::Error) -> Error {
 pub(crate) fn read_only() -> Error {
     let detail = "the database is open read-only, so nothing was written; open it without \
                   `--read-only` or `read_only` to change it";
-    Error::new(ErrorCode::PermissionDenied, detail).without_effect()
+    Error::new(ErrorCode::PermissionDenied, detail)
+        .with_reason(ErrorReason::ReadOnly)
+        .without_effect()
 }
 
 /// CORRUPTION at a byte of a segment; the error's value is that position.

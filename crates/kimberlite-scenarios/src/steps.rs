@@ -45,6 +45,7 @@ impl ScenarioState {
                 "error": error.code.name(),
                 "error_detail": error.detail,
                 "error_retryable": error.is_retryable(),
+                "error_reason": error.reason().number(),
                 "error_stream_id": integer(error.stream_id().unwrap_or(0)),
             }),
             Err(Failure::Scenario(mistake)) => return Err(mistake),

@@ -1,6 +1,6 @@
 //! Errors that refer to the user's statement.
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
@@ -34,6 +34,10 @@ pub(crate) fn syntax_error(message: &str, at: Option<usize>) -> Error {
     let Some(at) = at else { return Error::new(ErrorCode::QuerySyntax, message) };
     let detail = format!("{message} (at byte {at} of the statement)");
     Error::new(ErrorCode::QuerySyntax, detail).with_value(at as u64)
+}
+
+pub(crate) fn unknown_table(name: &str, at: usize) -> Error {
+    syntax_error(&format!("no such table: {name}"), Some(at)).with_reason(ErrorReason::UnknownTable)
 }
 
 /// The error for a statement that would do more than read.

@@ -575,6 +575,112 @@ impl SubscriptionState {
     }
 }
 
+/// The cause of an error whose code has several. Later versions may add reasons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+#[non_exhaustive]
+pub enum ErrorReason {
+    /// The error has no reason, or one that this version does not know.
+    Unspecified = 0,
+    /// PERMISSION_DENIED: the token requires a person, and the call names none.
+    ActorRequired = 1,
+    /// PERMISSION_DENIED: the database is open read-only.
+    ReadOnly = 2,
+    /// PERMISSION_DENIED: removal is disabled in this database.
+    RemovalDisabled = 3,
+    /// PERMISSION_DENIED: the caller does not have allow_removal.
+    RemovalNotAllowed = 4,
+    /// REMOVED: the offset is before the first retained one.
+    EventsExpired = 5,
+    /// REMOVED: the event to prove or verify was erased.
+    EventErased = 6,
+    /// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+    QueryTimeLimit = 7,
+    /// QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+    UnknownTable = 8,
+    /// CORRUPTION: the database has found and recorded a damaged block of events.
+    DamagedBlock = 9,
+    /// PROTOCOL: the leader cannot decode a write that another member relayed.
+    UnknownRelayedWrite = 10,
+    /// INVALID_ARGUMENT: a server cannot start, because its port is in use.
+    AddressInUse = 11,
+    /// INVALID_ARGUMENT: a server would accept plaintext from other machines.
+    InsecureListener = 12,
+    /// INVALID_ARGUMENT: a codec does not list the event's type.
+    UnknownType = 13,
+    /// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+    InvalidData = 14,
+}
+
+impl ErrorReason {
+    /// Every value, by number.
+    pub const ALL: [ErrorReason; 15] = [
+        ErrorReason::Unspecified,
+        ErrorReason::ActorRequired,
+        ErrorReason::ReadOnly,
+        ErrorReason::RemovalDisabled,
+        ErrorReason::RemovalNotAllowed,
+        ErrorReason::EventsExpired,
+        ErrorReason::EventErased,
+        ErrorReason::QueryTimeLimit,
+        ErrorReason::UnknownTable,
+        ErrorReason::DamagedBlock,
+        ErrorReason::UnknownRelayedWrite,
+        ErrorReason::AddressInUse,
+        ErrorReason::InsecureListener,
+        ErrorReason::UnknownType,
+        ErrorReason::InvalidData,
+    ];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<ErrorReason> {
+        match number {
+            0 => Some(ErrorReason::Unspecified),
+            1 => Some(ErrorReason::ActorRequired),
+            2 => Some(ErrorReason::ReadOnly),
+            3 => Some(ErrorReason::RemovalDisabled),
+            4 => Some(ErrorReason::RemovalNotAllowed),
+            5 => Some(ErrorReason::EventsExpired),
+            6 => Some(ErrorReason::EventErased),
+            7 => Some(ErrorReason::QueryTimeLimit),
+            8 => Some(ErrorReason::UnknownTable),
+            9 => Some(ErrorReason::DamagedBlock),
+            10 => Some(ErrorReason::UnknownRelayedWrite),
+            11 => Some(ErrorReason::AddressInUse),
+            12 => Some(ErrorReason::InsecureListener),
+            13 => Some(ErrorReason::UnknownType),
+            14 => Some(ErrorReason::InvalidData),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            ErrorReason::Unspecified => "Unspecified",
+            ErrorReason::ActorRequired => "ActorRequired",
+            ErrorReason::ReadOnly => "ReadOnly",
+            ErrorReason::RemovalDisabled => "RemovalDisabled",
+            ErrorReason::RemovalNotAllowed => "RemovalNotAllowed",
+            ErrorReason::EventsExpired => "EventsExpired",
+            ErrorReason::EventErased => "EventErased",
+            ErrorReason::QueryTimeLimit => "QueryTimeLimit",
+            ErrorReason::UnknownTable => "UnknownTable",
+            ErrorReason::DamagedBlock => "DamagedBlock",
+            ErrorReason::UnknownRelayedWrite => "UnknownRelayedWrite",
+            ErrorReason::AddressInUse => "AddressInUse",
+            ErrorReason::InsecureListener => "InsecureListener",
+            ErrorReason::UnknownType => "UnknownType",
+            ErrorReason::InvalidData => "InvalidData",
+        }
+    }
+}
+
 /// What the consumer does after polling a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]

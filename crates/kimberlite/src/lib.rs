@@ -55,13 +55,13 @@ pub use kimberlite_client::constant::FROM_NOW;
 pub use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, Attributes, BlockView, Blocks, CallOptions,
     ClientOptions, ClusterChange, ClusterStatusResponse, Column, ColumnRef, Config, ConnectOptions,
-    CopyLogRequest, CopyLogResponse, DataClass, Delivery, DeliveryAction, Error, ErrorCode, Event,
-    EventBatch, EventFilter, EventSource, FromCell, FromRow, Hash, LogEntries, MemberStatus,
-    NewEvent, Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, Role, Row, RowBatch,
-    RowCursor, StreamId, StreamInfo, StreamRef, SubjectCondition, SubscribeOptions, Subscription,
-    SubscriptionState, Transacted, Transaction, Value, ValueRef, ValueType, VerifiedHead,
-    VerifyResponse, from_cloud_events, genesis_of, limit, system_event_type, to_cloud_event,
-    verify_blocks,
+    CopyLogRequest, CopyLogResponse, DataClass, Delivery, DeliveryAction, Error, ErrorCode,
+    ErrorReason, Event, EventBatch, EventFilter, EventSource, FromCell, FromRow, Hash, LogEntries,
+    MemberStatus, NewEvent, Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, Role, Row,
+    RowBatch, RowCursor, StreamId, StreamInfo, StreamRef, SubjectCondition, SubscribeOptions,
+    Subscription, SubscriptionState, Transacted, Transaction, Value, ValueRef, ValueType,
+    VerifiedHead, VerifyResponse, from_cloud_events, genesis_of, limit, system_event_type,
+    to_cloud_event, verify_blocks,
 };
 pub use params::{NamedParams, Param, Params};
 pub use types::{AppendResult, Appended, Offset};

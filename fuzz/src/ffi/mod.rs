@@ -225,6 +225,7 @@ impl World {
             results::check_text((*detail).message, (*detail).message_len);
             let is_conflict = [KMB_ERR_OFFSET_MISMATCH, KMB_ERR_EVENT_ID_CONFLICT].contains(&error);
             assert_eq!(kmb_detail_stream_id(detail) != 0, is_conflict, "a conflict's stream");
+            assert!(kmb_detail_reason(detail) == 0 || (*detail).retry_after_ms == 0);
             kmb_detail_free(detail);
         }
         error

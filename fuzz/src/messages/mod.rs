@@ -66,6 +66,7 @@ fn response(operation: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {
 }
 
 fn error(_: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    kimberlite_wire::Error::decode(body)?;
     let body = ErrorBody::decode(body)?;
     let error = kimberlite_wire::Error::from_body(body.clone());
     // An error that calls itself a success becomes one of the protocol.

@@ -166,6 +166,7 @@ class World {
     } catch (const kimberlite::Error &error) {
       return {{"error", error.name()},
               {"error_detail", std::string(error.detail())},
+              {"error_reason", static_cast<std::uint64_t>(error.reason())},
               {"error_stream_id", error.stream_id().value_or(kimberlite::StreamId{}).value},
               {"error_retryable", error.retryable()}};
     }

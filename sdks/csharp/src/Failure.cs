@@ -18,15 +18,19 @@ namespace Kimberlite.Client
 
         internal ulong StreamId { get; private set; }
 
+        internal ErrorReason Reason { get; private set; }
+
         internal string Detail { get; private set; } = "";
 
-        internal static Failure Of(uint code, bool retryable, string detail, long stream = 0) =>
+        internal static Failure Of(
+            uint code, bool retryable, string detail, long stream = 0, ErrorReason reason = 0) =>
             new Failure
             {
                 Code = code,
                 Flags = retryable ? Abi.DetailRetryable : 0,
                 Detail = detail,
                 StreamId = (ulong)stream,
+                Reason = reason,
             };
 
         /// <summary>Returns the exception for an error detail of the library, and frees the
@@ -46,6 +50,7 @@ namespace Kimberlite.Client
                     RetryAfterMs = detail->RetryAfterMs,
                     Value = detail->Value,
                     StreamId = Native.kmb_detail_stream_id(detail),
+                    Reason = (ErrorReason)Native.kmb_detail_reason(detail),
                     Key = new AppendKey((long)detail->KeyProducerId, (long)detail->KeySequence),
                     Detail = Text.Of(detail->Message, detail->MessageLen),
                 });

@@ -37,6 +37,10 @@ namespace Kimberlite.Client
         /// is no recommendation.</summary>
         public TimeSpan RetryAfter => TimeSpan.FromMilliseconds(failure.RetryAfterMs);
 
+        /// <summary>The cause, where the error has several. Use it instead of matching the
+        /// detail.</summary>
+        public ErrorReason Reason => failure.Reason;
+
         /// <summary>Depending on the error, the actual next offset, the byte offset in the
         /// statement, or the limit; otherwise 0.</summary>
         public long Value => (long)failure.Value;

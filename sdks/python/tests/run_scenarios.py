@@ -120,6 +120,7 @@ class Runner(FollowingOperations, WorkerOperations, AdminOperations):
                 "error": error.name,
                 "error_detail": error.detail,
                 "error_retryable": error.retryable,
+                "error_reason": error.reason.value,
                 "error_stream_id": number(error.stream_id or 0),
             }
         return value

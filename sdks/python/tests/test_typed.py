@@ -125,7 +125,7 @@ def test_shared_case(case: dict[str, Any]) -> None:
             CODEC.decode(event)
         assert raised.value.__context__ is None
         error = pickle.loads(pickle.dumps(raised.value))
-        assert (error.reason, error.event_type) == (case["error"], case["type"])
+        assert (error.reason.name.lower(), error.event_type) == (case["error"], case["type"])
         assert (error.stream, error.offset) == ("s", 3)
         assert "SECRET" not in f"{error} {error!r}"
     elif case["decoded"] is None:

@@ -1,3 +1,4 @@
+import { ErrorReason } from './generated-reasons.js';
 import type { StreamId } from './ids.js';
 
 /**
@@ -26,6 +27,8 @@ export interface ErrorFacts {
   appendKey?: AppendKey;
   /** The stream of an `OFFSET_MISMATCH` or `EVENT_ID_CONFLICT`. */
   streamId?: StreamId;
+  /** The cause, where the error has several. */
+  reason?: ErrorReason | undefined;
   /** The reason of the signal that cancelled the call. */
   cause?: unknown;
 }
@@ -73,6 +76,8 @@ export class KimberliteError extends Error {
   readonly appendKey: AppendKey | undefined;
   /** The stream of an `OFFSET_MISMATCH` or `EVENT_ID_CONFLICT`. */
   readonly streamId: StreamId | undefined;
+  /** The cause, where the error has several. Use it instead of matching the detail. */
+  readonly reason: ErrorReason;
   /** The address of the page with the error's causes and remedies. */
   readonly helpUrl: string;
 
@@ -90,6 +95,7 @@ export class KimberliteError extends Error {
     this.value = facts.value ?? 0;
     this.appendKey = facts.appendKey;
     this.streamId = facts.streamId;
+    this.reason = facts.reason ?? ErrorReason.Unspecified;
     this.helpUrl = kind.helpUrl ?? '';
   }
 }

@@ -2,6 +2,7 @@
 
 import { Attribute } from './abi.js';
 import {
+  ErrorReason,
   InvalidArgumentError,
   type NewEvent,
   type Offset,
@@ -45,8 +46,7 @@ export interface EventCodecOptions {
 export class EventDecodeError extends InvalidArgumentError {
   /** Created by the library, and by tests. */
   constructor(
-    /** Why decoding failed. */
-    readonly reason: 'unknown_type' | 'invalid_data',
+    reason: ErrorReason,
     /** The id or name of the event's stream, if it is known. */
     readonly stream: StreamId | string | undefined,
     /** The event's offset. */
@@ -56,11 +56,12 @@ export class EventDecodeError extends InvalidArgumentError {
   ) {
     const where = stream === undefined ? '' : ` of stream ${stream}`;
     const problem =
-      reason === 'unknown_type'
+      reason === ErrorReason.UnknownType
         ? 'the type is unknown. Register or ignore it.'
         : 'its data does not match the type.';
     super(
       `cannot decode the event of type "${eventType ?? ''}" at offset ${offset}${where}: ${problem}`,
+      { reason },
     );
     this.name = 'EventDecodeError';
   }
@@ -227,12 +228,22 @@ export class EventCodec<E extends TypedEvent> {
       if (decode === null || this.#ignoreUnknown || isErased(event.type)) {
         return undefined;
       }
-      throw new EventDecodeError('unknown_type', stream ?? event.stream, event.offset, event.type);
+      throw new EventDecodeError(
+        ErrorReason.UnknownType,
+        stream ?? event.stream,
+        event.offset,
+        event.type,
+      );
     }
     try {
       return decode(textOf(event.data, 0, event.data.length));
     } catch {
-      throw new EventDecodeError('invalid_data', stream ?? event.stream, event.offset, event.type);
+      throw new EventDecodeError(
+        ErrorReason.InvalidData,
+        stream ?? event.stream,
+        event.offset,
+        event.type,
+      );
     }
   }
 }

@@ -9,6 +9,7 @@ export type { CompatibilityMethods } from './compatibility.js';
 export type * from './consume-options.js';
 export { type AppendKey, type ErrorFacts, type ErrorKind, KimberliteError } from './error-base.js';
 export * from './generated.js';
+export { ErrorReason } from './generated-reasons.js';
 export { type Logger, setLogger } from './logging.js';
 export { type EventJson, type FollowedEvent, StreamEvent } from './events.js';
 export * from './ids.js';

@@ -14,6 +14,7 @@ export function errorOf(failure: Failure, signal?: AbortSignal): Error {
     value: failure.value,
     retryable: failure.retryable,
     retryAfterMs: failure.retryAfterMs,
+    reason: failure.reason,
   };
   if (producerId !== undefined && sequence !== undefined) {
     facts.appendKey = withJson({ producerId, sequence });

@@ -4,6 +4,7 @@
  */
 
 import type { SubscriptionState } from './generated.js';
+import type { ErrorReason } from './generated-reasons.js';
 import type { Buffer } from './platform.js';
 
 /** A 64-bit number: a `number` if that is exact, otherwise a `bigint`. @internal */
@@ -19,6 +20,7 @@ export interface Failure {
   readonly producerId?: U64;
   readonly sequence?: U64;
   readonly streamId?: U64 | undefined;
+  readonly reason?: ErrorReason | undefined;
 }
 
 /** The id of a started operation, or the reason why it was not started. @internal */

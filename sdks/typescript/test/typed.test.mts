@@ -8,6 +8,7 @@ import {
   CancelledError,
   Client,
   DataClass,
+  ErrorReason,
   OffsetMismatchError,
   RemovedError,
   type StreamId,
@@ -97,14 +98,15 @@ function inBothScopes(
 test('the shared cases pass', () => {
   const file = new URL('../../../test-fixtures/typed-events.json', import.meta.url);
   const { cases } = JSON.parse(readFileSync(file, 'utf8')) as { cases: Case[] };
-  for (const { name, type, data, decoded, error: reason } of cases) {
+  for (const { name, type, data, decoded, error: why } of cases) {
     const decode = () => codec.decode(recordedEvent({ type: type ?? undefined, data }, 3), 's');
-    if (reason === undefined) {
+    if (why === undefined) {
       const value = decode();
       const event = value && codec.encode(value);
       const found = event && { ...event, data: JSON.parse(event.data as string) as unknown };
       assert.deepEqual(found ?? null, decoded, name);
     } else {
+      const reason = why === 'unknown_type' ? ErrorReason.UnknownType : ErrorReason.InvalidData;
       assert.throws(decode, { reason, stream: 's', offset: 3, eventType: type ?? undefined }, name);
       assert.throws(decode, (error) => !inspect(error).includes('SECRET'), name);
     }

@@ -41,6 +41,7 @@ export function failureOf(message: Message): Failure {
     producerId = 0,
     sequence = 0,
     streamId,
+    reason,
   ] = message.numbers();
   const [detail = ''] = message.texts();
   return {
@@ -50,6 +51,7 @@ export function failureOf(message: Message): Failure {
     retryAfterMs: Number(retryAfterMs),
     value,
     streamId,
+    reason: reason as Failure['reason'],
     ...(hasKey === 1 ? { producerId, sequence } : {}),
   };
 }

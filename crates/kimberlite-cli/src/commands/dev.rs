@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use kimberlite::{Config, Role};
+use kimberlite::{Config, ErrorReason, Role};
 use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, new_token};
 
 use super::{dev_cluster, dev_demo};
@@ -100,19 +100,12 @@ fn start_single(args: &Args, config: ServerConfig) -> CliResult<Server> {
         return Err(Failure::new(exit::CONFLICT, message)
             .hint("give --members as before, or another --data-dir"));
     }
-    Server::start_with(settings(args, config)).map_err(|e| {
-        if e.detail.contains("is reachable from other machines") {
-            return beyond_loopback(&args.listen);
-        }
-        let port_taken = e.detail.contains("in use");
-        let failure = Failure::from(e);
-        if port_taken {
-            failure.hint(
-                "stop the program that uses the port, or use --listen 127.0.0.1:0 for a free one",
-            )
-        } else {
-            failure
-        }
+    Server::start_with(settings(args, config)).map_err(|e| match e.reason() {
+        ErrorReason::InsecureListener => beyond_loopback(&args.listen),
+        ErrorReason::AddressInUse => Failure::from(e).hint(
+            "stop the program that uses the port, or use --listen 127.0.0.1:0 for a free one",
+        ),
+        _ => e.into(),
     })
 }
 

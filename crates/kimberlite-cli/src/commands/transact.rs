@@ -231,11 +231,9 @@ fn explain(mut error: Error, names: &[(StreamId, &str)]) -> Failure {
     if error.code != ErrorCode::OffsetMismatch {
         return error.into();
     }
-    let with_name = |(id, name): &(StreamId, &str)| {
-        let (before, after) = error.detail.split_once(&format!("stream {id} "))?;
-        Some(format!("{before}stream {name:?} {after}"))
-    };
-    error.detail = names.iter().find_map(with_name).unwrap_or(error.detail);
+    if let Some((_, name)) = names.iter().find(|(id, _)| error.stream_id() == Some(id.0)) {
+        error.detail = error.detail_with_stream_name(name);
+    }
     Failure::from(error).during("nothing was appended")
 }
 

@@ -1,21 +1,8 @@
 //! The attributes of events that are about to be appended: their checks and their size.
 
 use kimberlite::core::Attribute;
-use kimberlite::{AsEvent, Attributes, EventBatch, NewEvent};
+use kimberlite::{AsEvent, Attributes, NewEvent};
 use serde_json::value::RawValue;
-
-/// Attributes without their event's data, which a check of them need not copy.
-struct WithoutData<'a>(Attributes<'a>);
-
-impl AsEvent for WithoutData<'_> {
-    fn event_data(&self) -> &[u8] {
-        &[]
-    }
-
-    fn event_attributes(&self) -> Attributes<'_> {
-        self.0
-    }
-}
 
 /// Refuses what the database would refuse, before anything is written. `owner` stands before the
 /// attribute's name in the message, which never has its value.
@@ -23,8 +10,7 @@ pub(crate) fn check(attributes: Attributes<'_>, owner: &str) -> Result<(), Strin
     if attributes == Attributes::default() {
         return Ok(());
     }
-    EventBatch::from_events([WithoutData(attributes)])
-        .map_err(|error| error.detail.replace("event 0's", owner))?;
+    attributes.check(owner).map_err(|error| error.detail)?;
     let is_object = |json| {
         serde_json::from_str::<&RawValue>(json).is_ok_and(|json| json.get().starts_with('{'))
     };

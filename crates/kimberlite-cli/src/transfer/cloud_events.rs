@@ -1,7 +1,8 @@
 //! Reads CloudEvents in JSON, one after the other or in arrays. Only one of them is in memory at a
 //! time, however long an array is.
 
-use kimberlite::{NewEvent, from_cloud_events};
+use kimberlite::NewEvent;
+use kimberlite::core::from_cloud_event;
 use memchr::{memchr, memchr3};
 use serde::de::IgnoredAny;
 
@@ -56,14 +57,12 @@ impl CloudEvents {
         let refuse = |line, why: &str| Failure::usage(format!("{}: {why}", self.at(name, line)));
         let json = std::str::from_utf8(&found.event.data)
             .map_err(|_| refuse(found.line, "it is not UTF-8"))?;
-        let mut events = from_cloud_events(json).map_err(|error| {
-            // The library counts lines and events within the text that it was given.
+        let mut event = from_cloud_event(json).map_err(|error| {
             match serde_json::from_str::<IgnoredAny>(json) {
                 Err(e) => refuse(found.line + e.line().saturating_sub(1) as u64, "it is not JSON"),
-                Ok(_) => refuse(found.line, error.detail.trim_start_matches("CloudEvent 0: ")),
+                Ok(_) => refuse(found.line, &error.detail),
             }
         })?;
-        let mut event = events.pop().ok_or_else(|| refuse(found.line, "it is not a CloudEvent"))?;
         event.metadata = event.metadata.as_deref().and_then(without_origin).or(event.metadata);
         Ok(event)
     }

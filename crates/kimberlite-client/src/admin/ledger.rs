@@ -3,7 +3,9 @@
 use bytes::{Buf, Bytes};
 use kimberlite_proof::{Checkpoint, EventRange, HistoryInput, HistoryVerifier, LedgerRecord};
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::{DataClass, Error, ErrorCode, ReadLedgerRequest, Request, Response};
+use kimberlite_wire::{
+    DataClass, Error, ErrorCode, ErrorReason, ReadLedgerRequest, Request, Response,
+};
 
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -126,7 +128,7 @@ pub(super) async fn read_history(
                     ErrorCode::StreamNotFound | ErrorCode::OffsetOutOfRange => {
                         return Err(verifier.missing());
                     }
-                    ErrorCode::PermissionDenied if !error.detail.contains("require_actor") => {
+                    ErrorCode::PermissionDenied if error.reason() != ErrorReason::ActorRequired => {
                         verifier.skip_stream()?;
                     }
                     ErrorCode::Removed => verifier.skip_expired(error.value)?,

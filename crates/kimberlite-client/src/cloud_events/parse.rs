@@ -33,6 +33,13 @@ pub fn from_cloud_events(json: &str) -> Result<Vec<NewEvent>, Error> {
     documents.into_iter().enumerate().map(parse).collect()
 }
 
+/// The event of one CloudEvent in JSON. The error does not say where the CloudEvent is, so that the
+/// caller can.
+pub fn from_cloud_event(json: &str) -> Result<NewEvent, Error> {
+    let document = serde_json::from_str(json).map_err(|_| Error::invalid("it is not JSON"))?;
+    event(document).map_err(Error::invalid)
+}
+
 fn event(document: &RawValue) -> Result<NewEvent, String> {
     let mut members = members_of(document.get()).ok_or("it must be a JSON object")?;
     // Only data can be null; of any other member, that means that it is absent.

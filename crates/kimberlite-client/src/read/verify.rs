@@ -2,7 +2,7 @@
 
 use kimberlite_wire::block::{BlockView, ChainVerifier, Hash, genesis};
 use kimberlite_wire::constant::{NO_OFFSET, PAGE_EVENTS};
-use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo, VerifyResponse};
+use kimberlite_wire::{DataClass, Error, ErrorCode, ErrorReason, StreamInfo, VerifyResponse};
 
 use super::blocks::Blocks;
 
@@ -60,7 +60,9 @@ fn check_not_erased(block: &BlockView<'_>) -> Result<(), Error> {
         "the event at offset {offset} was erased, so its block does not match its hash; use \
          verify_history, which checks erasures against the ledger"
     );
-    Err(Error::new(ErrorCode::Removed, detail).with_value(offset))
+    Err(Error::new(ErrorCode::Removed, detail)
+        .with_reason(ErrorReason::EventErased)
+        .with_value(offset))
 }
 
 /// Verifies a stream's chain block by block, up to the end that the database named before.

@@ -2,8 +2,8 @@
 
 use kimberlite_engine::ReportFile;
 use kimberlite_log::LogSpace;
+use kimberlite_wire::Error;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
-use kimberlite_wire::{Error, ErrorBody};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
 use super::request::{put_log_id, put_vote, take_log_id, take_vote};
@@ -14,7 +14,7 @@ pub(crate) fn encode<T: Field>(result: Result<T, Error>) -> Vec<u8> {
     let mut out = vec![u8::from(result.is_err())];
     match result {
         Ok(reply) => reply.put(&mut out),
-        Err(error) => error.to_body().encode(&mut out),
+        Err(error) => error.encode(&mut out),
     }
     out
 }
@@ -22,7 +22,7 @@ pub(crate) fn encode<T: Field>(result: Result<T, Error>) -> Vec<u8> {
 pub(crate) fn decode<T: Field>(body: &[u8]) -> Result<T, Error> {
     let reader = &mut Reader::new(body);
     if reader.required("is_error")? {
-        return Err(Error::from_body(ErrorBody::decode(&body[1..])?));
+        return Err(Error::decode(&body[1..])?);
     }
     Ok(T::take(reader)?)
 }
@@ -213,16 +213,12 @@ impl Field for RelayReply {
         self.0.is_err().put(out);
         match &self.0 {
             Ok(body) => out.extend_from_slice(body),
-            Err(error) => error.to_body().encode(out),
+            Err(error) => error.encode(out),
         }
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<RelayReply, DecodeError> {
         let (is_error, rest) = (bool::take(reader)?, reader.take(reader.len())?);
-        Ok(RelayReply(if is_error {
-            Err(Error::from_body(ErrorBody::decode(rest)?))
-        } else {
-            Ok(rest.to_vec())
-        }))
+        Ok(RelayReply(if is_error { Err(Error::decode(rest)?) } else { Ok(rest.to_vec()) }))
     }
 }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use kimberlite_log::{EntryKind, LogEntry, Vote};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 use kimberlite_wire::{
-    Actor, ChangeClusterRequest, Error, ErrorCode, Operation, Request as ClientRequest, Role,
+    Actor, ChangeClusterRequest, Error, ErrorCode, ErrorReason, Operation,
+    Request as ClientRequest, Role,
 };
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
@@ -293,11 +294,11 @@ fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     }
 }
 
-/// Members compare the errors of older leaders with this text, so it must not change.
-pub(crate) const UNKNOWN_WRITE: &str = "a relayed write has an unknown role or operation";
+/// Released members compare their leader's error with this text, so it must not change.
+const UNKNOWN_WRITE: &str = "a relayed write has an unknown role or operation";
 
 fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
-    let unknown = || Error::protocol(UNKNOWN_WRITE);
+    let unknown = || Error::protocol(UNKNOWN_WRITE).with_reason(ErrorReason::UnknownRelayedWrite);
     let (principal, tenant_id) = (reader.required("principal")?, reader.required("tenant_id")?);
     let (grants, role) = match reader.required::<u8>("role")? {
         HAS_GRANTS => (Some(reader.required("grants")?), reader.required("role")?),

@@ -10,14 +10,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants};
-use kimberlite_wire::{Error, ErrorCode, Operation, Request as ClientRequest, Response, SentTwice};
+use kimberlite_wire::{
+    Error, ErrorCode, ErrorReason, Operation, Request as ClientRequest, Response, SentTwice,
+};
 
 use super::reads::catch_up;
 use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
 use crate::link::reply::RelayReply;
-use crate::link::request::{RelayedWrite, Request, UNKNOWN_WRITE};
+use crate::link::request::{RelayedWrite, Request};
 
 /// The most identities whose writes come over one link; its peer then opens another.
 const MAX_CALLERS: usize = 65_536;
@@ -113,7 +115,7 @@ impl WriteRelay {
 /// The result of a write that an older leader could not decode. Any other failure of the link
 /// leaves the outcome unknown.
 fn rejection(feature: &str, error: &Error) -> Option<RelayReply> {
-    (error.detail == UNKNOWN_WRITE).then(|| {
+    (error.reason() == ErrorReason::UnknownRelayedWrite).then(|| {
         let detail = format!("the leader does not support {feature}; upgrade it");
         RelayReply(Err(Error::new(ErrorCode::VersionMismatch, detail)))
     })

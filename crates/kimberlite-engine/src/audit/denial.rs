@@ -1,12 +1,8 @@
-//! Which errors deny access. The error type is released and cannot carry this, so it is derived
-//! here and nowhere else.
+//! Which errors deny access.
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 use crate::caller::Caller;
-
-/// How the SQL front end reports a name that it cannot resolve.
-const UNKNOWN_TABLE: &str = "no such table: ";
 
 /// Why a caller was denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +23,7 @@ impl Denial {
             ErrorCode::PermissionDenied => Some(Denial::Permission),
             ErrorCode::AuthFailed => Some(Denial::LapsedToken),
             ErrorCode::StreamNotFound => unknown_stream,
-            ErrorCode::QuerySyntax if error.detail.starts_with(UNKNOWN_TABLE) => unknown_stream,
+            _ if error.reason() == ErrorReason::UnknownTable => unknown_stream,
             _ => None,
         }
     }

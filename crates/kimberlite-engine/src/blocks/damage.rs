@@ -4,10 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_log::{BlockLocation, LogReader, REPAIR_ADVICE, SegmentDamage, segment_file};
-use kimberlite_wire::{Error, ErrorCode};
-
-/// Part of every error whose damage has been recorded.
-const DAMAGED: &str = "on are damaged";
+use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 /// Where a file of the log is damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,15 +68,17 @@ impl Damage {
             );
         }
         let detail = format!(
-            "the events from offset {offset} of stream {stream_id} {DAMAGED} ({why}), at byte \
-             {position} of {file}; {REPAIR_ADVICE}"
+            "the events from offset {offset} of stream {stream_id} on are damaged ({why}), at \
+             byte {position} of {file}; {REPAIR_ADVICE}"
         );
-        Error::new(ErrorCode::Corruption, detail).with_value(offset)
+        Error::new(ErrorCode::Corruption, detail)
+            .with_reason(ErrorReason::DamagedBlock)
+            .with_value(offset)
     }
 
     /// Notes an error about damage whose block is unknown, such as that in a lost segment.
     pub(crate) fn note_error(&self, error: &Error) {
-        if error.code == ErrorCode::Corruption && !error.detail.contains(DAMAGED) {
+        if error.code == ErrorCode::Corruption && error.reason() != ErrorReason::DamagedBlock {
             self.found.fetch_add(1, Ordering::Relaxed);
             tracing::error!(%error, "stored data is damaged");
         }

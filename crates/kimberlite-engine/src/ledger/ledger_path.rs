@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kimberlite_log::Ancestor;
 use kimberlite_proof::{Checkpoint, Signer, origin};
 use kimberlite_wire::block::Hash;
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 use crate::commit::WritePath;
 use crate::queue::WriteOperation;
@@ -40,7 +40,9 @@ impl LedgerPath {
         if self.is_read_only {
             let detail = "a read-only database does not sign checkpoints or proofs; \
                           use the writable database";
-            return Err(Error::new(ErrorCode::PermissionDenied, detail));
+            return Err(
+                Error::new(ErrorCode::PermissionDenied, detail).with_reason(ErrorReason::ReadOnly)
+            );
         }
         self.reads.applied.check_complete()?;
         if self.ledger(tenant_id).is_some_and(|l| l.state().restored_from == self.log_id) {

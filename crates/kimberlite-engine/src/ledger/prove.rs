@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kimberlite_proof::{LedgerRecord, tree};
 use kimberlite_wire::block::{BLOCK_FLAG_ATTRIBUTES, BlockHeader, Hash, content_hash};
 use kimberlite_wire::{
-    DataClass, Error, ErrorCode, Operation, ProveRequest, ProveResponse, Response,
+    DataClass, Error, ErrorCode, ErrorReason, Operation, ProveRequest, ProveResponse, Response,
 };
 
 use super::heads::BLOCKS_PER_HEAD;
@@ -44,7 +44,9 @@ pub(crate) async fn prove(
     stream.check_retained(offset)?;
     if stream.has_removed(offset..offset + 1) {
         let detail = format!("offset {offset} of stream {:?} was erased", stream.identity.name);
-        return Err(Error::new(ErrorCode::Removed, detail).with_value(stream.first_offset()));
+        return Err(Error::new(ErrorCode::Removed, detail)
+            .with_reason(ErrorReason::EventErased)
+            .with_value(stream.first_offset()));
     }
     let ledger = path.ledger(caller.tenant_id()).ok_or_else(|| not_covered(&stream, offset))?;
     let (size, loader) = (path.tree_size(&ledger, tree_size)?, reads.loader.clone());

@@ -6,7 +6,7 @@
 mod preview;
 mod streams;
 
-use kimberlite_wire::{Error, ErrorCode, Operation, Role};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason, Operation, Role};
 
 pub(crate) use self::streams::{
     allows, check_create_stream, check_write, may_read_audit, sees_readers_of, stream,
@@ -55,7 +55,7 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
         operation.name(),
         caller.principal()
     );
-    Err(Error::new(ErrorCode::PermissionDenied, detail))
+    Err(Error::new(ErrorCode::PermissionDenied, detail).with_reason(ErrorReason::ActorRequired))
 }
 
 /// Whether the caller may use, change or delete a named reader of this principal. Whoever moves its place
@@ -187,7 +187,7 @@ pub(crate) fn check_removal_enabled(applied: &AppliedState, what: &str) -> Resul
         "{what} needs removal, which is disabled or unavailable in a read-only database; set \
          enabled = true in the [removal] section of every server and restart it"
     );
-    Err(Error::new(ErrorCode::PermissionDenied, detail))
+    Err(Error::new(ErrorCode::PermissionDenied, detail).with_reason(ErrorReason::RemovalDisabled))
 }
 
 /// Whether the caller may learn about its tenant's audit stream: its events, chain and end.
@@ -221,7 +221,8 @@ impl Caller {
         let (operation, principal) = (operation.name(), self.principal());
         let detail =
             format!("{operation} needs allow_removal, which {principal:?} does not have; {remedy}");
-        Err(Error::new(ErrorCode::PermissionDenied, detail))
+        Err(Error::new(ErrorCode::PermissionDenied, detail)
+            .with_reason(ErrorReason::RemovalNotAllowed))
     }
 
     /// PERMISSION_DENIED unless the caller is admin of all tenants, as an operation about the whole

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    Column, DataClass, Error, ErrorCode, Operation, QueryRequest, QueryResponse, Response, limit,
+    Column, DataClass, Error, ErrorCode, ErrorReason, Operation, QueryRequest, QueryResponse,
+    Response, limit,
 };
 use tokio::sync::oneshot;
 
@@ -279,6 +280,7 @@ impl RunningQuery {
                  or timestamp, or raise query.timeout_ms in the server's configuration",
                 self.timeout.as_millis()
             );
+            return error.with_reason(ErrorReason::QueryTimeLimit);
         }
         error
     }

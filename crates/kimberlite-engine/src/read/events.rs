@@ -159,6 +159,16 @@ pub(crate) fn stream_access<'a>(
 
 /// OFFSET_OUT_OF_RANGE if the offset lies beyond the stream's end.
 pub(super) fn check_offset(stream: &Stream, offset: u64, next_offset: u64) -> Result<(), Error> {
+    check_named_offset("from_offset", stream, offset, next_offset)
+}
+
+/// [`check_offset`] for the request's field with this name.
+pub(super) fn check_named_offset(
+    field: &str,
+    stream: &Stream,
+    offset: u64,
+    next_offset: u64,
+) -> Result<(), Error> {
     if offset <= next_offset {
         return Ok(());
     }
@@ -168,7 +178,7 @@ pub(super) fn check_offset(stream: &Stream, offset: u64, next_offset: u64) -> Re
         _ => String::new(),
     };
     let detail = format!(
-        "from_offset is {offset}{negative}, but the next offset of stream {} is {next_offset}",
+        "{field} is {offset}{negative}, but the next offset of stream {} is {next_offset}",
         stream.identity.stream_id
     );
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset))

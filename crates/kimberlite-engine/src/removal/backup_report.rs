@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use kimberlite_wire::{BackupState, Error, ErrorCode, Operation, ReportBackupResponse, Response};
+use kimberlite_wire::{
+    BackupState, Error, ErrorCode, ErrorReason, Operation, ReportBackupResponse, Response,
+};
 use serde_json::json;
 
 use super::members::MemberReports;
@@ -74,7 +76,9 @@ pub(crate) async fn report_backup(
     if before.map_or(!forgets, |before| *before != report) {
         if path.ledgers.is_read_only {
             let detail = "the database is read-only, so it cannot record or forget a backup";
-            return Err(Error::new(ErrorCode::PermissionDenied, detail));
+            return Err(
+                Error::new(ErrorCode::PermissionDenied, detail).with_reason(ErrorReason::ReadOnly)
+            );
         }
         if log(&mut task, &report).await? {
             remove_files(&mut task, &files, &report.location).await?;

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, PoisonError};
 use kimberlite_log::BlockLocation;
 use kimberlite_proof::Head;
 use kimberlite_wire::block::{self, BlockHeader, Hash};
-use kimberlite_wire::{DataClass, Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode, ErrorReason};
 
 use super::recent_blocks::RecentBlocks;
 use super::removals::RemovedEvents;
@@ -257,7 +257,9 @@ impl Stream {
         let detail = format!(
             "offset {offset} of stream {name:?} has expired; the first retained offset is {first}"
         );
-        Error::new(ErrorCode::Removed, detail).with_value(first)
+        Error::new(ErrorCode::Removed, detail)
+            .with_reason(ErrorReason::EventsExpired)
+            .with_value(first)
     }
 
     /// Sets the chain hash if the stream ends at this offset. Compacted blocks have lost theirs.

@@ -21,6 +21,7 @@ void test_library(void) {
   CHECK(!kmb_error_is_retryable(KMB_ERR_TIMEOUT));
   CHECK(!kmb_error_is_retryable(4000000000u));
   CHECK(kmb_last_error_detail() == NULL);
+  CHECK(kmb_detail_reason(NULL) == KMB_REASON_UNSPECIFIED);
   kmb_detail_free(NULL);
   kmb_page_free(NULL);
   kmb_blocks_free(NULL);

@@ -589,6 +589,7 @@ static void call_operation(const char *name, const cJSON *arguments, cJSON *resu
     cJSON_AddStringToObject(result, "error", kmb_error_name(error));
     cJSON_AddStringToObject(result, "error_detail", detail == NULL ? "" : detail->message);
     cJSON_AddBoolToObject(result, "error_retryable", kmb_error_is_retryable(error));
+    cJSON_AddItemToObject(result, "error_reason", integer(kmb_detail_reason(detail)));
     cJSON_AddItemToObject(result, "error_stream_id", integer(kmb_detail_stream_id(detail)));
     kmb_detail_free(detail);
     detail = NULL;

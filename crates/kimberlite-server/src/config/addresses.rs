@@ -3,7 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
-use kimberlite_wire::{DEFAULT_PORT, Error};
+use kimberlite_wire::{DEFAULT_PORT, Error, ErrorReason};
 
 use super::ServerConfig;
 use super::problems::Problems;
@@ -71,7 +71,8 @@ fn check_safe(config: &ServerConfig, text: &str) -> Result<(), Error> {
         "listen {text:?} is reachable from other machines, but {problem}, so anybody on the \
          network could read tokens and data; configure TLS, listen on localhost, or set \
          insecure_listen = true (--insecure-listen)"
-    )))
+    ))
+    .with_reason(ErrorReason::InsecureListener))
 }
 
 fn endpoint(option: &'static str, text: &str, default_port: u16) -> Result<Endpoint, Error> {

@@ -6,7 +6,7 @@ use kimberlite_wire::Error;
 /// The mistakes found so far, each a separate sentence.
 #[derive(Debug, Default)]
 pub(crate) struct Problems {
-    list: Vec<String>,
+    list: Vec<Error>,
     /// Whether one of them was about a token: then a missing token is not reported as well.
     pub(crate) about_tokens: bool,
 }
@@ -14,24 +14,25 @@ pub(crate) struct Problems {
 impl Problems {
     /// Adds a mistake.
     pub(crate) fn add(&mut self, problem: impl Into<String>) {
-        self.list.push(problem.into());
+        self.list.push(Error::invalid(problem));
     }
 
     /// Adds the error of a check, or returns its result.
     pub(crate) fn note<T>(&mut self, result: Result<T, Error>) -> Option<T> {
-        result.map_err(|error| self.add(error.detail)).ok()
+        result.map_err(|error| self.list.push(error)).ok()
     }
 
     /// INVALID_ARGUMENT with every mistake: a single one inline, several as a list.
     pub(crate) fn into_result(self) -> Result<(), Error> {
         match self.list.as_slice() {
             [] => Ok(()),
-            [one] => Err(Error::invalid(one)),
+            [one] => Err(Error::invalid(&one.detail).with_reason(one.reason())),
             several => {
                 let list: String =
-                    several.iter().map(|problem| format!("\n  - {problem}")).collect();
+                    several.iter().map(|problem| format!("\n  - {}", problem.detail)).collect();
                 let count = several.len();
-                Err(Error::invalid(format!("there are {count} problems:{list}")))
+                let error = Error::invalid(format!("there are {count} problems:{list}"));
+                Err(several.iter().map(Error::reason).fold(error, Error::with_reason))
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorReason};
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::config::addresses::Endpoint;
@@ -33,7 +33,7 @@ pub(crate) fn bind(endpoints: &[Endpoint]) -> Result<Vec<TcpSocket>, Error> {
                 Err(error) if number == 0 || (fixed && error.kind() == ErrorKind::AddrInUse) => {
                     let Endpoint { option, text, .. } = endpoint;
                     let detail = format!("{option} {text:?}: cannot bind {address}: {error}");
-                    return Err(Error::invalid(detail));
+                    return Err(listen_error(detail, &error));
                 }
                 Err(error) => tracing::debug!(%address, %error, "not listening on this address"),
             }
@@ -68,6 +68,13 @@ pub(crate) fn listen(sockets: Vec<TcpSocket>) -> Result<Vec<(TcpListener, Socket
         let address = listener.local_addr()?;
         Ok((listener, address))
     };
-    let failed = |e: std::io::Error| Error::invalid(format!("cannot listen: {e}"));
+    let failed = |e: std::io::Error| listen_error(format!("cannot listen: {e}"), &e);
     sockets.into_iter().map(|socket| listen(socket).map_err(failed)).collect()
+}
+
+fn listen_error(detail: String, cause: &std::io::Error) -> Error {
+    match cause.kind() {
+        ErrorKind::AddrInUse => Error::invalid(detail).with_reason(ErrorReason::AddressInUse),
+        _ => Error::invalid(detail),
+    }
 }

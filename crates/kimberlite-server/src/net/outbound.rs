@@ -79,7 +79,7 @@ impl OutboundBuffer {
     pub(crate) fn error(&mut self, operation: u16, request_id: u64, error: &Error) {
         let flags = flag::ERROR | flag::END;
         self.frame(FrameKind::Response, flags, operation, request_id, Bytes::new(), |out| {
-            error.to_body().encode(out);
+            error.encode(out);
         });
     }
 

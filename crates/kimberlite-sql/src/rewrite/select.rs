@@ -8,7 +8,7 @@ use sqlite3_parser::ast::{
 use super::expressions::{direction, keywords, unparenthesized};
 use super::operand::{Kind, Operand, comma_separated};
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
-use crate::errors::{Result, syntax_error};
+use crate::errors::{Result, syntax_error, unknown_table};
 use crate::syntax::{LIMIT_COMMA, is_same_sql, quote};
 
 /// One SELECT of a possibly compound query.
@@ -329,7 +329,7 @@ impl<'a> Rewriter<'a> {
             None => !column.is_merged,
         });
         if let Some(table) = table.filter(|_| columns.is_empty()) {
-            return Err(syntax_error(&format!("no such table: {}", table.text), Some(table.at)));
+            return Err(unknown_table(&table.text, table.at));
         }
         for mut column in columns {
             column.name = column.title.take().unwrap_or(column.name);

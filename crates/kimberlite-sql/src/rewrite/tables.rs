@@ -6,7 +6,7 @@ use sqlite3_parser::ast::QualifiedName;
 
 use super::operand::{Kind, Operand, TimeBucket};
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, is_one_of, syntax_error, unknown_table};
 use crate::interface::ATTRIBUTE_PREFIX;
 use crate::syntax::quote;
 
@@ -33,8 +33,8 @@ impl<'a> Rewriter<'a> {
             _ => (format!("main.{}", quote(&name.text)), self.catalog.schema(&name.text, name.at)?),
         };
         let Some(schema) = schema else {
-            let message = format!("no such table: {}{}", database.unwrap_or_default(), name.text);
-            return Err(syntax_error(&message, Some(name.at)));
+            let qualified = format!("{}{}", database.unwrap_or_default(), name.text);
+            return Err(unknown_table(&qualified, name.at));
         };
         Ok(Relation { sql, columns: self.schema_columns(&name.text, schema) })
     }

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
+use super::value::check_unusual;
 use crate::contract::Attribute;
+use crate::error::Error;
 
 /// The attributes of one event.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -31,6 +33,15 @@ impl<'a> Attributes<'a> {
             time_ns: value_of(Attribute::Time).try_into().ok().map(i64::from_le_bytes),
             metadata: text(value_of(Attribute::Metadata)),
         }
+    }
+
+    /// Validates lengths and characters as an append does. In the error, `owner` precedes the
+    /// attribute's name, as in "line 7's subject".
+    pub fn check(&self, owner: &str) -> Result<(), Error> {
+        for attribute in Attribute::ALL.into_iter().filter(|a| *a != Attribute::Time) {
+            check_unusual(attribute, format_args!("{owner}"), self.stored(attribute).as_ref())?;
+        }
+        Ok(())
     }
 
     /// A value as it is stored; empty if it is absent.

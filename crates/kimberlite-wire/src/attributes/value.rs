@@ -1,5 +1,7 @@
 //! The rules for one value. Every attribute is bytes, and no bytes mean that it is absent.
 
+use std::fmt::Arguments;
+
 use crate::contract::{Attribute, ErrorCode, limit};
 use crate::error::Error;
 
@@ -38,7 +40,7 @@ pub(crate) fn check_value(attribute: Attribute, index: usize, value: &[u8]) -> R
         Attribute::Time => matches!(value.len(), 0 | 8),
         _ => value.len() as u64 <= limit::ATTRIBUTE_BYTES && is_printable(value),
     };
-    if is_plain { Ok(()) } else { check_unusual(attribute, index, value) }
+    if is_plain { Ok(()) } else { check_unusual(attribute, format_args!("event {index}'s"), value) }
 }
 
 /// Whether all bytes are printable ASCII. Most values are too short for a vectorized loop, so this
@@ -57,8 +59,13 @@ fn is_printable(value: &[u8]) -> bool {
     is_valid(last) && value.as_chunks().0.iter().all(is_valid)
 }
 
-fn check_unusual(attribute: Attribute, index: usize, value: &[u8]) -> Result<(), Error> {
-    let (len, what) = (value.len() as u64, || format!("event {index}'s {}", attribute.column()));
+/// Checks a value that is not a valid time. In the error, `owner` precedes the attribute's name.
+pub(super) fn check_unusual(
+    attribute: Attribute,
+    owner: Arguments<'_>,
+    value: &[u8],
+) -> Result<(), Error> {
+    let (len, what) = (value.len() as u64, || format!("{owner} {}", attribute.column()));
     let bound = match attribute {
         Attribute::Time => {
             return Err(Error::invalid(format!("{} has {len} bytes; a time has 8", what())));

@@ -77,7 +77,7 @@ impl Session {
 
     fn hello_response(&mut self, id: ConnectionId, frame: Frame, now_ms: u64) -> Result<(), Error> {
         if frame.header.has(flag::ERROR) {
-            return Err(Error::from_body(ErrorBody::decode(&frame.body)?));
+            return Err(Error::decode(&frame.body)?);
         }
         if frame.header.request_id != 1 || frame.header.operation != Operation::Hello.number() {
             return Err(Error::protocol("the first response is not for Hello"));
@@ -115,9 +115,7 @@ impl Session {
                 Ok(())
             }
             Some(InFlight::Abandoned) => Ok(()),
-            None if is_error && header.request_id == 0 => {
-                Err(Error::from_body(ErrorBody::decode(&frame.body)?))
-            }
+            None if is_error && header.request_id == 0 => Err(Error::decode(&frame.body)?),
             None => {
                 let detail = format!("response for unknown request {}", header.request_id);
                 Err(Error::protocol(detail))
@@ -138,7 +136,7 @@ impl Session {
             Ok(body) if body.code == ErrorCode::Ok.number() => {
                 return self.invalid_response(id, Error::from_body(body));
             }
-            Ok(body) => Error::from_body(body),
+            Ok(decoded) => Error::from_frame(decoded, body),
             Err(e) => return self.invalid_response(id, e.into()),
         };
         let mut served = self.calls.get(&id.0).map(|call| call.request.operation());

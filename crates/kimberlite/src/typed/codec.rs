@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use kimberlite_client::{Error, Event, NewEvent, system_event_type};
+use kimberlite_client::{Error, ErrorReason, Event, NewEvent, system_event_type};
 use serde_core::Serialize;
 use serde_core::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
@@ -12,23 +12,13 @@ use serde_json::value::RawValue;
 
 use super::variants::variants_of;
 
-/// Why an event could not be decoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum DecodeReason {
-    /// The codec does not know the event's type, or the event has none.
-    UnknownType,
-    /// The data does not match the type, or an upcaster failed.
-    InvalidData,
-}
-
 /// An event that could not be decoded. It converts to an [`Error`] with INVALID_ARGUMENT, and
 /// omits serde's message, which can contain event data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventDecodeError {
     /// Why decoding failed.
-    pub reason: DecodeReason,
+    pub reason: ErrorReason,
     /// The event's offset.
     pub offset: u64,
     /// The event's stored type.
@@ -38,8 +28,8 @@ pub struct EventDecodeError {
 impl fmt::Display for EventDecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.reason {
-            DecodeReason::UnknownType => "the type is unknown. Register or ignore it.",
-            DecodeReason::InvalidData => "its data does not match the type.",
+            ErrorReason::UnknownType => "the type is unknown. Register or ignore it.",
+            _ => "its data does not match the type.",
         };
         let (offset, name) = (self.offset, self.event_type.as_deref().unwrap_or_default());
         write!(f, "cannot decode the event of type {name:?} at offset {offset}: {problem}")
@@ -50,7 +40,7 @@ impl std::error::Error for EventDecodeError {}
 
 impl From<EventDecodeError> for Error {
     fn from(error: EventDecodeError) -> Error {
-        Error::invalid(error.to_string())
+        Error::invalid(error.to_string()).with_reason(error.reason)
     }
 }
 
@@ -139,9 +129,9 @@ impl<E: Serialize + DeserializeOwned> EventCodec<E> {
         let name = event_type.unwrap_or_default();
         let decoded = match self.rules.get(name) {
             Some(Rule::Ignore) => Ok(None),
-            Some(_) => self.parse(name, event.data).map(Some).ok_or(DecodeReason::InvalidData),
+            Some(_) => self.parse(name, event.data).map(Some).ok_or(ErrorReason::InvalidData),
             None if self.ignore_unknown || is_erased(event_type) => Ok(None),
-            None => Err(DecodeReason::UnknownType),
+            None => Err(ErrorReason::UnknownType),
         };
         decoded.map_err(|reason| EventDecodeError {
             reason,

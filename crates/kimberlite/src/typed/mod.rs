@@ -7,6 +7,6 @@ mod snapshot;
 mod variants;
 
 pub use aggregate::Aggregate;
-pub use codec::{DecodeReason, EventCodec, EventDecodeError};
+pub use codec::{EventCodec, EventDecodeError};
 pub use kimberlite_client::StreamRef;
 pub use snapshot::{Snapshot, StateSource};

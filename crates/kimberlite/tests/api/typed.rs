@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use kimberlite::blocking::Client;
-use kimberlite::typed::{Aggregate, DecodeReason, EventCodec, StateSource};
+use kimberlite::typed::{Aggregate, EventCodec, StateSource};
 use kimberlite::{
-    DataClass, EraseOptions, Error, ErrorCode, Event, ExpireOptions, SetPolicyOptions, StreamId,
+    DataClass, EraseOptions, Error, ErrorCode, ErrorReason, Event, ExpireOptions, SetPolicyOptions,
+    StreamId,
 };
 use kimberlite_testbed::wait_until;
 use serde::{Deserialize, Serialize};
@@ -93,7 +94,7 @@ fn the_shared_cases_pass() {
                 assert_eq!(case.get("decoded"), Some(&encoded), "{case}");
             }
             Err(error) => {
-                let is_unknown = error.reason == DecodeReason::UnknownType;
+                let is_unknown = error.reason == ErrorReason::UnknownType;
                 let reason = if is_unknown { "unknown_type" } else { "invalid_data" };
                 assert_eq!(case["error"], reason, "{case}");
                 assert!(!format!("{error} {error:?}").contains("SECRET"));

@@ -48,6 +48,8 @@ class Error : public std::exception {
   std::string_view detail() const noexcept {
     return std::string_view(state_->text).substr(state_->detail_at);
   }
+  /// The cause, where the error has several. Use it instead of matching the detail.
+  ErrorReason reason() const noexcept { return state_->more.reason; }
   /// Whether a new call may succeed later, without the risk of doing anything twice.
   bool retryable() const noexcept { return state_->more.retryable; }
   /// How long to wait before trying again; 0 if there is no recommendation.
@@ -87,6 +89,7 @@ class Error : public std::exception {
     std::uint64_t value = 0;
     std::optional<AppendKey> append_key{};
     std::uint64_t stream_id = 0;
+    ErrorReason reason = ErrorReason::Unspecified;
   };
 
   struct State {
@@ -113,6 +116,7 @@ class Error : public std::exception {
     More more{(detail->flags & KMB_DETAIL_RETRYABLE) != 0,
               std::chrono::milliseconds(detail->retry_after_ms), detail->value, std::nullopt,
               kmb_detail_stream_id(detail)};
+    more.reason = static_cast<ErrorReason>(kmb_detail_reason(detail));
     if ((detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN) != 0) {
       more.append_key = AppendKey{detail->key_producer_id, detail->key_sequence};
     }

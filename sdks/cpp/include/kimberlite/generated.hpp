@@ -95,6 +95,62 @@ constexpr const char *name(SubscriptionState value) noexcept {
   return "unknown";
 }
 
+/// The cause of an error whose code has several. Later versions may add reasons.
+enum class ErrorReason : std::uint32_t {
+  /// The error has no reason, or one that this version does not know.
+  Unspecified = 0,
+  /// PERMISSION_DENIED: the token requires a person, and the call names none.
+  ActorRequired = 1,
+  /// PERMISSION_DENIED: the database is open read-only.
+  ReadOnly = 2,
+  /// PERMISSION_DENIED: removal is disabled in this database.
+  RemovalDisabled = 3,
+  /// PERMISSION_DENIED: the caller does not have allow_removal.
+  RemovalNotAllowed = 4,
+  /// REMOVED: the offset is before the first retained one.
+  EventsExpired = 5,
+  /// REMOVED: the event to prove or verify was erased.
+  EventErased = 6,
+  /// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+  QueryTimeLimit = 7,
+  /// QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+  UnknownTable = 8,
+  /// CORRUPTION: the database has found and recorded a damaged block of events.
+  DamagedBlock = 9,
+  /// PROTOCOL: the leader cannot decode a write that another member relayed.
+  UnknownRelayedWrite = 10,
+  /// INVALID_ARGUMENT: a server cannot start, because its port is in use.
+  AddressInUse = 11,
+  /// INVALID_ARGUMENT: a server would accept plaintext from other machines.
+  InsecureListener = 12,
+  /// INVALID_ARGUMENT: a codec does not list the event's type.
+  UnknownType = 13,
+  /// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+  InvalidData = 14,
+};
+
+/// The name in the contract, the same in every language.
+constexpr const char *name(ErrorReason value) noexcept {
+  switch (value) {
+    case ErrorReason::Unspecified: return "Unspecified";
+    case ErrorReason::ActorRequired: return "ActorRequired";
+    case ErrorReason::ReadOnly: return "ReadOnly";
+    case ErrorReason::RemovalDisabled: return "RemovalDisabled";
+    case ErrorReason::RemovalNotAllowed: return "RemovalNotAllowed";
+    case ErrorReason::EventsExpired: return "EventsExpired";
+    case ErrorReason::EventErased: return "EventErased";
+    case ErrorReason::QueryTimeLimit: return "QueryTimeLimit";
+    case ErrorReason::UnknownTable: return "UnknownTable";
+    case ErrorReason::DamagedBlock: return "DamagedBlock";
+    case ErrorReason::UnknownRelayedWrite: return "UnknownRelayedWrite";
+    case ErrorReason::AddressInUse: return "AddressInUse";
+    case ErrorReason::InsecureListener: return "InsecureListener";
+    case ErrorReason::UnknownType: return "UnknownType";
+    case ErrorReason::InvalidData: return "InvalidData";
+  }
+  return "unknown";
+}
+
 /// The severity of a log message.
 enum class LogLevel : std::uint32_t {
   /// A failure without recovery.

@@ -106,7 +106,7 @@ namespace Kimberlite.Client
                 return ignoreUnknown
                     ? null
                     : throw new EventDecodeException(
-                        DecodeReason.UnknownType, stored, stream,
+                        ErrorReason.UnknownType, stored, stream,
                         "the type is unknown; register it with the codec, or ignore it");
             }
             try
@@ -116,7 +116,7 @@ namespace Kimberlite.Client
             catch (Exception e) when (e is not OutOfMemoryException)
             {
                 throw new EventDecodeException(
-                    DecodeReason.InvalidData, stored, stream, MismatchException.Describe(e));
+                    ErrorReason.InvalidData, stored, stream, MismatchException.Describe(e));
             }
         }
 

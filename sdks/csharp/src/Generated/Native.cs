@@ -210,6 +210,57 @@ namespace Kimberlite.Client
         /// <summary>Closed, ended by an error, or at the end of a bounded subscription.</summary>
         internal const uint SubscriptionClosed = 3;
 
+        /// <summary>The error has no reason, or one that this version does not know.</summary>
+        internal const uint ReasonUnspecified = 0;
+
+        /// <summary>PERMISSION_DENIED: the token requires a person, and the call names
+        /// none.</summary>
+        internal const uint ReasonActorRequired = 1;
+
+        /// <summary>PERMISSION_DENIED: the database is open read-only.</summary>
+        internal const uint ReasonReadOnly = 2;
+
+        /// <summary>PERMISSION_DENIED: removal is disabled in this database.</summary>
+        internal const uint ReasonRemovalDisabled = 3;
+
+        /// <summary>PERMISSION_DENIED: the caller does not have allow_removal.</summary>
+        internal const uint ReasonRemovalNotAllowed = 4;
+
+        /// <summary>REMOVED: the offset is before the first retained one.</summary>
+        internal const uint ReasonEventsExpired = 5;
+
+        /// <summary>REMOVED: the event to prove or verify was erased.</summary>
+        internal const uint ReasonEventErased = 6;
+
+        /// <summary>TIMEOUT: the query exceeded the database's limit, so a longer timeout does not
+        /// help.</summary>
+        internal const uint ReasonQueryTimeLimit = 7;
+
+        /// <summary>QUERY_SYNTAX: a table does not exist, or the caller cannot see it.</summary>
+        internal const uint ReasonUnknownTable = 8;
+
+        /// <summary>CORRUPTION: the database has found and recorded a damaged block of
+        /// events.</summary>
+        internal const uint ReasonDamagedBlock = 9;
+
+        /// <summary>PROTOCOL: the leader cannot decode a write that another member
+        /// relayed.</summary>
+        internal const uint ReasonUnknownRelayedWrite = 10;
+
+        /// <summary>INVALID_ARGUMENT: a server cannot start, because its port is in use.</summary>
+        internal const uint ReasonAddressInUse = 11;
+
+        /// <summary>INVALID_ARGUMENT: a server would accept plaintext from other
+        /// machines.</summary>
+        internal const uint ReasonInsecureListener = 12;
+
+        /// <summary>INVALID_ARGUMENT: a codec does not list the event's type.</summary>
+        internal const uint ReasonUnknownType = 13;
+
+        /// <summary>INVALID_ARGUMENT: an event's data does not match its type, or an upcaster
+        /// failed.</summary>
+        internal const uint ReasonInvalidData = 14;
+
         /// <summary>Wait with the ticket, then poll again. If the state is Closed, a bounded
         /// subscription has delivered everything.</summary>
         internal const uint DeliveryWait = 0;
@@ -939,6 +990,12 @@ namespace Kimberlite.Client
         /// NULL is ignored.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_detail_free(
+            KmbDetail* @detail);
+
+        /// <summary>The error's cause, as a <c>KMB_REASON_*</c> constant; 0 if it is unspecified,
+        /// and for NULL.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_detail_reason(
             KmbDetail* @detail);
 
         /// <summary>The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and

@@ -27,6 +27,48 @@ namespace Kimberlite.Client
         Closed = 3,
     }
 
+    /// <summary>The cause of an error whose code has several. Later versions may add
+    /// reasons.</summary>
+    public enum ErrorReason
+    {
+        /// <summary>The error has no reason, or one that this version does not know.</summary>
+        Unspecified = 0,
+        /// <summary>PERMISSION_DENIED: the token requires a person, and the call names
+        /// none.</summary>
+        ActorRequired = 1,
+        /// <summary>PERMISSION_DENIED: the database is open read-only.</summary>
+        ReadOnly = 2,
+        /// <summary>PERMISSION_DENIED: removal is disabled in this database.</summary>
+        RemovalDisabled = 3,
+        /// <summary>PERMISSION_DENIED: the caller does not have allow_removal.</summary>
+        RemovalNotAllowed = 4,
+        /// <summary>REMOVED: the offset is before the first retained one.</summary>
+        EventsExpired = 5,
+        /// <summary>REMOVED: the event to prove or verify was erased.</summary>
+        EventErased = 6,
+        /// <summary>TIMEOUT: the query exceeded the database's limit, so a longer timeout does not
+        /// help.</summary>
+        QueryTimeLimit = 7,
+        /// <summary>QUERY_SYNTAX: a table does not exist, or the caller cannot see it.</summary>
+        UnknownTable = 8,
+        /// <summary>CORRUPTION: the database has found and recorded a damaged block of
+        /// events.</summary>
+        DamagedBlock = 9,
+        /// <summary>PROTOCOL: the leader cannot decode a write that another member
+        /// relayed.</summary>
+        UnknownRelayedWrite = 10,
+        /// <summary>INVALID_ARGUMENT: a server cannot start, because its port is in use.</summary>
+        AddressInUse = 11,
+        /// <summary>INVALID_ARGUMENT: a server would accept plaintext from other
+        /// machines.</summary>
+        InsecureListener = 12,
+        /// <summary>INVALID_ARGUMENT: a codec does not list the event's type.</summary>
+        UnknownType = 13,
+        /// <summary>INVALID_ARGUMENT: an event's data does not match its type, or an upcaster
+        /// failed.</summary>
+        InvalidData = 14,
+    }
+
     /// <summary>The severity of a log message.</summary>
     public enum LogLevel
     {

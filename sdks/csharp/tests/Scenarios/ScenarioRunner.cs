@@ -161,6 +161,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                     ["error"] = e.ErrorName,
                     ["error_detail"] = e.Detail,
                     ["error_retryable"] = e.Retryable,
+                    ["error_reason"] = ScenarioValues.Unsigned((long)e.Reason),
                     ["error_stream_id"] = ScenarioValues.Unsigned(e.StreamId?.Value ?? 0),
                 };
             }

@@ -127,6 +127,40 @@ const (
 	SubscriptionClosed = 3
 )
 
+// The cause of an error whose code has several. Later versions may add reasons.
+const (
+	// The error has no reason, or one that this version does not know.
+	ReasonUnspecified = 0
+	// PERMISSION_DENIED: the token requires a person, and the call names none.
+	ReasonActorRequired = 1
+	// PERMISSION_DENIED: the database is open read-only.
+	ReasonReadOnly = 2
+	// PERMISSION_DENIED: removal is disabled in this database.
+	ReasonRemovalDisabled = 3
+	// PERMISSION_DENIED: the caller does not have allow_removal.
+	ReasonRemovalNotAllowed = 4
+	// REMOVED: the offset is before the first retained one.
+	ReasonEventsExpired = 5
+	// REMOVED: the event to prove or verify was erased.
+	ReasonEventErased = 6
+	// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+	ReasonQueryTimeLimit = 7
+	// QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+	ReasonUnknownTable = 8
+	// CORRUPTION: the database has found and recorded a damaged block of events.
+	ReasonDamagedBlock = 9
+	// PROTOCOL: the leader cannot decode a write that another member relayed.
+	ReasonUnknownRelayedWrite = 10
+	// INVALID_ARGUMENT: a server cannot start, because its port is in use.
+	ReasonAddressInUse = 11
+	// INVALID_ARGUMENT: a server would accept plaintext from other machines.
+	ReasonInsecureListener = 12
+	// INVALID_ARGUMENT: a codec does not list the event's type.
+	ReasonUnknownType = 13
+	// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+	ReasonInvalidData = 14
+)
+
 // What the consumer does after polling a subscription.
 const (
 	// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has delivered everything.
@@ -516,6 +550,7 @@ const (
 	inCursorClose
 	inCursorSchema
 	inDetailFree
+	inDetailReason
 	inDetailStreamID
 	inErrorIsRetryable
 	inErrorMessage
@@ -628,6 +663,7 @@ var symbols = [...]string{
 	"kmb_cursor_close",
 	"kmb_cursor_schema",
 	"kmb_detail_free",
+	"kmb_detail_reason",
 	"kmb_detail_stream_id",
 	"kmb_error_is_retryable",
 	"kmb_error_message",
@@ -786,6 +822,12 @@ func CursorSchema(cursor uintptr, resultOut *uintptr, detailOut *uintptr) uint32
 // DetailFree is kmb_detail_free: Frees a detail from a `detail_out` or a completion. Call it only once; NULL is ignored.
 func DetailFree(detail uintptr) {
 	purego.SyscallN(addresses[inDetailFree], detail)
+}
+
+// DetailReason is kmb_detail_reason: The error's cause, as a `KMB_REASON_*` constant; 0 if it is unspecified, and for NULL.
+func DetailReason(detail uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inDetailReason], detail)
+	return uint32(r)
 }
 
 // DetailStreamID is kmb_detail_stream_id: The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and for NULL.

@@ -84,6 +84,7 @@ func (r *run) call(o operation, args arguments) (result, error) {
 			"error":           failure.Code.Name(),
 			"error_detail":    failure.Detail,
 			"error_retryable": failure.Retryable,
+			"error_reason":    number(uint64(failure.Reason)),
 			"error_stream_id": number(failure.StreamID),
 		}, nil
 	}

@@ -1,7 +1,7 @@
 //! Errors.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong, jlongArray};
-use kimberlite_ffi::{KmbDetail, kmb_detail_free, kmb_detail_stream_id};
+use kimberlite_ffi::{KmbDetail, kmb_detail_free, kmb_detail_reason, kmb_detail_stream_id};
 
 use crate::environment::{Env, guard, slice_of};
 
@@ -27,6 +27,8 @@ pub extern "system" fn Java_com_kimberlite_Native_detail(
             detail.key_sequence,
             // SAFETY: the detail is not freed yet.
             unsafe { kmb_detail_stream_id(pointer) },
+            // SAFETY: as above.
+            u64::from(unsafe { kmb_detail_reason(pointer) }),
         ];
         env.put_longs(out, &numbers);
         // SAFETY: the message is that long.

@@ -67,6 +67,7 @@ from kimberlite._generated import (
     UnknownError,
     VersionMismatchError,
 )
+from kimberlite._generated_reasons import ErrorReason
 from kimberlite._logging import enable_logging
 from kimberlite._pages import Page
 from kimberlite._retries import append_key_of
@@ -185,6 +186,7 @@ __all__ = [
     "DataClass",
     "ErasureReceipt",
     "ErasureSettlement",
+    "ErrorReason",
     "Event",
     "EventIdConflictError",
     "EventRange",

@@ -291,6 +291,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_delete_reader", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p, c_void_p)),
     ("kmb_delete_tenant", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_detail_free", None, (c_void_p,)),
+    ("kmb_detail_reason", c_uint32, (c_void_p,)),
     ("kmb_detail_stream_id", c_uint64, (c_void_p,)),
     ("kmb_error_is_retryable", c_bool, (c_uint32,)),
     ("kmb_error_message", c_char_p, (c_uint32,)),

@@ -4,6 +4,7 @@
 from typing import ClassVar, NamedTuple, Optional
 
 from kimberlite._abi import ERROR_PAGES, UNKNOWN_CODE
+from kimberlite._generated_reasons import ErrorReason
 
 
 class AppendKey(NamedTuple):
@@ -44,6 +45,7 @@ class KimberliteError(Exception):
         retry_after_ms: int = 0,
         append_key: Optional[AppendKey] = None,
         stream_id: Optional[int] = None,
+        reason: ErrorReason = ErrorReason.UNSPECIFIED,
     ) -> None:
         super().__init__(detail)
         self.detail = detail
@@ -58,6 +60,8 @@ class KimberliteError(Exception):
         """If an append was sent and its outcome is unknown, the key to retry it with."""
         self.stream_id = stream_id
         """The conflicting stream of an OffsetMismatchError or EventIdConflictError."""
+        self.reason = reason
+        """The cause, where the error has several. Use it instead of matching the detail."""
 
     @property
     def help_url(self) -> str:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, Callable, Final, Generic, Literal, NoReturn, TypeVar, cast
+from typing import Any, Callable, Final, Generic, NoReturn, TypeVar, cast
 
 from kimberlite._attributes import NewEvent
 from kimberlite._events import Event
 from kimberlite._generated import InvalidArgumentError, SystemEventType
+from kimberlite._generated_reasons import ErrorReason
 from kimberlite._json_values import Converter, Converters, MismatchError, to_json
 
 E = TypeVar("E")
@@ -32,8 +33,6 @@ def _dumper(default: Converter) -> Callable[[Any], str]:
 class EventDecodeError(InvalidArgumentError):
     """An event that cannot be decoded. It has no cause, because that could contain event data."""
 
-    reason: Literal["unknown_type", "invalid_data"] = "invalid_data"
-    """Why decoding failed."""
     stream: int | str | None = None
     """The id or name of the event's stream, if it is known."""
     offset: int = 0
@@ -126,7 +125,7 @@ class EventCodec(Generic[E]):
         error = EventDecodeError(
             f"cannot decode the event of type {event.type!r} at {where}: {problem}"
         )
-        error.reason = "unknown_type" if decoder is None else "invalid_data"
+        error.reason = ErrorReason.UNKNOWN_TYPE if decoder is None else ErrorReason.INVALID_DATA
         error.stream, error.offset, error.event_type = stream, event.offset, event.type
         raise error
 

@@ -20,6 +20,7 @@ from kimberlite._generated import (
     UnknownError,
     VersionMismatchError,
 )
+from kimberlite._generated_reasons import ErrorReason
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -128,12 +129,18 @@ def error_from_detail(code: int, address: int | None, *, free: bool = True) -> K
             )
             detail = string_at(text, text_len).decode("utf-8", "replace")
             stream_id = quick.kmb_detail_stream_id(address) or None
+            reason = ErrorReason(quick.kmb_detail_reason(address))
         finally:
             if free:
                 quick.kmb_detail_free(address)
         key = AppendKey(producer, sequence) if flags & DETAIL_OUTCOME_UNKNOWN else None
         error = kind(
-            detail, value=value, retry_after_ms=retry_after_ms, append_key=key, stream_id=stream_id
+            detail,
+            value=value,
+            retry_after_ms=retry_after_ms,
+            append_key=key,
+            stream_id=stream_id,
+            reason=reason,
         )
     if kind is UnknownError:
         # A newer library may have more errors; their code and text still reach the user.

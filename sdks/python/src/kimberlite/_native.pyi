@@ -292,6 +292,11 @@ class Functions:
         detail: Any,
         /,
     ) -> None: ...
+    def kmb_detail_reason(
+        self,
+        detail: Any,
+        /,
+    ) -> int: ...
     def kmb_detail_stream_id(
         self,
         detail: Any,

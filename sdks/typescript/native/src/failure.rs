@@ -2,7 +2,7 @@
 
 use kimberlite_ffi::{
     KMB_DETAIL_OUTCOME_UNKNOWN, KMB_DETAIL_RETRYABLE, KMB_OK, KmbDetail, KmbError, kmb_detail_free,
-    kmb_detail_stream_id,
+    kmb_detail_reason, kmb_detail_stream_id,
 };
 use napi_derive::napi;
 
@@ -27,6 +27,8 @@ pub struct Failure {
     pub sequence: Option<U64>,
     /// The stream of a conflict, otherwise 0.
     pub stream_id: U64,
+    /// The reason's number.
+    pub reason: u32,
 }
 
 impl Failure {
@@ -36,7 +38,8 @@ impl Failure {
     /// It must be NULL or a detail that was not freed yet.
     pub unsafe fn read(number: KmbError, detail: *const KmbDetail) -> Failure {
         // SAFETY: the caller's promise.
-        let stream_id = U64(unsafe { kmb_detail_stream_id(detail) });
+        let (stream_id, reason) =
+            unsafe { (U64(kmb_detail_stream_id(detail)), kmb_detail_reason(detail)) };
         // SAFETY: as above.
         let Some(detail) = (unsafe { detail.as_ref() }) else {
             return Failure::new(number, String::new());
@@ -54,6 +57,7 @@ impl Failure {
             producer_id: unknown.then_some(U64(detail.key_producer_id)),
             sequence: unknown.then_some(U64(detail.key_sequence)),
             stream_id,
+            reason,
         }
     }
 
@@ -68,6 +72,7 @@ impl Failure {
             producer_id: None,
             sequence: None,
             stream_id: U64(0),
+            reason: 0,
         }
     }
 }

@@ -109,6 +109,7 @@ class Runner extends Operations {
         error: error.code,
         error_detail: error.detail,
         error_retryable: error.retryable,
+        error_reason: error.reason,
         error_stream_id: error.streamId ?? 0,
       };
     }

@@ -68,12 +68,13 @@ fn of_error(error: &Error) -> CallResponse {
     let numbers = [
         u64::from(error.number),
         u64::from(error.is_retryable()),
-        u64::from(error.retry_after_ms),
+        u64::from(error.retry_delay_ms()),
         error.value,
         u64::from(key.is_some()),
         key.map_or(0, |key| key.producer_id),
         key.map_or(0, |key| key.sequence),
         error.stream_id().unwrap_or(0),
+        u64::from(error.reason().number()),
     ];
     CallResponse::of(&[], write(&numbers, &[error.detail.as_bytes()]))
 }

@@ -59,6 +59,7 @@ pub const FAILURE: &[Key] = &[
     ("error", Text),
     ("error_detail", Text),
     ("error_retryable", Bool),
+    ("error_reason", Number),
     ("error_stream_id", Number),
 ];
 

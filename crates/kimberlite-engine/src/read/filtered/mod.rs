@@ -28,7 +28,7 @@ pub(crate) use self::notices::notice_place;
 use self::partition_set::PartitionSet;
 use self::payload::RunsPayload;
 use self::runs::{RunBounds, RunWriter};
-use super::events::{check_offset, read_bytes};
+use super::events::{check_named_offset, check_offset, read_bytes};
 use super::history::check_place;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
@@ -72,8 +72,7 @@ pub(crate) async fn read_backwards(
     let stream = reads.stream(&caller, request.stream_id)?;
     let next_offset = stream.end_at(reads.loader.index(), position)?;
     let end = if request.before_offset == u64::MAX { next_offset } else { request.before_offset };
-    check_offset(&stream, end, next_offset)
-        .map_err(|e| Error { detail: e.detail.replacen("from_offset", "before_offset", 1), ..e })?;
+    check_named_offset("before_offset", &stream, end, next_offset)?;
     let matches_all = request.filter == Default::default();
     let start = if matches_all { end.saturating_sub(bounds.events) } else { 0 };
     let mut merge = BlockMerge::backwards(stream, start..end, &request.filter, position);

@@ -379,6 +379,9 @@ fn queries(t: &mut Table, f: &Clients<'_>) {
     t.refused("bind_params", "a name only", ErrorCode::InvalidArgument, &["0 values"], || {
         kimberlite_client::bind_params("SELECT :a", &["a".to_string()], Vec::new())
     });
+    t.holds("from_cloud_event", "no object", || {
+        ["", "[]", "{"].iter().all(|json| kimberlite_client::from_cloud_event(json).is_err())
+    });
     t.holds("param_names", "unfinished tokens", || {
         let texts = ["", ":", "$é(", "':a", "/*/:a", "[:a", "--:a", "é::"];
         texts.map(|sql| kimberlite_client::param_names(sql).len()) == [0, 0, 1, 0, 0, 0, 0, 0]

@@ -280,6 +280,17 @@ fn messages(table: &mut Table) {
     table.refused("ReportBackupResponse::decode", "no boolean", NO_CODE, &["was_known"], || {
         ReportBackupResponse::decode(&[255])
     });
+    table.holds("Error::with_reason", "the reason of another code", || {
+        Error::invalid("").with_reason(ErrorReason::ReadOnly) == Error::invalid("")
+    });
+    table.holds("Error::decode", "a truncated body", || Error::decode(&[1; 5]).is_err());
+    table.holds("Error::detail_with_stream_name", "a code without a stream", || {
+        Error::invalid("end of stream 2").detail_with_stream_name("s") == "end of stream 2"
+    });
+    table.holds("Attributes::check", "a control character", || {
+        let attributes = kimberlite_wire::Attributes::from_stored(|_| b"\n");
+        attributes.check("its").is_err_and(|e| e.detail.starts_with("its type has a control"))
+    });
     table.holds("Error::from_body", "an unknown number", || {
         let body = ErrorBody { code: 4_000_000_000, detail: "x".into(), ..ErrorBody::default() };
         let e = Error::from_body(body);
@@ -300,6 +311,7 @@ fn numbers(table: &mut Table) {
     unknown! {
         AtKind: 3;
         DeliveryAction: 4;
+        ErrorReason: 255;
         SubscriptionState: 4;
         ClusterChange: 0;
         CompletionKind: 0;

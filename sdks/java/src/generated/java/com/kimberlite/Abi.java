@@ -300,6 +300,81 @@ final class Abi {
     static final int SUBSCRIPTION_CLOSED = 3;
 
     /**
+     * The error has no reason, or one that this version does not know.
+     */
+    static final int REASON_UNSPECIFIED = 0;
+
+    /**
+     * PERMISSION_DENIED: the token requires a person, and the call names none.
+     */
+    static final int REASON_ACTOR_REQUIRED = 1;
+
+    /**
+     * PERMISSION_DENIED: the database is open read-only.
+     */
+    static final int REASON_READ_ONLY = 2;
+
+    /**
+     * PERMISSION_DENIED: removal is disabled in this database.
+     */
+    static final int REASON_REMOVAL_DISABLED = 3;
+
+    /**
+     * PERMISSION_DENIED: the caller does not have allow_removal.
+     */
+    static final int REASON_REMOVAL_NOT_ALLOWED = 4;
+
+    /**
+     * REMOVED: the offset is before the first retained one.
+     */
+    static final int REASON_EVENTS_EXPIRED = 5;
+
+    /**
+     * REMOVED: the event to prove or verify was erased.
+     */
+    static final int REASON_EVENT_ERASED = 6;
+
+    /**
+     * TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+     */
+    static final int REASON_QUERY_TIME_LIMIT = 7;
+
+    /**
+     * QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+     */
+    static final int REASON_UNKNOWN_TABLE = 8;
+
+    /**
+     * CORRUPTION: the database has found and recorded a damaged block of events.
+     */
+    static final int REASON_DAMAGED_BLOCK = 9;
+
+    /**
+     * PROTOCOL: the leader cannot decode a write that another member relayed.
+     */
+    static final int REASON_UNKNOWN_RELAYED_WRITE = 10;
+
+    /**
+     * INVALID_ARGUMENT: a server cannot start, because its port is in use.
+     */
+    static final int REASON_ADDRESS_IN_USE = 11;
+
+    /**
+     * INVALID_ARGUMENT: a server would accept plaintext from other machines.
+     */
+    static final int REASON_INSECURE_LISTENER = 12;
+
+    /**
+     * INVALID_ARGUMENT: a codec does not list the event's type.
+     */
+    static final int REASON_UNKNOWN_TYPE = 13;
+
+    /**
+     * INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+     */
+    static final int REASON_INVALID_DATA = 14;
+
+    /**
      * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
      * delivered everything.
      */

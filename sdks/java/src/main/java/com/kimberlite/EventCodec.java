@@ -1,6 +1,5 @@
 package com.kimberlite;
 
-import com.kimberlite.EventDecodeException.Reason;
 import com.kimberlite.RecordFormat.Mismatch;
 
 import java.util.HashMap;
@@ -170,14 +169,14 @@ public final class EventCodec<E> {
                 return Optional.empty();
             }
             String problem = "the type is unknown; register it with the codec, or ignore it";
-            throw new EventDecodeException(Reason.UNKNOWN_TYPE, event, stream, problem);
+            throw new EventDecodeException(ErrorReason.UNKNOWN_TYPE, event, stream, problem);
         }
         byte[] data = event.data();
         try {
             return decoder.decode(data);
         } catch (Exception e) {
             throw new EventDecodeException(
-                    Reason.INVALID_DATA, event, stream, Mismatch.describe(e));
+                    ErrorReason.INVALID_DATA, event, stream, Mismatch.describe(e));
         }
     }
 }

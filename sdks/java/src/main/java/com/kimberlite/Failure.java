@@ -12,6 +12,7 @@ import java.io.Serializable;
  * @param keyProducerId the producer of an append whose outcome is unknown
  * @param keySequence the producer's number for the append
  * @param streamId the stream of a conflict, or 0
+ * @param reason the cause
  * @param detail what was wrong
  */
 record Failure(
@@ -22,16 +23,18 @@ record Failure(
         long keyProducerId,
         long keySequence,
         long streamId,
+        ErrorReason reason,
         String detail)
         implements Serializable {
 
     /** Returned by a submission that failed without an error detail. */
     private static final long WITHOUT_DETAIL = Long.MIN_VALUE;
 
-    private static final int NUMBERS = 7;
+    private static final int NUMBERS = 8;
 
     static Failure of(int code, boolean retryable, String detail) {
-        return new Failure(code, retryable ? Abi.DETAIL_RETRYABLE : 0, 0, 0, 0, 0, 0, detail);
+        int flags = retryable ? Abi.DETAIL_RETRYABLE : 0;
+        return new Failure(code, flags, 0, 0, 0, 0, 0, ErrorReason.UNSPECIFIED, detail);
     }
 
     /** Returns the exception for an error detail of the library, and frees the detail. */
@@ -50,6 +53,7 @@ record Failure(
                         numbers[4],
                         numbers[5],
                         numbers[6],
+                        ErrorReason.of((int) numbers[7]),
                         Text.of(message)));
     }
 

@@ -75,6 +75,15 @@ public abstract class KimberliteException extends RuntimeException {
     }
 
     /**
+     * The cause, where the error has several. Use it instead of matching the detail.
+     *
+     * @return the reason; otherwise {@link ErrorReason#UNSPECIFIED}
+     */
+    public ErrorReason reason() {
+        return failure.reason();
+    }
+
+    /**
      * How long to wait before trying again, if the error is retryable.
      *
      * @return the delay; zero if there is no recommendation

@@ -152,6 +152,8 @@ final class ScenarioRunner {
                     e.errorName(),
                     "error_detail",
                     e.detail(),
+                    "error_reason",
+                    ScenarioValues.unsigned(e.reason().ordinal()),
                     "error_stream_id",
                     ScenarioValues.unsigned(e.streamId().map(StreamId::value).orElse(0L)),
                     "error_retryable",

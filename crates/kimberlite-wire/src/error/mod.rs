@@ -1,5 +1,7 @@
 //! The error type of every layer.
 
+mod reason;
+
 use std::fmt;
 
 use crate::codec::DecodeError;
@@ -34,7 +36,8 @@ pub struct Error {
     /// Depends on the code: the actual next offset, the position in a statement, or the bound; else
     /// 0.
     pub value: u64,
-    /// For retryable errors, how long to wait before the next attempt; 0 if unspecified.
+    /// For retryable errors, how long to wait before the next attempt; 0 if unspecified. Other
+    /// errors store their [`Error::reason`] here.
     pub retry_after_ms: u32,
     /// The request certainly changed nothing, although the code alone, such as STORAGE, leaves that
     /// open.
@@ -100,6 +103,16 @@ impl Error {
         let mut digits = detail.iter().skip(start).take_while(|byte| byte.is_ascii_digit());
         let id = digits.try_fold(0u64, |id, d| id.checked_mul(10)?.checked_add((d - b'0').into()));
         id.filter(|id| *id != 0)
+    }
+
+    /// The detail, with this name in place of the [`Error::stream_id`] if there is one.
+    pub fn detail_with_stream_name(&self, name: &str) -> String {
+        let Some(id) = self.stream_id() else { return self.detail.clone() };
+        self.detail.replacen(
+            &format!("{STREAM_MARKER}{id}"),
+            &format!("{STREAM_MARKER}{name:?}"),
+            1,
+        )
     }
 
     /// An error with a [`Error::stream_id`]. Its detail is "`what` of stream N `rest`", so `what`
