@@ -124,6 +124,81 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIPTION_CLOSED 3
 
 /**
+ * The error has no reason, or one that this version does not know.
+ */
+#define KMB_REASON_UNSPECIFIED 0
+
+/**
+ * PERMISSION_DENIED: the token requires a person, and the call names none.
+ */
+#define KMB_REASON_ACTOR_REQUIRED 1
+
+/**
+ * PERMISSION_DENIED: the database is open read-only.
+ */
+#define KMB_REASON_READ_ONLY 2
+
+/**
+ * PERMISSION_DENIED: removal is disabled in this database.
+ */
+#define KMB_REASON_REMOVAL_DISABLED 3
+
+/**
+ * PERMISSION_DENIED: the caller does not have allow_removal.
+ */
+#define KMB_REASON_REMOVAL_NOT_ALLOWED 4
+
+/**
+ * REMOVED: the offset is before the first retained one.
+ */
+#define KMB_REASON_EVENTS_EXPIRED 5
+
+/**
+ * REMOVED: the event to prove or verify was erased.
+ */
+#define KMB_REASON_EVENT_ERASED 6
+
+/**
+ * TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+ */
+#define KMB_REASON_QUERY_TIME_LIMIT 7
+
+/**
+ * QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+ */
+#define KMB_REASON_UNKNOWN_TABLE 8
+
+/**
+ * CORRUPTION: the database has found and recorded a damaged block of events.
+ */
+#define KMB_REASON_DAMAGED_BLOCK 9
+
+/**
+ * PROTOCOL: the leader cannot decode a write that another member relayed.
+ */
+#define KMB_REASON_UNKNOWN_RELAYED_WRITE 10
+
+/**
+ * INVALID_ARGUMENT: a server cannot start, because its port is in use.
+ */
+#define KMB_REASON_ADDRESS_IN_USE 11
+
+/**
+ * INVALID_ARGUMENT: a server would accept plaintext from other machines.
+ */
+#define KMB_REASON_INSECURE_LISTENER 12
+
+/**
+ * INVALID_ARGUMENT: a codec does not list the event's type.
+ */
+#define KMB_REASON_UNKNOWN_TYPE 13
+
+/**
+ * INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+ */
+#define KMB_REASON_INVALID_DATA 14
+
+/**
  * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
  * delivered everything.
  */
@@ -2397,6 +2472,28 @@ KmbError kmb_buffer_reserve(size_t capacity, uint8_t **buffer_inout, KmbDetail *
 KmbError kmb_cancel(uint64_t operation, KmbDetail **detail_out);
 
 /**
+ * Converts one column of cells to times. Strings are parsed as in SQL comparisons. An integer
+ * counts from 1970 in the unit that ends the column's name (_ms, _us or _ns); without one, see
+ * KMB_TIME_SECONDS_BELOW and KMB_TIME_NS_FROM.
+ *
+ * types, values, row_count, column_count, heap, heap_len: the fields of a KmbCells, or copies.
+ * column: the column's index. name: its name, name_len bytes of UTF-8. times_out: receives two
+ * numbers per row: the seconds since the Unix epoch, rounded down, and the remaining nanoseconds,
+ * which are -1 if the cell is not a time. After an error, its contents are unspecified.
+ */
+KmbError kmb_cells_to_times(const uint8_t *types,
+                            const uint64_t *values,
+                            size_t row_count,
+                            size_t column_count,
+                            const uint8_t *heap,
+                            size_t heap_len,
+                            size_t column,
+                            const char *name,
+                            size_t name_len,
+                            int64_t *times_out,
+                            KmbDetail **detail_out);
+
+/**
  * Returns a handle that acts on behalf of a person. The name and purpose are stored with its
  * writes, and in `_audit` for its reads. It shares the client's connections and performs no I/O,
  * so a service can create one per request.
@@ -2632,6 +2729,13 @@ KmbError kmb_delete_tenant(KmbClient *client,
 void kmb_detail_free(KmbDetail *detail);
 
 /**
+ * The error's cause, as a `KMB_REASON_*` constant; 0 if it is unspecified, and for NULL.
+ *
+ * detail: a pointer that the library returned, not a pointer to a copy of the struct.
+ */
+uint32_t kmb_detail_reason(const KmbDetail *detail);
+
+/**
  * The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and for NULL.
  *
  * detail: a pointer that the library returned, not a pointer to a copy of the struct.
@@ -2773,6 +2877,19 @@ KmbError kmb_log_set_callback(KmbLogCallback callback,
                               void *user_data,
                               uint32_t max_level,
                               KmbDetail **detail_out);
+
+/**
+ * Returns the first 2,048 characters of a statement, with ? for each literal, quoted name and
+ * comment. This is reliable only for valid SQL. It needs no client.
+ *
+ * sql: sql_len bytes of UTF-8. buffer: has room for sql_len bytes, and may be sql itself; receives
+ * the result, without a NUL. len_out: receives the result's length in bytes.
+ */
+KmbError kmb_mask_sql(const char *sql,
+                      size_t sql_len,
+                      uint8_t *buffer,
+                      size_t *len_out,
+                      KmbDetail **detail_out);
 
 /**
  * Durably records that a named reader has processed all events before a place. A place before the

@@ -46,6 +46,8 @@ type cells struct {
 	types  []uint8
 	values []uint64
 	heap   []byte
+	// times has every row's seconds and nanoseconds, for each column that was read as times.
+	times [][][2]int64
 }
 
 func newRows(result uintptr) (*Rows, error) {

@@ -45,7 +45,7 @@ func (r *Rows) scan(column int, to any) error {
 		err := fmt.Errorf("the destination is a %T, but it must be a non-nil pointer", to)
 		return r.unfit(column, err)
 	}
-	return r.unfit(column, assign(target.Elem(), value, r.columns[column].Name))
+	return r.unfit(column, r.assign(target.Elem(), value, column))
 }
 
 // scanDirectly copies a value to the usual type for it, which needs neither reflection nor extra
@@ -58,6 +58,11 @@ func (r *Rows) scanDirectly(column int, to any) bool {
 	case *int64:
 		if kind == native.ParamInt64 && to != nil {
 			*to = int64(value)
+			return true
+		}
+	case *time.Time:
+		if moment, err := r.time(column); err == nil && to != nil {
+			*to = moment
 			return true
 		}
 	case *string:
@@ -95,7 +100,7 @@ func wantsTime(to reflect.Type) bool {
 }
 
 // assign converts a column's value if that is possible without loss.
-func assign(to reflect.Value, value any, column string) error {
+func (r *Rows) assign(to reflect.Value, value any, column int) error {
 	if to.Kind() == reflect.Pointer {
 		if value == nil {
 			to.SetZero()
@@ -104,10 +109,10 @@ func assign(to reflect.Value, value any, column string) error {
 		if to.IsNil() {
 			to.Set(reflect.New(to.Type().Elem()))
 		}
-		return assign(to.Elem(), value, column)
+		return r.assign(to.Elem(), value, column)
 	}
 	if isTime := to.Type() == timeType; (isTime || wantsTime(to.Type())) && value != nil {
-		moment, err := timeOf(value, column)
+		moment, err := r.time(column)
 		if err != nil {
 			return err
 		}

@@ -3,8 +3,8 @@ package kimberlite
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
+	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -23,59 +23,45 @@ func timeText(moment time.Time) (string, bool) {
 	return moment.Format(layout), moment.Year() >= 0 && moment.Year() <= lastYear
 }
 
-// timeOf converts a column's value to a time in UTC: text, or an integer that counts from 1970 on.
-func timeOf(value any, column string) (time.Time, error) {
-	switch value := value.(type) {
+// time converts a cell of the current row to a time in UTC.
+func (r *Rows) time(column int) (time.Time, error) {
+	times, err := r.times(column)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if found := times[r.row-1]; found[1] >= 0 {
+		return time.Unix(found[0], found[1]).UTC(), nil
+	}
+	switch value := r.value(column).(type) {
 	case string:
-		if moment, ok := parseTime(value); ok {
-			return moment, nil
-		}
-		return time.Time{}, fmt.Errorf("the text is not a time such as 2026-01-02T03:04:05Z")
+		err = fmt.Errorf("the text is not a time such as 2026-01-02T03:04:05Z")
 	case int64:
-		if moment, ok := counted(value, column); ok {
-			return moment, nil
-		}
-		return time.Time{}, fmt.Errorf(
-			"the integer is not a time in seconds; "+
-				"name its unit with AS: %s_ms, %[1]s_us or %[1]s_ns",
-			column)
+		err = fmt.Errorf("the integer is not a time in seconds; "+
+			"name its unit with AS: %s_ms, %[1]s_us or %[1]s_ns", r.columns[column].Name)
+	default:
+		err = fmt.Errorf("a %T is not a time", value)
 	}
-	return time.Time{}, fmt.Errorf("a %T is not a time", value)
+	return time.Time{}, err
 }
 
-// parseTime parses a date with an optional time and zone; the defaults are midnight and UTC.
-func parseTime(text string) (time.Time, bool) {
-	if len(text) > len(time.DateOnly) && text[len(time.DateOnly)] == ' ' {
-		text = strings.Replace(text, " ", "T", 1)
+// times converts a column of the current batch when it is first needed.
+func (r *Rows) times(column int) ([][2]int64, error) {
+	c := &r.cells
+	if c.times == nil {
+		c.times = make([][][2]int64, len(r.columns))
 	}
-	for _, layout := range []string{
-		time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
-		time.DateOnly,
-	} {
-		if moment, err := time.Parse(layout, text); err == nil {
-			return moment.UTC(), true
+	if c.times[column] == nil {
+		var detail uintptr
+		times, name := make([][2]int64, c.rows), r.columns[column].Name
+		code := native.CellsToTimes(&c.types[0], &c.values[0], uintptr(c.rows),
+			uintptr(len(r.columns)), unsafe.SliceData(c.heap), uintptr(len(c.heap)),
+			uintptr(column), unsafe.StringData(name), uintptr(len(name)), &times[0][0], &detail)
+		if err := taken(code, detail); err != nil {
+			return nil, err
 		}
+		c.times[column] = times
 	}
-	return time.Time{}, false
-}
-
-// counted converts an integer to a time: in the unit with which the column's name ends, or else in
-// seconds, like the column timestamp. It returns false if the unit is not certain.
-func counted(number int64, column string) (time.Time, bool) {
-	name := strings.ToLower(column)
-	size := uint64(number)
-	if number < 0 {
-		size = -size
-	}
-	switch {
-	case strings.HasSuffix(name, "_ms"):
-		return time.UnixMilli(number).UTC(), true
-	case strings.HasSuffix(name, "_us"):
-		return time.UnixMicro(number).UTC(), true
-	case strings.HasSuffix(name, "_ns"), size >= native.TimeNSFrom:
-		return time.Unix(0, number).UTC(), true
-	}
-	return time.Unix(number, 0).UTC(), size < native.TimeSecondsBelow
+	return c.times[column], nil
 }
 
 // moment converts the library's time; 0 becomes the zero time.

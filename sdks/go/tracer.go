@@ -122,3 +122,16 @@ func endSpan(call *native.Call, err *Error) {
 		span.end(outcome)
 	}
 }
+
+// MaskedSQL returns the first 2,048 characters of SQL, with ? for each literal, quoted name and
+// comment. It is empty if there is no valid statement.
+func (o CallOutcome) MaskedSQL() string {
+	if o.SQL == "" || native.Load() != nil {
+		return ""
+	}
+	text, length := []byte(o.SQL), uintptr(0)
+	if native.MaskSQL(&text[0], uintptr(len(text)), &text[0], &length, nil) != 0 {
+		return ""
+	}
+	return string(text[:length])
+}

@@ -87,7 +87,7 @@ func (r *Rows) into(row reflect.Value, fields []field) error {
 			to, err = row.FieldByIndexErr(field.index)
 		}
 		if err == nil {
-			err = assign(to, r.value(field.column), r.columns[field.column].Name)
+			err = r.assign(to, r.value(field.column), field.column)
 		}
 		if err != nil {
 			return r.unfit(field.column, err)

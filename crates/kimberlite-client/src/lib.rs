@@ -65,6 +65,7 @@ pub use kimberlite_wire::{
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow};
+pub use query::mask::mask_sql;
 pub use query::packed_cells::PackedCells;
 pub use query::params::{bind_params, param_names};
 pub use query::result::QueryResult;

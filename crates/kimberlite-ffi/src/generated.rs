@@ -154,6 +154,51 @@ pub const KMB_SUBSCRIPTION_DISCONNECTED: u32 = 2;
 /// Closed, ended by an error, or at the end of a bounded subscription.
 pub const KMB_SUBSCRIPTION_CLOSED: u32 = 3;
 
+/// The error has no reason, or one that this version does not know.
+pub const KMB_REASON_UNSPECIFIED: u32 = 0;
+
+/// PERMISSION_DENIED: the token requires a person, and the call names none.
+pub const KMB_REASON_ACTOR_REQUIRED: u32 = 1;
+
+/// PERMISSION_DENIED: the database is open read-only.
+pub const KMB_REASON_READ_ONLY: u32 = 2;
+
+/// PERMISSION_DENIED: removal is disabled in this database.
+pub const KMB_REASON_REMOVAL_DISABLED: u32 = 3;
+
+/// PERMISSION_DENIED: the caller does not have allow_removal.
+pub const KMB_REASON_REMOVAL_NOT_ALLOWED: u32 = 4;
+
+/// REMOVED: the offset is before the first retained one.
+pub const KMB_REASON_EVENTS_EXPIRED: u32 = 5;
+
+/// REMOVED: the event to prove or verify was erased.
+pub const KMB_REASON_EVENT_ERASED: u32 = 6;
+
+/// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
+pub const KMB_REASON_QUERY_TIME_LIMIT: u32 = 7;
+
+/// QUERY_SYNTAX: a table does not exist, or the caller cannot see it.
+pub const KMB_REASON_UNKNOWN_TABLE: u32 = 8;
+
+/// CORRUPTION: the database has found and recorded a damaged block of events.
+pub const KMB_REASON_DAMAGED_BLOCK: u32 = 9;
+
+/// PROTOCOL: the leader cannot decode a write that another member relayed.
+pub const KMB_REASON_UNKNOWN_RELAYED_WRITE: u32 = 10;
+
+/// INVALID_ARGUMENT: a server cannot start, because its port is in use.
+pub const KMB_REASON_ADDRESS_IN_USE: u32 = 11;
+
+/// INVALID_ARGUMENT: a server would accept plaintext from other machines.
+pub const KMB_REASON_INSECURE_LISTENER: u32 = 12;
+
+/// INVALID_ARGUMENT: a codec does not list the event's type.
+pub const KMB_REASON_UNKNOWN_TYPE: u32 = 13;
+
+/// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
+pub const KMB_REASON_INVALID_DATA: u32 = 14;
+
 /// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
 /// delivered everything.
 pub const KMB_DELIVERY_WAIT: u32 = 0;

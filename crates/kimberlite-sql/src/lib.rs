@@ -1,4 +1,4 @@
-//! Kimberlite's SQL front end. This crate is internal to the engine and has no stable API.
+//! Kimberlite's SQL front end. This crate is internal and has no stable API.
 //!
 //! [`plan`] parses a statement, resolves its names, and generates the statement that SQLite
 //! executes. Invariants: SQLite never sees the user's text and never chooses between two meanings

@@ -11,6 +11,7 @@ mod admin;
 mod arguments;
 mod arrow;
 mod asking;
+mod conversions;
 mod events;
 mod following;
 mod library;
@@ -132,6 +133,7 @@ impl World {
             9 | 10 => self.commit(second, input),
             11 => self.list_readers(second, input),
             12 => self.delete_reader(second, input),
+            13 if input.flag() => self.conversions(input),
             13 => self.cloud_events(second, input),
             14 => self.invoke(second, input),
             _ => self.acting_for(input),

@@ -3,6 +3,7 @@ using System.Collections.Generic;
 using System.Globalization;
 using System.Linq;
 using System.Text;
+using System.Threading;
 
 namespace Kimberlite.Client
 {
@@ -33,6 +34,10 @@ namespace Kimberlite.Client
         private readonly byte[] types;
         private readonly long[] values;
         private readonly byte[] heap;
+
+        /// <summary>For each column that was read as times, every row's seconds and
+        /// nanoseconds.</summary>
+        private long[]?[]? times;
 
         internal Cells(KmbQueryResult* result)
         {
@@ -185,17 +190,39 @@ namespace Kimberlite.Client
         internal DateTimeOffset Time(int row, int column)
         {
             int cell = CellOf(row, column);
+            long[] all = TimesOf(column);
             string name = Columns[column].Name;
-            return (uint)types[cell] switch
+            return Times.OfCell(all[2 * row], all[(2 * row) + 1]) ?? throw ((uint)types[cell] switch
             {
-                Abi.ParamString => Times.Parsed(String(row, column)!)
-                    ?? throw Unfit(cell, "a time such as 2026-01-02T03:04:05Z"),
-                Abi.ParamInt64 => Times.Counted(values[cell], name)
-                    ?? throw new InvalidArgumentException(
-                        $"the column {name} holds an integer that is not a time in seconds; name "
-                        + $"its unit with AS: {name}_ms, {name}_us or {name}_ns"),
-                _ => throw Unfit(cell, "a time"),
-            };
+                Abi.ParamString => Unfit(cell, "a time such as 2026-01-02T03:04:05Z"),
+                Abi.ParamInt64 => new InvalidArgumentException(
+                    $"the column {name} holds an integer that is not a time in seconds; name "
+                    + $"its unit with AS: {name}_ms, {name}_us or {name}_ns"),
+                _ => Unfit(cell, "a time"),
+            });
+        }
+
+        private long[] TimesOf(int column)
+        {
+            long[]?[] known = times ??= new long[Columns.Count][];
+            if (Volatile.Read(ref known[column]) is long[] converted)
+            {
+                return converted;
+            }
+            var all = new long[checked(2 * Rows)];
+            byte[] name = Encoding.UTF8.GetBytes(Columns[column].Name);
+            fixed (byte* typesAt = types, heapAt = heap, nameAt = name)
+            fixed (long* valuesAt = values, allAt = all)
+            {
+                KmbDetail* detail;
+                uint error = Native.kmb_cells_to_times(
+                    typesAt, (ulong*)valuesAt, (UIntPtr)Rows, (UIntPtr)Columns.Count,
+                    heapAt, (UIntPtr)heap.Length, (UIntPtr)column, nameAt, (UIntPtr)name.Length,
+                    allAt, &detail);
+                Failure.Check(error, detail);
+            }
+            Volatile.Write(ref known[column], all);
+            return all;
         }
 
         internal DateTime UtcTime(int row, int column) => Time(row, column).UtcDateTime;

@@ -15,16 +15,8 @@ namespace Kimberlite.Client
         /// <summary>The name to pass to OpenTelemetry's <c>AddSource</c>.</summary>
         public const string SourceName = "kimberlite";
 
-        private const int MaxStatement = 2048;
-
         private static readonly ActivitySource Source =
             new(SourceName, typeof(KimberliteTelemetry).Assembly.GetName().Version?.ToString(3));
-
-        /// <summary>Quoted names and comments can hold personal data too.</summary>
-        private static readonly Regex Private = new(
-            @"(?:\bx)?(?:'[^']*'?)+|(?:""[^""]*""?)+|`[^`]*`?|\[[^\]]*\]?|--[^\n]*"
-                + @"|/\*.*?(?:\*/|$)|[?.]?\b\d[\w.]*|\b(?:true|false)\b",
-            RegexOptions.IgnoreCase | RegexOptions.CultureInvariant | RegexOptions.Singleline);
 
         private static readonly Regex Server =
             new(@"^(?!embedded:|memory:)(?:\w+://)?\[?([^\]/]+)\]?:([0-9]{1,5})$");
@@ -82,6 +74,19 @@ namespace Kimberlite.Client
                 tags["server.port"] = int.Parse(server.Groups[2].Value, invariant);
             }
             return tags;
+        }
+
+        private static unsafe string Masked(string sql)
+        {
+            byte[] text = Text.Utf8(sql, "sql");
+            fixed (byte* at = text)
+            {
+                UIntPtr length;
+                KmbDetail* detail;
+                uint error = Native.kmb_mask_sql(at, (UIntPtr)text.Length, at, &length, &detail);
+                Failure.Check(error, detail);
+                return Text.Of(at, length);
+            }
         }
 
         private static Activity? Start(
@@ -150,8 +155,7 @@ namespace Kimberlite.Client
                 else if (sql != null && activity != null)
                 {
                     // Masking is reliable only for valid SQL.
-                    string text = sql[..Math.Min(sql.Length, MaxStatement)];
-                    activity.SetTag("db.query.text", Private.Replace(text, "?"));
+                    activity.SetTag("db.query.text", Masked(sql));
                 }
                 activity?.Dispose();
             }

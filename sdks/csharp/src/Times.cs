@@ -8,9 +8,9 @@ namespace Kimberlite.Client
     internal static class Times
     {
         private const long NanosecondsPerTick = 100;
-        private const long MicrosecondsPerSecond = 1_000_000;
         private const long TicksPerMicrosecond = 10;
 
+        private static readonly long LeastSeconds = DateTimeOffset.MinValue.ToUnixTimeSeconds();
         private static readonly long MostSeconds = DateTimeOffset.MaxValue.ToUnixTimeSeconds();
 
         /// <summary>Converts a time of the library, to the tenth of a microsecond that .NET
@@ -55,45 +55,16 @@ namespace Kimberlite.Client
                 $"yyyy-MM-dd'T'HH:mm:ss.{fraction}'Z'", CultureInfo.InvariantCulture);
         }
 
-        /// <summary>Parses a time from text; without a zone it is in UTC, as in SQL. Returns null
-        /// if it is not a time.</summary>
-        internal static DateTimeOffset? Parsed(string text) =>
-            text.Length >= "2026-01-02".Length && text[4] == '-' && DateTimeOffset.TryParse(
-                text,
-                CultureInfo.InvariantCulture,
-                DateTimeStyles.AssumeUniversal,
-                out DateTimeOffset time)
-                ? time
-                : (DateTimeOffset?)null;
-
-        /// <summary>Converts an integer that counts from 1970 on to a time: in the unit with which
-        /// the column's name ends, or else in seconds, like the column timestamp. Returns null if
-        /// the unit is not certain.</summary>
-        internal static DateTimeOffset? Counted(long number, string column)
-        {
-            bool Ends(string unit) => column.EndsWith(unit, StringComparison.OrdinalIgnoreCase);
-            ulong size = number < 0 ? (ulong)-number : (ulong)number;
-            return Ends("_ms") ? Seconds(number, 1_000)
-                : Ends("_us") ? Seconds(number, MicrosecondsPerSecond)
-                : Ends("_ns") || size >= Abi.TimeNsFrom
-                    ? DateTimeOffset.UnixEpoch.AddTicks(Floor(number, NanosecondsPerTick))
-                : size < Abi.TimeSecondsBelow ? Seconds(number, 1)
-                : null;
-        }
-
         private static long Floor(long number, long unit) =>
             (number / unit) - (number % unit < 0 ? 1 : 0);
 
-        /// <summary>Converts a time in fractions of a second; returns null outside the years that
-        /// .NET supports.</summary>
-        private static DateTimeOffset? Seconds(long number, long perSecond)
-        {
-            long seconds = Floor(number, perSecond);
-            return seconds < DateTimeOffset.MinValue.ToUnixTimeSeconds() || seconds > MostSeconds
+        /// <summary>Converts a result of <c>kmb_cells_to_times</c>; returns null if it is not a
+        /// time, or outside the years that .NET supports.</summary>
+        internal static DateTimeOffset? OfCell(long seconds, long nanoseconds) =>
+            nanoseconds < 0 || seconds < LeastSeconds || seconds > MostSeconds
                 ? (DateTimeOffset?)null
-                : DateTimeOffset.FromUnixTimeSeconds(seconds).AddTicks(
-                    (number - (seconds * perSecond)) * (TimeSpan.TicksPerSecond / perSecond));
-        }
+                : DateTimeOffset.UnixEpoch.AddTicks(
+                    (seconds * TimeSpan.TicksPerSecond) + (nanoseconds / NanosecondsPerTick));
 
         /// <summary>Converts a number for the library, which must not be negative.</summary>
         internal static ulong Count(long value, string name) =>

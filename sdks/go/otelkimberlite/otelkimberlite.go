@@ -72,7 +72,7 @@ func (t tracer) StartCall(
 	}
 	return traceparent, func(outcome kimberlite.CallOutcome) {
 		if outcome.SQL != "" {
-			span.SetAttributes(attribute.String("db.query.text", masked(outcome.SQL)))
+			span.SetAttributes(attribute.String("db.query.text", outcome.MaskedSQL()))
 		}
 		if err := outcome.Err; err != nil {
 			// The message is omitted, because it can quote SQL.
@@ -84,12 +84,7 @@ func (t tracer) StartCall(
 	}
 }
 
-const maxStatement = 2048
-
 var (
-	// Quoted names and comments can hold personal data too.
-	private = regexp.MustCompile(`(?is)(?:\bx)?(?:'[^']*'?)+|(?:"[^"]*"?)+|` + "`[^`]*`?" +
-		`|\[[^\]]*\]?|--[^\n]*|/\*.*?(?:\*/|$)|[?.]?\b\d[\w.]*|\b(?:true|false)\b`)
 	traceFlags = regexp.MustCompile(`^(00-.{49}-)([0-9a-f]{2})$`)
 	server     = regexp.MustCompile(`^embedded:|^memory:|^(?:\w+://)?\[?([^\]/]+)\]?:(\d{1,5})$`)
 )
@@ -113,10 +108,4 @@ func attributesOf(call kimberlite.TracedCall) []attribute.KeyValue {
 		all = append(all, attribute.Int("db.operation.batch.size", call.Events))
 	}
 	return all
-}
-
-func masked(sql string) string {
-	// The conversion also replaces invalid UTF-8, which exporters reject.
-	characters := []rune(sql)
-	return private.ReplaceAllString(string(characters[:min(len(characters), maxStatement)]), "?")
 }

@@ -1,5 +1,6 @@
 /** Starts a client's operations, on its own behalf or on a person's. @internal */
 
+import { addon } from './addon.js';
 import { deadline } from './arguments.js';
 import { checked } from './failures.js';
 import { ClosedError } from './generated.js';
@@ -15,6 +16,7 @@ const forgotten = new FinalizationRegistry((handle: U64) => {
 
 /** A client of the library. Subscriptions and cursors keep it from being collected. @internal */
 export class ClientHandle implements Traceable {
+  readonly maskSql = addon.maskSql;
   isClosed = false;
   tracer: Tracer | undefined;
 

@@ -249,6 +249,8 @@ export interface Addon {
   detach(memory: ArrayBuffer): void;
   invokeOffline(call: number, record: Uint8Array): Buffer | Failure;
   fromCloudEvents(json: Uint8Array): PackedPage | Failure;
+  /** Absent in WebAssembly, which has no tracing. */
+  readonly maskSql?: (sql: string) => string;
   toCloudEvent(
     data: Uint8Array,
     lengths: Uint32Array,

@@ -20,16 +20,6 @@ export interface InstrumentOptions {
   propagate?: boolean | undefined;
 }
 
-const MAX_STATEMENT = 2048;
-
-/** Quoted names and comments can hold personal data too. */
-const PRIVATE = new RegExp(
-  [
-    /(?:\bx)?(?:'[^']*'?)+|(?:"[^"]*"?)+|`[^`]*`?|\[[^\]]*\]?/.source,
-    /--[^\n]*|\/\*.*?(?:\*\/|$)|[?.]?\b\d[\w.]*|\b(?:true|false)\b/.source,
-  ].join('|'),
-  'gis',
-);
 const SERVER = /^(?!embedded:|memory:)(?:\w+:\/\/)?\[?([^\]/]+)\]?:(\d{1,5})$/;
 const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
 
@@ -95,7 +85,7 @@ export function instrument(client: Client, options: InstrumentOptions = {}): voi
       });
       // Masking is reliable only for valid SQL.
       if (name === 'query' && typeof target === 'string') {
-        span.setAttribute('db.query.text', target.slice(0, MAX_STATEMENT).replace(PRIVATE, '?'));
+        span.setAttributes({ 'db.query.text': traceable.maskSql?.(target) });
       }
       return result;
     } catch (error) {

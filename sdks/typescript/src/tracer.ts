@@ -19,5 +19,6 @@ export type Tracer = <T>(
 /** What a client shares with its views. @internal */
 export interface Traceable {
   readonly addresses: readonly string[];
+  readonly maskSql: ((sql: string) => string) | undefined;
   tracer: Tracer | undefined;
 }

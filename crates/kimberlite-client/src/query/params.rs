@@ -109,7 +109,7 @@ fn placeholders(mut sql: &str) -> impl Iterator<Item = &str> {
 
 /// The length of the first token, as far as it matters for finding placeholders. An escaped quote
 /// reads as two adjacent strings.
-fn token_length(sql: &str) -> Option<usize> {
+pub(super) fn token_length(sql: &str) -> Option<usize> {
     let through = |start: usize, end: &str| {
         let mut windows = sql.as_bytes()[start..].windows(end.len());
         windows

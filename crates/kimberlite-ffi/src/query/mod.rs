@@ -2,6 +2,8 @@
 //! exports are used from outside.
 
 mod cursor;
+mod mask;
+mod times;
 
 use std::ffi::c_char;
 
@@ -9,6 +11,8 @@ use kimberlite_client::{At, bind_params};
 use kimberlite_wire::{CompletionKind, Error, Value, limit};
 
 pub use cursor::*;
+pub use mask::*;
+pub use times::*;
 
 use crate::boundary::arguments::{OutParam, bounded, c_text, slice, text};
 use crate::boundary::boundary;

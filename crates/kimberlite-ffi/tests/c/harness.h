@@ -83,6 +83,7 @@ typedef void (*BackendTest)(const Backend *backend);
 typedef void (*PlainTest)(void);
 
 void test_library(void);
+void test_conversions(void);
 void test_nulls(const Backend *backend);
 void test_submitted_nulls(const Backend *backend);
 void test_texts(const Backend *backend);

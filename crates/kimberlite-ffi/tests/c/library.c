@@ -2,6 +2,33 @@
 #include "harness.h"
 #include "layouts.h"
 
+/* A column converts to times, and SQL is masked in place. */
+void test_conversions(void) {
+  const uint8_t types[] = {KMB_PARAM_INT64, KMB_PARAM_STRING, KMB_PARAM_NULL, KMB_PARAM_STRING};
+  const uint64_t values[] = {UINT64_MAX, 10, 0, UINT64_C(10) << KMB_CELL_OFFSET_SHIFT | 10};
+  const uint8_t heap[] = "1970-01-022026-02-30";
+  int64_t times[4];
+  OK(kmb_cells_to_times(types, values, 2, 2, heap, 20, 0, TEXT("at_MS"), times, DETAIL));
+  CHECK(times[0] == -1 && times[1] == 999000000 && times[3] == -1);
+  OK(kmb_cells_to_times(types, values, 2, 2, heap, 20, 1, NULL, 0, times, DETAIL));
+  CHECK(times[0] == 86400 && times[1] == 0 && times[3] == -1);
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "heap",
+        kmb_cells_to_times(types, values, 2, 2, heap, 19, 1, NULL, 0, times, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "column",
+        kmb_cells_to_times(types, values, 2, 2, heap, 20, 2, NULL, 0, times, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "values",
+        kmb_cells_to_times(types, values, SIZE_MAX, 2, heap, 20, 0, NULL, 0, times, DETAIL));
+  NULLED("times_out", kmb_cells_to_times(types, values, 2, 2, heap, 20, 0, NULL, 0, NULL, DETAIL));
+
+  char sql[] = "SELECT 'Ada', 1.5";
+  size_t len = 0;
+  OK(kmb_mask_sql(TEXT(sql), (uint8_t *)sql, &len, DETAIL));
+  CHECK(len == 11 && memcmp(sql, "SELECT ?, ?", 11) == 0);
+  NULLED("buffer", kmb_mask_sql(TEXT("a"), NULL, &len, DETAIL));
+  NULLED("len_out", kmb_mask_sql(TEXT("a"), (uint8_t *)sql, NULL, DETAIL));
+  NOT_UTF8("sql", kmb_mask_sql(TEXT(BAD_TEXT), (uint8_t *)sql, &len, DETAIL));
+}
+
 /* There are versions; each error has a name, a message and a remedy; unknown numbers are UNKNOWN. */
 void test_library(void) {
   CHECK(kmb_abi_version() == KMB_ABI_VERSION);

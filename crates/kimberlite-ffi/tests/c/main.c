@@ -127,6 +127,7 @@ int main(int argc, char **argv) {
   test_folder = argv[1];
   signal(SIGALRM, on_timeout);
   run_plain("library", test_library);
+  run_plain("conversions", test_conversions);
   run_plain("options", test_options);
   run_plain("cloud events", test_cloud_events);
   run_plain("records", test_records);

@@ -2,7 +2,6 @@
 
 #include <kimberlite-ffi.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -85,118 +84,22 @@ inline std::string iso(Parts time) {
   return text;
 }
 
-/// Parses a text from its beginning.
-class Reader {
- public:
-  explicit Reader(std::string_view text) noexcept : left_(text) {}
-
-  /// Whether the whole text has been read.
-  bool done() const noexcept { return left_.empty(); }
-
-  /// Reads one of these letters, if it is next.
-  bool take(std::string_view letters) noexcept {
-    const bool found = !left_.empty() && letters.find(left_.front()) != std::string_view::npos;
-    left_.remove_prefix(found ? 1 : 0);
-    return found;
-  }
-
-  /// Reads a number with this many digits, below a limit; returns -1 if there is none.
-  std::int64_t number(std::size_t digits, std::int64_t below) noexcept {
-    std::int64_t value = 0;
-    for (; digits > 0; --digits) {
-      if (left_.empty() || left_.front() < '0' || left_.front() > '9') {
-        return -1;
-      }
-      value = value * 10 + (left_.front() - '0');
-      left_.remove_prefix(1);
-    }
-    return value < below ? value : -1;
-  }
-
- private:
-  std::string_view left_;
-};
-
-/// Reads the time of day and the zone after a date.
-inline std::optional<Parts> time_of_day(Reader &text) {
-  const std::int64_t hour = text.number(2, 24);
-  const std::int64_t minute = text.take(":") ? text.number(2, 60) : -1;
-  const std::int64_t second = text.take(":") ? text.number(2, 60) : 0;
-  std::int64_t nanoseconds = 0;
-  if (text.take(".")) {
-    for (std::int64_t unit = 100'000'000; !text.done(); unit /= 10) {
-      const std::int64_t digit = text.number(1, 10);
-      if (digit < 0) {
-        break;
-      }
-      nanoseconds += digit * unit;
-    }
-  }
-  std::int64_t ahead = 0;
-  if (!text.take("Zz") && !text.done()) {
-    const bool east = text.take("+");
-    if (!east && !text.take("-")) {
-      return std::nullopt;
-    }
-    const std::int64_t hours = text.number(2, 24);
-    text.take(":");
-    const std::int64_t minutes = text.done() ? 0 : text.number(2, 60);
-    if (hours < 0 || minutes < 0) {
-      return std::nullopt;
-    }
-    ahead = (hours * 60 + minutes) * (east ? 60 : -60);
-  }
-  if (hour < 0 || minute < 0 || second < 0 || !text.done()) {
-    return std::nullopt;
-  }
-  return Parts{(hour * 60 + minute) * 60 + second - ahead, nanoseconds};
+/// Converts one cell, in the form of KmbCells. Returns nothing if it is not a time.
+inline std::optional<Parts> cell_time(std::uint8_t type, std::uint64_t value, std::string_view heap,
+                                      std::string_view column) {
+  const auto *bytes = static_cast<const std::uint8_t *>(static_cast<const void *>(heap.data()));
+  std::int64_t time[2] = {};
+  const KmbError error = kmb_cells_to_times(&type, &value, 1, 1, bytes, heap.size(), 0,
+                                            column.data(), column.size(), time, nullptr);
+  return error == KMB_OK && time[1] >= 0 ? std::optional(Parts{time[0], time[1]}) : std::nullopt;
 }
 
-/// Parses a date with an optional time and zone; the defaults are midnight and UTC.
-inline std::optional<Parts> parsed(std::string_view value) {
-  Reader text(value);
-  const std::int64_t year = text.number(4, last_year + 1);
-  const std::int64_t month = text.take("-") ? text.number(2, 13) : -1;
-  const std::int64_t day = text.take("-") ? text.number(2, 32) : -1;
-  if (year < 0 || month < 1 || day < 1 ||
-      day_of(year, month, day) >= day_of(month == 12 ? year + 1 : year, month % 12 + 1, 1)) {
-    return std::nullopt;
-  }
-  std::optional<Parts> time = Parts{};
-  if (!text.done()) {
-    time = text.take("Tt ") ? time_of_day(text) : std::nullopt;
-  }
-  if (time) {
-    time->seconds += day_of(year, month, day) * seconds_of_day;
-  }
-  return time;
+inline std::optional<Parts> parsed(std::string_view text) {
+  return cell_time(KMB_PARAM_STRING, text.size(), text, {});
 }
 
-/// Whether a column's name ends with a suffix, ignoring case.
-inline bool ends_with(std::string_view text, std::string_view end) noexcept {
-  const auto same = [](char left, char right) {
-    return left == right || (left >= 'A' && left <= 'Z' && left + ('a' - 'A') == right);
-  };
-  return text.size() >= end.size() &&
-         std::equal(end.begin(), end.end(), text.end() - static_cast<std::ptrdiff_t>(end.size()),
-                    [&](char wanted, char found) { return same(found, wanted); });
-}
-
-/// Converts an integer to a time: in the unit with which the column's name ends, or else in
-/// seconds, like the column timestamp. Returns nothing if the unit is not certain.
 inline std::optional<Parts> counted(std::int64_t number, std::string_view column) {
-  const auto size =
-      number < 0 ? 0 - static_cast<std::uint64_t>(number) : static_cast<std::uint64_t>(number);
-  if (ends_with(column, "_ms")) {
-    return parts_of(Clock<std::chrono::milliseconds>(std::chrono::milliseconds(number)));
-  }
-  if (ends_with(column, "_us")) {
-    return parts_of(Clock<std::chrono::microseconds>(std::chrono::microseconds(number)));
-  }
-  if (ends_with(column, "_ns") || size >= KMB_TIME_NS_FROM) {
-    return parts_of(Clock<std::chrono::nanoseconds>(std::chrono::nanoseconds(number)));
-  }
-  return size < KMB_TIME_SECONDS_BELOW ? std::optional<Parts>({number, 0}) : std::nullopt;
+  return cell_time(KMB_PARAM_INT64, static_cast<std::uint64_t>(number), {}, column);
 }
 
 /// Returns the time in a unit, rounded down; nothing if it does not fit.

@@ -940,6 +940,23 @@ namespace Kimberlite.Client
             ulong @operation,
             KmbDetail** @detailOut);
 
+        /// <summary>Converts one column of cells to times. Strings are parsed as in SQL
+        /// comparisons. An integer counts from 1970 in the unit that ends the column's name (_ms,
+        /// _us or _ns); without one, see KMB_TIME_SECONDS_BELOW and KMB_TIME_NS_FROM.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_cells_to_times(
+            byte* @types,
+            ulong* @values,
+            UIntPtr @rowCount,
+            UIntPtr @columnCount,
+            byte* @heap,
+            UIntPtr @heapLen,
+            UIntPtr @column,
+            byte* @name,
+            UIntPtr @nameLen,
+            long* @timesOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Returns a handle that acts on behalf of a person. The name and purpose are
         /// stored with its writes, and in <c>_audit</c> for its reads. It shares the client's
         /// connections and performs no I/O, so a service can create one per request.</summary>
@@ -1065,6 +1082,17 @@ namespace Kimberlite.Client
             IntPtr @callback,
             IntPtr @userData,
             uint @maxLevel,
+            KmbDetail** @detailOut);
+
+        /// <summary>Returns the first 2,048 characters of a statement, with ? for each literal,
+        /// quoted name and comment. This is reliable only for valid SQL. It needs no
+        /// client.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_mask_sql(
+            byte* @sql,
+            UIntPtr @sqlLen,
+            byte* @buffer,
+            UIntPtr* @lenOut,
             KmbDetail** @detailOut);
 
         /// <summary>Adds an address: <c>host:port</c>, <c>tls://host:port</c>,

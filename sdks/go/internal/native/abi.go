@@ -544,6 +544,7 @@ const (
 	inBlocksFree
 	inBufferReserve
 	inCancel
+	inCellsToTimes
 	inClientActingFor
 	inClientClose
 	inCompletionFree
@@ -560,6 +561,7 @@ const (
 	inGenesisHash
 	inInvokeOffline
 	inLogSetCallback
+	inMaskSQL
 	inOptionsAddAddress
 	inOptionsFree
 	inOptionsNew
@@ -657,6 +659,7 @@ var symbols = [...]string{
 	"kmb_blocks_free",
 	"kmb_buffer_reserve",
 	"kmb_cancel",
+	"kmb_cells_to_times",
 	"kmb_client_acting_for",
 	"kmb_client_close",
 	"kmb_completion_free",
@@ -673,6 +676,7 @@ var symbols = [...]string{
 	"kmb_genesis_hash",
 	"kmb_invoke_offline",
 	"kmb_log_set_callback",
+	"kmb_mask_sql",
 	"kmb_options_add_address",
 	"kmb_options_free",
 	"kmb_options_new",
@@ -790,6 +794,12 @@ func Cancel(operation uint64, detailOut *uintptr) uint32 {
 	return uint32(r)
 }
 
+// CellsToTimes is kmb_cells_to_times: Converts one column of cells to times. Strings are parsed as in SQL comparisons. An integer counts from 1970 in the unit that ends the column's name (_ms, _us or _ns); without one, see KMB_TIME_SECONDS_BELOW and KMB_TIME_NS_FROM.
+func CellsToTimes(types *byte, values *uint64, rowCount uintptr, columnCount uintptr, heap *byte, heapLen uintptr, column uintptr, name *byte, nameLen uintptr, timesOut *int64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inCellsToTimes], uintptr(unsafe.Pointer(types)), uintptr(unsafe.Pointer(values)), rowCount, columnCount, uintptr(unsafe.Pointer(heap)), heapLen, column, uintptr(unsafe.Pointer(name)), nameLen, uintptr(unsafe.Pointer(timesOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // ClientActingFor is kmb_client_acting_for: Returns a handle that acts on behalf of a person. The name and purpose are stored with its writes, and in `_audit` for its reads. It shares the client's connections and performs no I/O, so a service can create one per request.
 func ClientActingFor(client uintptr, user *byte, userLen uintptr, purpose *byte, purposeLen uintptr, clientOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inClientActingFor], client, uintptr(unsafe.Pointer(user)), userLen, uintptr(unsafe.Pointer(purpose)), purposeLen, uintptr(unsafe.Pointer(clientOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -881,6 +891,12 @@ func InvokeOffline(number uint32, arguments *byte, argumentsLen uintptr, recordO
 // LogSetCallback is kmb_log_set_callback: Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL removes it, after waiting up to 250 ms for queued lines. Waits until the previous callback has returned, unless called from it.
 func LogSetCallback(callback uintptr, userData uintptr, maxLevel uint32, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inLogSetCallback], callback, userData, uintptr(maxLevel), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// MaskSQL is kmb_mask_sql: Returns the first 2,048 characters of a statement, with ? for each literal, quoted name and comment. This is reliable only for valid SQL. It needs no client.
+func MaskSQL(sql *byte, sqlLen uintptr, buffer *byte, lenOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inMaskSQL], uintptr(unsafe.Pointer(sql)), sqlLen, uintptr(unsafe.Pointer(buffer)), uintptr(unsafe.Pointer(lenOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

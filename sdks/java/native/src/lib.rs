@@ -18,6 +18,7 @@
 
 mod admin;
 mod calls;
+mod conversions;
 mod detail;
 mod environment;
 mod events;

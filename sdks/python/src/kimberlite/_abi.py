@@ -254,6 +254,23 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_buffer_reserve", c_uint32, (c_size_t, c_void_p, c_void_p)),
     ("kmb_cancel", c_uint32, (c_uint64, c_void_p)),
     (
+        "kmb_cells_to_times",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
         "kmb_client_acting_for",
         c_uint32,
         (c_void_p, c_void_p, c_size_t, c_void_p, c_size_t, c_void_p, c_void_p),
@@ -315,6 +332,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_list_streams", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_list_tenants", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_log_set_callback", c_uint32, (c_void_p, c_void_p, c_uint32, c_void_p)),
+    ("kmb_mask_sql", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p, c_void_p)),
     ("kmb_named_reader_commit", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     (
         "kmb_named_reader_open",

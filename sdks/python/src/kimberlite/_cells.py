@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+from collections.abc import Iterator
 from struct import Struct
 from typing import Any, Callable, Final
 
@@ -10,10 +11,11 @@ from kimberlite._abi import CELL_OFFSET_SHIFT, CELLS
 from kimberlite._accelerator import accelerated
 from kimberlite._generated import ValueType
 from kimberlite._memory import struct_from
-from kimberlite._native import quick, string_at
+from kimberlite._native import error_from_detail, quick, string_at
 
 _F64: Final = Struct("=d")
 _I64: Final = Struct("=q")
+_TIME: Final = Struct("=qq")
 _U64: Final = Struct("=Q")
 _LEN_MASK: Final = (1 << CELL_OFFSET_SHIFT) - 1
 
@@ -43,6 +45,18 @@ def row_values(cells: bytes, start: int, end: int) -> list[tuple[Any, ...]]:
     numbers = _I64.iter_unpack(string_at(numbers_at + first * _I64.size, count * _I64.size))
     values = [_cell(kind, number, heap) for kind, (number,) in zip(kinds, numbers)]
     return [tuple(values[row * width : (row + 1) * width]) for row in range(end - start)]
+
+
+def column_times(cells: bytes, column: int, name: str) -> Iterator[tuple[int, ...]]:
+    """Returns each row's seconds and nanoseconds; the latter are -1 if it is not a time."""
+    count, width, kinds, numbers, heap, heap_len = CELLS.unpack(cells)
+    text, times = name.encode(), bytearray(count * _TIME.size)
+    out = ctypes.byref(ctypes.c_char.from_buffer(times)) if count else None
+    if code := quick.kmb_cells_to_times(
+        kinds, numbers, count, width, heap, heap_len, column, text, len(text), out, None
+    ):
+        raise error_from_detail(code, None)
+    return _TIME.iter_unpack(times)
 
 
 def _cell(kind: int, number: int, heap: int) -> Any:

@@ -11,7 +11,7 @@ import datetime
 import re
 import sys
 import types
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
 from enum import Enum
 from functools import partial
@@ -19,8 +19,8 @@ from typing import Any, Callable, Final, TypeVar, Union, get_args, get_origin, g
 from uuid import UUID
 from weakref import WeakKeyDictionary
 
-from kimberlite._abi import TIME_NS_FROM, TIME_SECONDS_BELOW
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._rows import RowBatch
 
 RowT = TypeVar("RowT")
 
@@ -28,14 +28,6 @@ Converter = Callable[[Any], Any]
 """Converts a value that is not None, or raises a ValueError if it does not fit."""
 
 _EPOCH: Final = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
-_UNITS_PER_SECOND: Final = {"_ms": 1_000, "_us": 1_000_000, "_ns": 1_000_000_000}
-_MICROSECONDS: Final = 1_000_000
-
-# Before version 3.11, Python itself reads neither Z nor fractions of any length.
-_ISO_TIME: Final = re.compile(
-    r"(\d{4}-\d\d-\d\d)(?:[Tt ](\d\d:\d\d)(?::(\d\d)(?:\.(\d+))?)?(?:[Zz]|([+-]\d\d):?(\d\d))?)?",
-    re.ASCII,
-)
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 
 _WANTED: Final[dict[type[Any], str]] = {
@@ -59,10 +51,10 @@ _KINDS: Final = {
 # Such a class converts its values itself: in __post_init__, or as a dataclass of pydantic.
 _OWN_CONVERSION: Final = ("__post_init__", "__pydantic_validator__")
 
-_known: Final[WeakKeyDictionary[type[Any], dict[str, Converter]]] = WeakKeyDictionary()
+_known: Final[WeakKeyDictionary[type[Any], dict[str, Converter | None]]] = WeakKeyDictionary()
 
 
-def into(row_type: type[RowT], names: list[str], rows: Iterable[tuple[Any, ...]]) -> list[RowT]:
+def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
     """Converts rows to objects of a dataclass or named tuple with fields named like the columns."""
     if not isinstance(row_type, type):
         kind = type(row_type).__name__
@@ -79,6 +71,7 @@ def into(row_type: type[RowT], names: list[str], rows: Iterable[tuple[Any, ...]]
         known = list(getattr(row_type, "_fields", ()))
         defaults: Mapping[str, Any] = getattr(row_type, "_field_defaults", {})
         required = [name for name in known if name not in defaults]
+    names, rows = batch.schema.names, batch.tuples()
     missing = [name for name in required if name not in names]
     if not known or missing:
         raise TypeError(
@@ -96,7 +89,11 @@ def into(row_type: type[RowT], names: list[str], rows: Iterable[tuple[Any, ...]]
     if not any(name in convert for _, name in wanted):
         return [row_type(**{name: row[i] for i, name in wanted}) for row in rows]
     as_is = [(i, name) for i, name in wanted if name not in convert]
-    changed = [(i, name, convert[name]) for i, name in wanted if name in convert]
+    changed = [
+        (i, name, convert[name] or partial(_next_time, batch.times(i), name))
+        for i, name in wanted
+        if name in convert
+    ]
     return [
         row_type(
             **{name: row[i] for i, name in as_is},
@@ -106,22 +103,23 @@ def into(row_type: type[RowT], names: list[str], rows: Iterable[tuple[Any, ...]]
     ]
 
 
-def converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter]:
-    """Returns the converters of those fields that need one, by name."""
+def converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter | None]:
+    """Returns the converters of those fields that need one, by name; None for times."""
     found = _known.get(row_type)
     if found is None:
         found = _known[row_type] = _converters(row_type, names)
     return found
 
 
-def _converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter]:
-    found: dict[str, Converter] = {}
+def _converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter | None]:
+    found: dict[str, Converter | None] = {}
     if any(hasattr(row_type, name) for name in _OWN_CONVERSION):
         return found
     for name, annotation in _annotations(row_type, names).items():
         field_type = _plain_type(annotation)
-        convert = _converter(field_type, name)
-        if convert is not None:
+        if field_type is datetime.datetime:
+            found[name] = None
+        elif (convert := _converter(field_type)) is not None:
             found[name] = partial(_converted, convert, name, field_type)
     return found
 
@@ -133,11 +131,15 @@ def _converted(convert: Converter, name: str, field_type: type[Any], value: Any)
     try:
         return convert(value)
     except (ValueError, OverflowError, InvalidOperation):
-        wanted = _WANTED.get(field_type, "one of its values")
-        raise InvalidArgumentError(
-            f"the column {name} holds {_KINDS[type(value)]}, not {wanted}; the field's type is"
-            f" {field_type.__name__}"
-        ) from None
+        raise _mismatch(name, field_type, value) from None
+
+
+def _mismatch(name: str, field_type: type[Any], value: Any) -> InvalidArgumentError:
+    wanted = _WANTED.get(field_type, "one of its values")
+    return InvalidArgumentError(
+        f"the column {name} holds {_KINDS[type(value)]}, not {wanted}; the field's type is"
+        f" {field_type.__name__}"
+    )
 
 
 def _annotations(row_type: type[Any], names: Sequence[str]) -> dict[str, Any]:
@@ -181,43 +183,29 @@ def _plain_type(annotation: Any) -> Any:
     return annotation
 
 
-def _converter(field_type: Any, name: str) -> Converter | None:
+def _converter(field_type: Any) -> Converter | None:
     """Returns what converts values to a type; None if they stay as they are."""
-    if field_type is datetime.datetime:
-        return partial(_time, name)
     if isinstance(field_type, type) and issubclass(field_type, Enum):
         return field_type
     return _CONVERTERS.get(field_type) if isinstance(field_type, type) else None
 
 
-def _time(name: str, value: Any) -> datetime.datetime:
-    """Reads ISO 8601 text, in UTC if it has no zone, or an integer that counts from 1970 on."""
-    if isinstance(value, str):
-        return _parsed_time(value)
-    if type(value) is not int:
-        raise ValueError
-    per_second = _UNITS_PER_SECOND.get(name.lower()[-3:])
-    if per_second is None and abs(value) >= TIME_NS_FROM:
-        per_second = _UNITS_PER_SECOND["_ns"]
-    elif per_second is None and abs(value) >= TIME_SECONDS_BELOW:
+def _next_time(times: Iterator[tuple[int, ...]], name: str, value: Any) -> datetime.datetime | None:
+    """Returns the next row's time, which the library has converted from this value."""
+    seconds, nanoseconds = next(times)
+    if nanoseconds >= 0:
+        try:
+            return _EPOCH + datetime.timedelta(0, seconds, nanoseconds // 1000)
+        except OverflowError:
+            pass
+    elif value is None:
+        return None
+    elif type(value) is int:
         raise InvalidArgumentError(
             f"the column {name} holds an integer that is not a time in seconds; name its unit with"
             f" AS and in the class: {name}_ms, {name}_us or {name}_ns"
         )
-    microseconds = value * _MICROSECONDS // (per_second or 1)
-    return _EPOCH + datetime.timedelta(microseconds=microseconds)
-
-
-def _parsed_time(text: str) -> datetime.datetime:
-    found = _ISO_TIME.fullmatch(text)
-    if found is None:
-        raise ValueError
-    date, minute, second, fraction, zone_hours, zone_minutes = found.groups()
-    clock = f"{minute or '00:00'}:{second or '00'}.{fraction or '':0<6.6}"
-    zone = f"{zone_hours}:{zone_minutes}" if zone_hours else "+00:00"
-    return datetime.datetime.fromisoformat(f"{date}T{clock}{zone}").astimezone(
-        datetime.timezone.utc
-    )
+    raise _mismatch(name, datetime.datetime, value)
 
 
 def _date(value: Any) -> datetime.date:

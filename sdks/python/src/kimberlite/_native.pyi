@@ -114,6 +114,21 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_cells_to_times(
+        self,
+        types: Any,
+        values: Any,
+        row_count: int,
+        column_count: int,
+        heap: Any,
+        heap_len: int,
+        column: int,
+        name: Any,
+        name_len: int,
+        times_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_client_acting_for(
         self,
         client: Any,
@@ -403,6 +418,15 @@ class Functions:
         callback: Any,
         user_data: Any,
         max_level: int,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_mask_sql(
+        self,
+        sql: Any,
+        sql_len: int,
+        buffer: Any,
+        len_out: Any,
         detail_out: Any,
         /,
     ) -> int: ...

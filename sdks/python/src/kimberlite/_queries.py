@@ -62,7 +62,7 @@ def _decode(completion: Completion, row_type: type[Any] | None = None) -> QueryR
         from kimberlite._fields import into
 
         # The rows are built now, so that the query itself raises if they do not match the type.
-        rows = into(row_type, batch.schema.names, batch.tuples())
+        rows = into(row_type, batch)
     return QueryResult(batch, batch.schema, batch.position, rows)
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, Union,
 
 from kimberlite._accelerator import accelerated
 from kimberlite._arrow import ArrowSource, capsule, schema_address
-from kimberlite._cells import describe_result, row_values
+from kimberlite._cells import column_times, describe_result, row_values
 from kimberlite._chunks import in_chunks
 from kimberlite._events import Position
 from kimberlite._memory import Owned
@@ -145,6 +145,10 @@ class RowBatch:
     def tuples(self) -> list[tuple[Any, ...]]:
         """Returns the values of every row."""
         return build_rows(self._cells, 0, self.count, None)
+
+    def times(self, column: int) -> Iterator[tuple[int, ...]]:
+        """Converts a column to times."""
+        return column_times(self._cells, column, self.schema.names[column])
 
     def _build(self, start: int, end: int) -> list[Row]:
         return build_rows(self._cells, start, end, self.schema.indexes)

@@ -2,25 +2,20 @@
 
 from __future__ import annotations
 
+import ctypes
 import re
 from collections.abc import Sequence
 from typing import Any, Final, Union
 
 from kimberlite._abi import SUBSCRIBE_ALL_STREAMS, SUBSCRIBE_OPTIONS
 from kimberlite._completions import Operation
+from kimberlite._native import quick
 from kimberlite._records import AdminOperation
 
 Attributes = dict[str, Union[str, int]]
 
 STREAM_ID: Final = "kimberlite.stream.id"
 
-_MAX_STATEMENT: Final = 2048
-# Quoted names and comments can hold personal data too.
-_PRIVATE: Final = re.compile(
-    r"""(?:\bx)?(?:'[^']*'?)+|(?:"[^"]*"?)+|`[^`]*`?|\[[^\]]*\]?|--[^\n]*|/\*.*?(?:\*/|$)"""
-    r"|[?.]?\b\d[\w.]*|\b(?:true|false)\b",
-    re.ASCII | re.DOTALL | re.IGNORECASE,
-)
 _SERVER: Final = re.compile(r"(?!embedded:|memory:)(?:\w+://)?\[?([^\]/]+)\]?:(\d{1,5})")
 
 # The submit functions whose spans have another name, or that have no span.
@@ -69,4 +64,9 @@ def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
 
 def statement_attributes(sql: str) -> Attributes:
     """Masking is reliable only for valid SQL."""
-    return {"db.query.text": _PRIVATE.sub("?", sql[:_MAX_STATEMENT])}
+    text = sql.encode()
+    masked, length = bytearray(len(text) + 1), ctypes.c_size_t()
+    out = ctypes.byref(ctypes.c_char.from_buffer(masked))
+    if quick.kmb_mask_sql(text, len(text), out, ctypes.byref(length), None):
+        return {}
+    return {"db.query.text": masked[: length.value].decode()}

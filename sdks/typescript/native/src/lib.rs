@@ -17,6 +17,7 @@ mod filters;
 mod invoke;
 mod js_thread;
 mod log;
+mod mask;
 mod numbers;
 mod pages;
 mod params;

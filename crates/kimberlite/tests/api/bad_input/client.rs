@@ -382,6 +382,11 @@ fn queries(t: &mut Table, f: &Clients<'_>) {
     t.holds("from_cloud_event", "no object", || {
         ["", "[]", "{"].iter().all(|json| kimberlite_client::from_cloud_event(json).is_err())
     });
+    t.holds("mask_sql", "unfinished tokens, and too much text", || {
+        let long = "é".repeat(2046);
+        ["'a", "/*a", "--a", "[a", "$é(a", "1."].map(kimberlite_client::mask_sql) == ["?"; 6]
+            && kimberlite_client::mask_sql(&format!("{long}'secret', a")) == long + "?"
+    });
     t.holds("param_names", "unfinished tokens", || {
         let texts = ["", ":", "$é(", "':a", "/*/:a", "[:a", "--:a", "é::"];
         texts.map(|sql| kimberlite_client::param_names(sql).len()) == [0, 0, 1, 0, 0, 0, 0, 0]

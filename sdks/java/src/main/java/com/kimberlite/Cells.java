@@ -11,6 +11,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReferenceArray;
 import java.util.function.Function;
 
 /** Every cell of a result, copied from the library at once and converted on access. */
@@ -29,6 +30,9 @@ final class Cells {
     private final long[] values;
     private final byte[] heap;
 
+    /** For each column that was read as times, every row's seconds and nanoseconds. */
+    private final AtomicReferenceArray<long[]> times;
+
     Cells(long result) {
         long[] numbers = new long[NUMBERS];
         Failure.check(Native.result(result, numbers));
@@ -40,6 +44,7 @@ final class Cells {
             indexes.merge(name, i, (first, second) -> TWICE);
         }
         columns = List.of(all);
+        times = new AtomicReferenceArray<>(all.length);
         position = numbers[3];
         types = new byte[Math.multiplyExact(rows, all.length)];
         values = new long[types.length];
@@ -171,27 +176,42 @@ final class Cells {
     /** A time, from ISO 8601 text or an integer that counts from 1970 on; null for NULL. */
     Instant time(int row, int column) {
         int cell = cell(row, column);
+        long[] all = times.get(column);
+        if (all == null) {
+            all = convertTimes(column);
+            times.set(column, all);
+        }
+        if (all[2 * row + 1] >= 0) {
+            return Instant.ofEpochSecond(all[2 * row], all[2 * row + 1]);
+        }
+        String name = columns.get(column).name();
         return switch (types[cell]) {
             case Abi.PARAM_NULL -> null;
-            case Abi.PARAM_STRING ->
-                    fitting(
-                            Times.parsed(text(row, column)),
-                            cell,
-                            "a time such as 2026-01-02T03:04:05Z");
-            case Abi.PARAM_INT64 -> {
-                String name = columns.get(column).name();
-                Instant time = Times.counted(values[cell], name);
-                if (time == null) {
+            case Abi.PARAM_STRING -> throw unfit(cell, "a time such as 2026-01-02T03:04:05Z");
+            case Abi.PARAM_INT64 ->
                     throw new InvalidArgumentException(
                             String.format(
                                     "the column %s holds an integer that is not a time in seconds;"
                                             + " name its unit with AS: %s_ms, %s_us or %s_ns",
                                     name, name, name, name));
-                }
-                yield time;
-            }
             default -> throw unfit(cell, "a time");
         };
+    }
+
+    /** Passes only this column to the library, because JNI copies the arrays. */
+    private long[] convertTimes(int column) {
+        byte[] kinds = new byte[rows];
+        long[] all = new long[Math.multiplyExact(2, rows)];
+        boolean hasText = false;
+        for (int row = 0; row < rows; row++) {
+            int cell = row * columns.size() + column;
+            kinds[row] = types[cell];
+            all[row] = values[cell];
+            hasText |= types[cell] == Abi.PARAM_STRING;
+        }
+        byte[] name = columns.get(column).name().getBytes(UTF_8);
+        Failure.check(Native.cellsToTimes(kinds, heap, hasText ? heap.length : 0, name, all));
+        return all;
     }
 
     /** A date, such as 2026-01-02; null for NULL. */
@@ -216,13 +236,6 @@ final class Cells {
         } catch (DateTimeException | IllegalArgumentException e) {
             throw unfit(cell, wanted);
         }
-    }
-
-    private <T> T fitting(T value, int cell, String wanted) {
-        if (value == null) {
-            throw unfit(cell, wanted);
-        }
-        return value;
     }
 
     /** A number with its exact digits; null for NULL. */

@@ -1,5 +1,7 @@
 package com.kimberlite;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.api.common.Attributes;
 import io.opentelemetry.api.common.AttributesBuilder;
@@ -23,15 +25,6 @@ import java.util.regex.Pattern;
 // A transitive requirement would make every modular program need OpenTelemetry to compile.
 @SuppressWarnings("exports")
 public final class KimberliteTelemetry {
-    private static final int MAX_STATEMENT = 2048;
-
-    /** Quoted names and comments can hold personal data too. */
-    private static final Pattern PRIVATE =
-            Pattern.compile(
-                    "(?is)(?:\\bx)?(?:'[^']*'?)++|(?:\"[^\"]*\"?)++|`[^`]*`?|\\[[^\\]]*\\]?"
-                            + "|--[^\\n]*|/\\*.*?(?:\\*/|$)"
-                            + "|[?.]?\\b\\d[\\w.]*|\\b(?:true|false)\\b");
-
     private static final Pattern SERVER =
             Pattern.compile("(?!embedded:|memory:)(?:\\w+://)?\\[?([^\\]/]+)\\]?:(\\d{1,5})");
 
@@ -146,8 +139,9 @@ public final class KimberliteTelemetry {
             span.setAttribute("db.response.status_code", error.errorName());
         } else if (sql != null) {
             // Masking is reliable only for valid SQL.
-            String text = sql.substring(0, Math.min(sql.length(), MAX_STATEMENT));
-            span.setAttribute("db.query.text", PRIVATE.matcher(text).replaceAll("?"));
+            byte[] text = sql.getBytes(UTF_8);
+            int length = (int) Failure.check(Native.maskSql(text));
+            span.setAttribute("db.query.text", new String(text, 0, length, UTF_8));
         }
         span.end();
     }

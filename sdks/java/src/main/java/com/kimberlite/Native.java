@@ -267,6 +267,13 @@ final class Native {
 
     static native long fromCloudEvents(byte[] json);
 
+    /** {@code times} starts with one column's values, and receives two numbers for each. */
+    static native long cellsToTimes(
+            byte[] types, byte[] heap, int heapLength, byte[] name, long[] times);
+
+    /** Masks a statement in place, and returns its new length. */
+    static native long maskSql(byte[] sql);
+
     static native long toCloudEvents(
             byte[] data, int[] lengths, int attributes, long firstOffset, byte[] source);
 
