@@ -3,5 +3,6 @@
 import './browser/identity.js';
 import './browser/screens.js';
 import './browser/reports.js';
+import './browser/readers.js';
 import './browser/sessions.js';
 import './browser/scale.js';

@@ -1,13 +1,13 @@
-import type { ReaderInfo } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { type Member, type ServerHealth, fetchHealth } from '../server.js';
 import { useLoad } from '../ui/hooks.js';
 import { Badge, Loaded } from '../ui/parts.js';
-import { type Column, ListTable, Table } from '../ui/table.js';
+import { type Column, Table } from '../ui/table.js';
 import { OpenErasures } from './erasures.js';
+import { Readers } from './readers.js';
 import { RemovalProgress } from './removal.js';
 import { summarize } from './summary.js';
 import { Verification } from './verification.js';
@@ -28,28 +28,11 @@ const MEMBERS: Column<Member>[] = [
   ['Position', (member) => (member.position > 0 ? count(member.position) : 'Unknown'), 'number'],
 ];
 
-const READERS: Column<ReaderInfo>[] = [
-  ['Name', (reader) => reader.name],
-  ['Principal', (reader) => reader.principal],
-  [
-    'State',
-    ({ isActive }) => (
-      <Badge tone={isActive ? 'good' : 'plain'}>{isActive ? 'Active' : 'Idle'}</Badge>
-    ),
-  ],
-  ['Events behind', (reader) => count(reader.lagEvents), 'number'],
-  ['Time behind', (reader) => duration(reader.lagMs), 'number'],
-];
-
 export function Health(): VNode {
   const session = useSession();
-  const { client, tenant, rights } = session;
+  const { tenant, rights } = session;
   const [round, setRound] = useState(0);
   const status = useLoad(() => fetchHealth(tenant, session.acceptedToken), [round]);
-  const readers = useLoad(
-    async (signal) => (await client.readers({ signal })).sort((a, b) => b.lagMs - a.lagMs),
-    [round],
-  );
   return (
     <>
       <div class="heading">
@@ -66,17 +49,7 @@ export function Health(): VNode {
         }
       </Loaded>
       {rights.may.audit && <OpenErasures round={round} />}
-      <h2>Named readers</h2>
-      <Loaded from={readers}>
-        {(rows) => (
-          <ListTable
-            label="Named readers"
-            columns={READERS}
-            rows={rows}
-            empty="There are no named readers."
-          />
-        )}
-      </Loaded>
+      <Readers round={round} />
       <Verification hasAudit={rights.may.audit} />
       {rights.may.seeRemovals && <RemovalProgress key={round} />}
     </>

@@ -21,7 +21,7 @@ export function RemovalProgress({ reference }: { reference?: string }): VNode {
   const status = useLoad((signal) => client.removalStatus({ reference, signal }), [reference]);
   const compaction = useAction();
   useEffect(() => {
-    if (status.value?.isRemoved !== false) return undefined;
+    if (status.value?.isRemoved !== false && !status.value?.readers?.length) return undefined;
     const timer = setTimeout(status.reload, POLL_INTERVAL_MS);
     return () => clearTimeout(timer);
   }, [status.value]);
@@ -33,7 +33,7 @@ export function RemovalProgress({ reference }: { reference?: string }): VNode {
     <section class="card stack">
       <h2>Removed events</h2>
       <Loaded from={{ ...status, busy: status.busy && !status.value }}>
-        {({ position, members, isRemoved, isBackedUp, isExpirySuspended }) => (
+        {({ position, members, isRemoved, isBackedUp, isExpirySuspended, readers }) => (
           <>
             {isExpirySuspended && (
               <p class="notice warn">
@@ -47,6 +47,7 @@ export function RemovalProgress({ reference }: { reference?: string }): VNode {
               <Facts
                 of={{
                   ...Object.fromEntries(members.map((m) => [m.name || 'Server', progress(m)])),
+                  'Readers that have yet to delete their copies': readers?.join(', '),
                   Backup: isBackedUp
                     ? 'Has recorded the removal; older generations may still contain the events'
                     : 'No backup has recorded the removal yet',

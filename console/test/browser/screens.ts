@@ -59,8 +59,8 @@ test('the demo has streams, subjects, accesses, a hold and a reader', async () =
 
   await user.press('Health', 'Verify streams');
   await user.sees(/intact: \d+ events in 6 streams/);
-  const [reader = []] = await user.rows('Named readers');
-  assert.deepEqual([reader[0], reader[3]], ['ward-dashboard', '3']);
+  const reader = (await user.rows('Named readers')).find(([name]) => name === 'ward-dashboard');
+  assert.equal(reader?.[3], '3');
   await user.sees('None reported');
   await user.screenshot('health');
 });
