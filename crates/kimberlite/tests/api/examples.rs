@@ -2,8 +2,6 @@
 
 use kimberlite::{Config, Error};
 
-#[path = "../../../../examples/rust/aggregates.rs"]
-mod aggregates;
 #[path = "../../../../examples/rust/attributes.rs"]
 mod attributes;
 #[path = "../../../../examples/rust/audit_trail.rs"]
@@ -26,6 +24,9 @@ mod multi_tenant;
 mod quickstart;
 #[path = "../../../../examples/rust/read_models.rs"]
 mod read_models;
+#[cfg(feature = "embedded")]
+#[path = "../../../../examples/rust/service.rs"]
+mod service;
 #[path = "../../../../examples/rust/transactions.rs"]
 mod transactions;
 #[path = "../../../../examples/rust/troubleshooting.rs"]
@@ -130,8 +131,9 @@ fn cluster_example_connects() {
     assert_eq!(cluster::run(&["memory:".into()], "token", ""), Ok(0));
 }
 
-/// The command's result includes its own event.
+/// The poison event is parked, and the erasure reaches the read model.
+#[cfg(feature = "embedded")]
 #[test]
-fn aggregates_withdraw() {
-    assert_eq!(aggregates::run().unwrap(), 70);
+fn service_keeps_its_read_model() {
+    assert_eq!(service::run().unwrap(), "rows: 4, total: 140, parked: 1");
 }
