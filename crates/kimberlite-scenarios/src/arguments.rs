@@ -128,6 +128,20 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "from_now",
         ],
     ),
+    (
+        "consume",
+        &[
+            "name",
+            "prefix",
+            "wanted",
+            "fail_offsets",
+            "removals",
+            "partitions",
+            "max_attempts",
+            "backoff_ms",
+            "max_backoff_ms",
+        ],
+    ),
     ("commit", &["subscription", "event"]),
 ];
 

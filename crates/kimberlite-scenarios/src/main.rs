@@ -4,6 +4,7 @@
 
 mod admin;
 mod arguments;
+mod consume;
 mod events;
 mod generated_options;
 mod runner;

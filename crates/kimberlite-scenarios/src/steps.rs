@@ -13,6 +13,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::admin;
 use crate::arguments::{Arguments, Failure, Result, data_class, new_events};
+use crate::consume::consume;
 use crate::events::Events;
 use crate::values::{cell, hex, integer, parameter};
 
@@ -89,6 +90,7 @@ impl ScenarioState {
             }
             "transact" => self.transact(a),
             "follow" | "reader" => self.follow(a, operation == "reader"),
+            "consume" => consume(self.client(a)?, a),
             "place" => {
                 let Place { position, stream_id, offset } = self.subscription(a)?.place();
                 let [position, stream_id, offset] = [position, stream_id, offset].map(integer);

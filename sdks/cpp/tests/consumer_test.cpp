@@ -287,4 +287,27 @@ TEST_F(ConsumerTest, Stress) {
   while (client.readers().at(0).is_active) std::this_thread::yield();
 }
 
+// An exception is a failure whose message is not stored, and another thread can stop the worker.
+TEST_F(ConsumerTest, WorkerParksAnEventAndStops) {
+  append(2);
+  kimberlite::WorkerOptions options;
+  options.max_attempts = 2;
+  options.backoff_ms = 1;
+  auto worker = client.worker("group", {}, options);
+  std::vector<Offset> offsets;
+  auto done = std::async(std::launch::async, [&] {
+    worker.consume([&](const kimberlite::Event &event) {
+      offsets.push_back(event.offset);
+      if (event.offset == 0) throw std::runtime_error("personal data");
+    });
+  });
+  while (client.group_status("group").lag_events > 0) std::this_thread::yield();
+  worker.stop();
+  done.get();
+  EXPECT_EQ(offsets, (std::vector<Offset>{0, 0, 1}));
+  const auto status = client.group_status("group");
+  EXPECT_EQ(status.workers, 0U);
+  EXPECT_EQ(status.parked.at(0).error_type, typeid(std::runtime_error).name());
+}
+
 }  // namespace

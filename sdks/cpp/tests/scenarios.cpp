@@ -149,6 +149,9 @@ const std::map<std::string, std::vector<std::string>> operations = {
     {"reader",
      {"name", "subscription", "prefix", "data_classes", "with_types", "with_subjects",
       "from_position", "from_now"}},
+    {"consume",
+     {"name", "prefix", "wanted", "fail_offsets", "removals", "partitions", "max_attempts",
+      "backoff_ms", "max_backoff_ms"}},
     {"commit", {"subscription", "event"}},
     {"from_cloud_events", {"json"}},
     {"to_cloud_events", {"stream", "source"}},
@@ -200,6 +203,7 @@ class World {
     if (operation == "subscribe") return subscribe(client, a);
     if (operation == "follow") return keep(a, client.follow(follow_options(a)));
     if (operation == "reader") return keep(a, client.reader(a.text("name", ""), follow_options(a)));
+    if (operation == "consume") return consume(client, a);
     if (operation == "query") return query(client, a);
     if (operation == "stream_info") return stream_info(client, a);
     throw scenario::Mistake("there is no operation " + operation);
@@ -352,6 +356,32 @@ class World {
     options.subjects = a.filter().subjects;
     options.timeout = a.timeout();
     return options;
+  }
+
+  Json consume(Client &client, const Arguments &a) {
+    kimberlite::FollowOptions selection = follow_options(a);
+    selection.removal_notices = a.flag("removals");
+    auto worker = client.worker(a.text("name", ""), selection,
+                                {a.number("partitions", 0), a.number("max_attempts", 0),
+                                 a.number("backoff_ms", 0), a.number("max_backoff_ms", 0)});
+    std::map<std::uint64_t, int> failures;
+    for (const Json &offset : a["fail_offsets"]) ++failures[scenario::unsigned_of(offset)];
+    Json offsets = Json::array(), removed = Json::array();
+    std::uint64_t wanted = a.number("wanted", 1);
+    worker.consume([&](const kimberlite::Event &event) {
+      if (--wanted == 0) worker.stop();
+      if (event.type() != kimberlite::system_event_type::removal) {
+        offsets.push_back(scenario::integer(event.offset));
+        return failures[event.offset]-- <= 0;
+      }
+      for (const auto &range : kimberlite::parse_removal_notice(event.data.text()).ranges) {
+        for (auto offset = range.first_offset; offset < range.end_offset; ++offset) {
+          removed.push_back(scenario::integer(offset));
+        }
+      }
+      return true;
+    });
+    return {{"offsets", offsets}, {"removed_offsets", removed}};
   }
 
   Json place(const Arguments &a) {

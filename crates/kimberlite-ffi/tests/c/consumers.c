@@ -40,6 +40,8 @@ static void contradictory_options(KmbClient *c, uint64_t s) {
       {.size = size, .stream_id = s, .name = "r", .name_len = 1},
       {.size = size, .stream_id = s, .from = &within},
       {.size = size, .flags = all, .stream_id = s},
+      {.size = size, .flags = all, .partitions = 1},
+      {.size = size, .flags = all | KMB_SUBSCRIBE_WORKER},
       {.size = size, .flags = all, .from_offset = 1},
       {.size = size, .flags = all, .from = &within, .name = "r", .name_len = 1},
   };
@@ -88,6 +90,36 @@ static void cancel_commit_and_close(KmbClient *c, KmbQueue *q, uint64_t s) {
   OK(kmb_delete_reader(c, TEXT("racer"), NULL, DETAIL));
 }
 
+/* A worker delivers one event at a time, retries a failure, and commits when it leaves. */
+static void settle_and_leave(KmbClient *c, KmbQueue *q) {
+  KmbFilter filter = with_prefix("consumed");
+  KmbSubscribeOptions o = {.size = sizeof o,
+                           .flags = KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_WORKER,
+                           .filter = &filter,
+                           .name = "group",
+                           .name_len = 5,
+                           .backoff_ms = 1};
+  for (uint64_t offset = 0; offset < 2; offset++) {
+    KmbSubscription *worker = NULL;
+    KmbPage *page = NULL;
+    OK(kmb_subscription_open(c, &o, NULL, &worker, DETAIL));
+    NAMES(KMB_ERR_INVALID_ARGUMENT, "unsettled", kmb_subscription_settle(worker, NULL, 0, DETAIL));
+    for (int attempt = 0; attempt < 2; attempt++) {
+      OK(kmb_subscription_next(worker, KMB_FOREVER, &page, DETAIL));
+      CHECK(page != NULL && page->count == 1 && page->first_offset == offset);
+      kmb_page_free(page);
+      CHECK(OK(kmb_subscription_next(worker, 0, &page, DETAIL)) && page == NULL);
+      NULLED("error_type", kmb_subscription_settle(worker, NULL, 1, DETAIL));
+      OK(kmb_subscription_settle(worker, attempt == 0 ? "" : NULL, 0, DETAIL));
+    }
+    succeeded(q, kmb_submit_subscription_leave(worker, q, NULL, 1, NULL, DETAIL));
+    OK(kmb_subscription_leave(worker, NULL, DETAIL));
+    EXPECT(KMB_ERR_CLOSED, kmb_subscription_next(worker, 0, &page, DETAIL));
+    OK(kmb_subscription_close(worker, DETAIL));
+  }
+  OK(kmb_delete_reader(c, TEXT("group"), NULL, DETAIL));
+}
+
 void test_consumers(const Backend *backend) {
   const uint8_t data_class = KMB_DATA_CLASS_NON_PHI;
   KmbClient *c = client_for(backend);
@@ -104,6 +136,7 @@ void test_consumers(const Backend *backend) {
   struct_sizes(c, s);
   contradictory_options(c, s);
   cancel_commit_and_close(c, q, s);
+  settle_and_leave(c, q);
   OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(q, DETAIL));
 }

@@ -10,6 +10,7 @@
 #include "scenario_following.h"
 #include "scenario_reading.h"
 #include "scenario_state.h"
+#include "scenario_workers.h"
 #include "scenario_values.h"
 
 #include <inttypes.h>
@@ -468,6 +469,9 @@ static const struct {
     {"follow", op_follow,
      " subscription prefix data_classes with_types with_subjects from_position from_now"
      " from_stream from_offset " SUBSCRIBE_OPTION_KEYS},
+    {"consume", op_consume,
+     " name prefix wanted fail_offsets removals partitions max_attempts backoff_ms "
+     "max_backoff_ms "},
     {"place", op_place, " subscription "},
     {"reader", op_reader,
      " name subscription prefix data_classes with_types with_subjects from_position "

@@ -28,6 +28,7 @@
 #include "rows.hpp"
 #include "transaction.hpp"
 #include "types.hpp"
+#include "worker.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
@@ -120,6 +121,8 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   using Cursor = BasicCursor<Failures>;
   /// A subscription whose place the database keeps.
   using NamedReader = BasicNamedReader<Failures>;
+  /// A member of a worker group.
+  using Worker = BasicWorker<Failures>;
 
   /// @cond
   using internal::LegacyCalls<BasicClient>::append;
@@ -262,6 +265,17 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   Returned<NamedReader> reader(std::string_view name, const FollowOptions &options = {}) {
     return Failures::give(
         internal::pass_follow<NamedReader>(name, options, opener<NamedReader>(options.on_state)));
+  }
+
+  /// Joins a worker group, whose members share the selected events. The worker keeps its share
+  /// until it is stopped or destroyed, so call its `consume` next.
+  Returned<Worker> worker(std::string_view group, const FollowOptions &selection = {},
+                          const WorkerOptions &options = {}) {
+    const auto join = [&](const KmbSubscribeOptions *reader, const KmbCallOptions *call) {
+      const KmbSubscribeOptions raw = internal::pack_worker(*reader, options);
+      return opener<Worker>(selection.on_state)(&raw, call);
+    };
+    return Failures::give(internal::pass_follow<Worker>(group, selection, join));
   }
 
   /// Runs one SELECT statement; each stream is a table with columns `id`, `timestamp` and `data`.
@@ -421,6 +435,8 @@ using Subscription = Client::Subscription;
 using Cursor = Client::Cursor;
 /// A subscription whose place the database keeps.
 using NamedReader = Client::NamedReader;
+/// A member of a worker group.
+using Worker = Client::Worker;
 
 /// The version of the library that this program uses.
 inline const char *library_version() noexcept { return kmb_version(); }

@@ -52,6 +52,17 @@ KmbSubscribeOptions pack_subscribe(const Options &options) noexcept {
   return raw;
 }
 
+/// Turns the options of a named reader into those of a worker.
+template <typename Options>
+KmbSubscribeOptions pack_worker(KmbSubscribeOptions raw, const Options &options) noexcept {
+  raw.flags |= KMB_SUBSCRIBE_WORKER;
+  raw.partitions = options.partitions;
+  raw.max_attempts = options.max_attempts;
+  raw.backoff_ms = options.backoff_ms;
+  raw.max_backoff_ms = options.max_backoff_ms;
+  return raw;
+}
+
 }  // namespace internal
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite

@@ -22,4 +22,5 @@
 #include "rows.hpp"             // IWYU pragma: export
 #include "transaction.hpp"      // IWYU pragma: export
 #include "types.hpp"            // IWYU pragma: export
+#include "worker.hpp"           // IWYU pragma: export
 #include "write_results.hpp"    // IWYU pragma: export

@@ -120,5 +120,22 @@ struct SubscribeOptions {
   // /generated
 };
 
+/// The options of `worker`, in addition to its FollowOptions. Zero selects the default.
+struct WorkerOptions {
+  // generated: cpp_fields(worker_options)
+  /// Sets the number of partitions of a new group, which limits how many workers it can use. By
+  /// default, an existing group keeps its number and a new one has 64.
+  std::uint64_t partitions = 0;
+  /// Parks an event after this many failed attempts by one worker, so that its partition continues.
+  /// By default, it is retried forever.
+  std::uint64_t max_attempts = 0;
+  /// Sets the pause after an event's first failure, which doubles with each further one; 100 ms by
+  /// default.
+  std::uint64_t backoff_ms = 0;
+  /// Limits the pause between two attempts; by default 30 s, or `backoff_ms` if that is longer.
+  std::uint64_t max_backoff_ms = 0;
+  // /generated
+};
+
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite
