@@ -60,7 +60,7 @@ func TestExamples(t *testing.T) {
 		"transactions":        "[1 0]\nthe address is taken",
 		"read_models":         "account-1 1 withdrawn\nmap[account-1:70 account-2:50]",
 		"consumers":           "caught up after 2 events",
-		"aggregates":          "balance: 70",
+		"service":             "rows: 4, total: 140, parked: 1",
 		"cluster":             "connected: 0 streams",
 		"crud":                "history: 5 events",
 		"sql_tools":           "1 visit, last at 2026-01-30 10:00:00 +0000 UTC",

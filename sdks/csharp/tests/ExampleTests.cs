@@ -38,7 +38,7 @@ namespace Kimberlite.Client.Tests
             {
                 ["Quickstart"] = "verify: valid=True, 3 events",
                 ["Consumers"] = "caught up after 2 events",
-                ["Aggregates"] = "balance: 70",
+                ["Service"] = "rows: 4, total: 140, parked: 1",
                 ["Cluster"] = "connected: 0 streams",
                 ["Hosting"] = "connected as tenant 7, timeout 00:01:00",
                 ["Tracing"] = "same trace: True",

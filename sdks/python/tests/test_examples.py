@@ -40,7 +40,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("transactions.py", [], "(1, 0)\nthe address is taken"),
         ("read_models.py", [], "account-1 1 withdrawn\n{'account-1': 70, 'account-2': 50}"),
         ("consumers.py", [], "caught up"),
-        ("aggregates.py", [], "balance: 70"),
+        ("service.py", [], "rows: 4, total: 140, parked: 1"),
         ("cluster.py", [], "connected: 0 streams"),
         ("retry_asyncio.py", [], "paid at offset 0"),
         ("retention.py", [], "a retention policy keeps events"),

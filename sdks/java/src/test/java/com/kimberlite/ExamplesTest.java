@@ -65,7 +65,7 @@ class ExamplesTest {
                 "Transactions | the address is taken",
                 "ReadModels | balances: {account-1=70, account-2=30}",
                 "Consumers | caught up after 2 events",
-                "Aggregates | balance: 70",
+                "Service | rows: 4, total: 140, parked: 1",
                 "Cluster | connected: 0 streams",
                 "AuditTrail | heads equal=true",
                 "LiveSubscription | 10 readings, none missed",
