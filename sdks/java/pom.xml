@@ -147,7 +147,7 @@
         <configuration>
           <style>aosp</style>
           <!-- The excluded files are generated. -->
-          <filesNamePattern>(?!ScenarioAdmin|ScenarioGenerated).*\.java</filesNamePattern>
+          <filesNamePattern>(?!ScenarioGenerated).*\.java</filesNamePattern>
           <additionalSourceDirectories>
             <directory>../../examples/java</directory>
             <directory>../../benches</directory>

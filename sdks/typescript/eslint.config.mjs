@@ -38,7 +38,7 @@ export default defineConfig(
   },
   {
     // Only `require` loads addons.
-    files: ['**/src/addons.ts'],
+    files: ['**/src/generated-addons.ts'],
     rules: { '@typescript-eslint/no-require-imports': 'off' },
   },
   {

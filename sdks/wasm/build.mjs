@@ -21,7 +21,7 @@ for (const name of [
   'testing.mts',
   'index.mts',
   'typed.mts',
-  'addons.ts',
+  'generated-addons.ts',
   'bundled.ts',
 ]) {
   rmSync(`build/src/${name}`);

@@ -3,7 +3,7 @@
 import type { Completion, CompletionSource } from '@codemirror/autocomplete';
 import { SQLite } from '@codemirror/lang-sql';
 import type { Client } from '@kimberlite/wasm';
-import { EVENT_COLUMNS, TABLES } from './tables.js';
+import { EVENT_COLUMNS, TABLES } from './generated-tables.js';
 
 /** The dialect's own list is mostly about statements that Kimberlite does not run. */
 const QUERY_WORDS = `SELECT DISTINCT FROM WHERE GROUP ORDER BY HAVING LIMIT OFFSET ASC DESC AS WITH

@@ -3,7 +3,7 @@
 import { DataClass } from '@kimberlite/wasm';
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { TABLES } from '../../src/sql/tables.js';
+import { TABLES } from '../../src/sql/generated-tables.js';
 import { Server } from '../servers.js';
 import { test, until } from '../shared.js';
 import { User } from '../user.js';

@@ -43,7 +43,7 @@ mod types;
 mod wait;
 
 #[doc(hidden)]
-pub use admin::dispatch::{invoke, invoke_offline};
+pub use admin::generated_dispatch::{invoke, invoke_offline};
 pub use admin::*;
 pub use append_options::AppendOptions;
 pub use cancellation::Stop;

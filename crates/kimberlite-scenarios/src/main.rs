@@ -2,10 +2,10 @@
 //!
 //! The file's format and the duties of a runner are described in test-fixtures/README.md.
 
-mod admin;
 mod arguments;
 mod consume;
 mod events;
+mod generated_admin;
 mod generated_options;
 mod runner;
 mod steps;

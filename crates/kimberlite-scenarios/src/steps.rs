@@ -11,10 +11,10 @@ use kimberlite_client::{
 };
 use serde_json::{Map, Value as Json, json};
 
-use crate::admin;
 use crate::arguments::{Arguments, Failure, Result, data_class, new_events};
 use crate::consume::consume;
 use crate::events::Events;
+use crate::generated_admin;
 use crate::values::{cell, hex, integer, parameter};
 
 /// The time limit for closing a client.
@@ -66,7 +66,7 @@ impl ScenarioState {
     }
 
     fn operate(&mut self, operation: &str, a: &Arguments<'_>) -> Result<Json> {
-        a.check(operation, admin::CALLS)?;
+        a.check(operation, generated_admin::CALLS)?;
         match operation {
             "connect" => self.connect(a),
             "close" => self.close_one(a),
@@ -104,7 +104,9 @@ impl ScenarioState {
                     .commit(*place.ok_or(format!("there is no event {event}"))?)?;
                 Ok(json!({}))
             }
-            other => admin::run(other, a, self.client(a)?, |key| self.stream_of(a, a.0.get(key))),
+            other => generated_admin::run(other, a, self.client(a)?, |key| {
+                self.stream_of(a, a.0.get(key))
+            }),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Appends and transactions that are idempotent or have subject conditions.
 
 use crate::attributes::check_name;
-use crate::contract::limit;
 use crate::error::Error;
-use crate::messages::{AppendIfRequest, SubjectCondition};
+use crate::generated_contract::limit;
+use crate::generated_messages::{AppendIfRequest, SubjectCondition};
 
 impl SubjectCondition {
     /// A condition on the stream that is appended to. `since_offset` is the resume offset of the

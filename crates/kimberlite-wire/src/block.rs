@@ -6,10 +6,12 @@ use std::fmt;
 use crate::attributes::{
     AttributeSection, ERASED_FIELD, ErasedEvents, MAX_SECTION_BYTES_OF_ONE, SectionError,
 };
-pub use crate::contract::constant::{BLOCK_FLAG_ATTRIBUTES, BLOCK_HEADER_BYTES, BLOCK_VERSION};
-use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;
 use crate::events::PackedEvents;
+pub use crate::generated_contract::constant::{
+    BLOCK_FLAG_ATTRIBUTES, BLOCK_HEADER_BYTES, BLOCK_VERSION,
+};
+use crate::generated_contract::{DataClass, ErrorCode, limit};
 pub use crate::sha256::Hash;
 use crate::sha256::Sha256;
 

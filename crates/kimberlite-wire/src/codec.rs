@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::contract::limit;
+use crate::generated_contract::limit;
 
 /// Why a message could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Which streams and events a filter lets pass.
 
 use crate::attributes::check_name;
-use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;
-use crate::messages::EventFilter;
+use crate::generated_contract::{DataClass, ErrorCode, limit};
+use crate::generated_messages::EventFilter;
 
 impl EventFilter {
     /// Only streams whose names begin so.

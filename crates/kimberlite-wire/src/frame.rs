@@ -2,16 +2,16 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-pub use crate::contract::constant::FRAME_HEADER_BYTES;
-use crate::contract::{FrameKind, limit};
 use crate::error::Error;
+pub use crate::generated_contract::constant::FRAME_HEADER_BYTES;
+use crate::generated_contract::{FrameKind, limit};
 
 /// The first four bytes of every frame. The last of them is the version of the frame format.
 pub const FRAME_MAGIC: [u8; 4] = *b"KMB\x01";
 
 /// The bits of a frame's `flags`.
 pub mod flag {
-    pub use crate::contract::constant::{
+    pub use crate::generated_contract::constant::{
         FRAME_ACTOR as ACTOR, FRAME_END as END, FRAME_ERROR as ERROR, FRAME_MORE as MORE,
     };
 }

@@ -1,7 +1,7 @@
 //! What clients and servers must know of an operation to carry it.
 
-use crate::contract::Operation;
-use crate::messages::Request;
+use crate::generated_contract::Operation;
+use crate::generated_messages::Request;
 
 impl Operation {
     /// Whether its request has events as its payload, and its producer's numbers.

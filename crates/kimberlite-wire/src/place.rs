@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::messages::Place;
+use crate::generated_messages::Place;
 
 impl Place {
     /// The place before all events of a position.

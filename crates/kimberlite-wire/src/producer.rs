@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 
-use crate::contract::limit;
 use crate::error::AppendKey;
-use crate::messages::Request;
+use crate::generated_contract::limit;
+use crate::generated_messages::Request;
 
 /// An unknown outcome keeps those of all later numbers in the server's memory. After this many
 /// numbers, a new producer costs less than that.

@@ -7,9 +7,9 @@
 use bytes::Bytes;
 
 use crate::codec::{Field, Reader, put_bytes};
-use crate::contract::ValueType;
-pub use crate::contract::constant::ROW_BATCH_HEADER_BYTES;
 use crate::error::Error;
+use crate::generated_contract::ValueType;
+pub use crate::generated_contract::constant::ROW_BATCH_HEADER_BYTES;
 use crate::value::Value;
 
 /// Builds batches without creating a [`Value`] for every cell.

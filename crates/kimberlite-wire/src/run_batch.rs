@@ -3,10 +3,10 @@
 
 use crate::attributes::origin::put_text;
 use crate::block::BlockView;
-use crate::contract::constant::{ORIGIN_FIELD, RUN_HEADER_BYTES};
 use crate::error::Error;
 use crate::events::pick;
-use crate::messages::Place;
+use crate::generated_contract::constant::{ORIGIN_FIELD, RUN_HEADER_BYTES};
+use crate::generated_messages::Place;
 use crate::runs::{RawRun, RunView, checked_parts, half, malformed, place_and_time, seal};
 use crate::varint::{put_varint, take_varint};
 

@@ -4,11 +4,11 @@
 use crate::attributes::AttributeSection;
 use crate::attributes::origin::{Origin, put_text, take_text};
 use crate::block::{BlockView, MAX_BLOCK_BODY_BYTES};
-use crate::contract::constant::RUN_HEADER_BYTES;
-use crate::contract::limit;
 use crate::error::Error;
 use crate::events::{PackedEvents, pick};
-use crate::messages::Place;
+use crate::generated_contract::constant::RUN_HEADER_BYTES;
+use crate::generated_contract::limit;
+use crate::generated_messages::Place;
 
 /// More than four texts and the gaps of a block's events take.
 const MAX_HEAD_BYTES: usize = 1 << 20;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::messages::Response;
+use crate::generated_messages::Response;
 
 impl Response {
     /// Whether the operation defines a [trailer](Response::trailer). It then has no payload.

@@ -1,9 +1,9 @@
 //! Appends to several streams that happen together or not at all.
 
-use crate::contract::constant::ANY_OFFSET;
-use crate::contract::{ErrorCode, limit};
 use crate::error::Error;
-use crate::messages::TransactRequest;
+use crate::generated_contract::constant::ANY_OFFSET;
+use crate::generated_contract::{ErrorCode, limit};
+use crate::generated_messages::TransactRequest;
 
 impl TransactRequest {
     /// Refuses a transaction that no state of the database would allow.

@@ -1,7 +1,7 @@
 //! One SQL value: a parameter or a cell of a result.
 
 use crate::codec::{DecodeError, Field, Reader, put_bytes};
-use crate::contract::ValueType;
+use crate::generated_contract::ValueType;
 
 /// One SQL value. On the wire: its [`ValueType`] as one byte, then the value.
 #[derive(Clone, Debug, Default, PartialEq)]

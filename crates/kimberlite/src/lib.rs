@@ -37,10 +37,10 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-mod admin;
 pub mod blocking;
 mod client;
 mod consumer;
+mod generated_admin;
 mod generated_blocking;
 mod params;
 #[cfg(feature = "embedded")]
@@ -48,9 +48,9 @@ pub mod testing;
 pub mod typed;
 mod types;
 
-pub use admin::*;
 pub use client::Client;
 pub use consumer::{ConsumedEvent, Consumer, Message};
+pub use generated_admin::*;
 pub use kimberlite_client::constant::FROM_NOW;
 pub use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, Attributes, BlockView, Blocks, CallOptions,

@@ -15,7 +15,7 @@
 
 #include <kimberlite/kimberlite.hpp>
 
-#include "scenario_admin.hpp"
+#include "scenario_generated_admin.hpp"
 #include "scenario_generated_options.hpp"
 #include "scenario_values.hpp"
 

@@ -16,8 +16,8 @@ from collections import Counter
 from typing import Any, Callable
 
 from kimberlite import AsyncClient, Client, KimberliteError
-from scenario_admin import AdminOperations
 from scenario_following import FollowingOperations
+from scenario_generated_admin import AdminOperations
 from scenario_generated_options import DATA_CLASS_KEYS, OPTION_KEYS
 from scenario_operations import class_of
 from scenario_values import Json, Named, ScenarioError, number, only, plain, same

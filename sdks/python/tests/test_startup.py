@@ -6,7 +6,7 @@ import pytest
 
 from conftest import run_python
 from kimberlite import VersionMismatchError, _native
-from kimberlite._abi import PROTOTYPES
+from kimberlite._generated_abi import PROTOTYPES
 
 PROGRAM = """
 import io, sys, time

@@ -15,10 +15,10 @@ PACKAGE = Path(__file__).resolve().parents[1] / "src" / "kimberlite"
 
 SOURCES = {
     "client.py": "aio.py",
-    "_compatibility.py": "_async_compatibility.py",
-    "_cursors.py": "_async_cursors.py",
-    "_subscriptions.py": "_async_subscriptions.py",
-    "_workers.py": "_async_workers.py",
+    "_generated_compatibility.py": "_async_compatibility.py",
+    "_generated_cursors.py": "_async_cursors.py",
+    "_generated_subscriptions.py": "_async_subscriptions.py",
+    "_generated_workers.py": "_async_workers.py",
 }
 
 RULES = [
@@ -26,7 +26,8 @@ RULES = [
     (r"\bAsyncGenerator\[(\w+), None\]", r"Iterator[\1]"),
     (r"\bAsyncGenerator(, Iterator)?", "Iterator"),
     (r"\bAsync(?=[A-Z])", ""),
-    (r"\b_async_", "_"),
+    (r"\b_async_runtime", "_runtime"),
+    (r"\b(_generated)?_async_", "_generated_"),
     (r"\b__a(enter|exit|iter)__", r"__\1__"),
     (r'\A"""The asyncio', '"""The blocking'),
 ]

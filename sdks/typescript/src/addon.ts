@@ -1,7 +1,7 @@
 /** Finds and loads the native addon. @internal */
 
-import { ABI_VERSION } from './abi.js';
-import { requireAddon } from './addons.js';
+import { ABI_VERSION } from './generated-abi.js';
+import { requireAddon } from './generated-addons.js';
 import { unbundle } from './bundled.js';
 import { VERSION, VersionMismatchError } from './generated.js';
 import type { Addon } from './native.js';

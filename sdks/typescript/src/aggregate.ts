@@ -1,6 +1,6 @@
 /** Loads a state, decides and appends, with optimistic concurrency control. */
 
-import { Attribute } from './abi.js';
+import { Attribute } from './generated-abi.js';
 import { type EventCodec, type TypedEvent, isErased, rejectOptions } from './event-codec.js';
 import { MAX_ATTEMPTS, REMOVALS_QUERY, SEQUENCE_FIELD, backoffMs } from './generated-aggregate.js';
 import {

@@ -1,6 +1,6 @@
 /** Packs events for the library, which copies them before the call returns. @internal */
 
-import { Attribute } from './abi.js';
+import { Attribute } from './generated-abi.js';
 import { ColumnWriter } from './column-writer.js';
 import { Limit } from './generated.js';
 import {

@@ -3,7 +3,7 @@
  * @internal
  */
 
-import { ANY_OFFSET } from './abi.js';
+import { ANY_OFFSET } from './generated-abi.js';
 import type { AppendKey } from './error-base.js';
 import {
   type DataClass,

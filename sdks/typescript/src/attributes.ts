@@ -1,6 +1,6 @@
 /** Decodes the attributes of a page's events. @internal */
 
-import { Attribute } from './abi.js';
+import { Attribute } from './generated-abi.js';
 import type { Buffer } from './platform.js';
 import { TextReader } from './texts.js';
 import { millisecondsOf } from './times.js';

@@ -1,5 +1,5 @@
 import './dispose.js';
-import { AdminMethods } from './admin.js';
+import { AdminMethods } from './generated-admin.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
@@ -13,7 +13,7 @@ import {
   u64,
   wrongType,
 } from './arguments.js';
-import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './abi.js';
+import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './generated-abi.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
 import type { ConsumeOptions, TypedConsumeOptions } from './consume-options.js';
 import { consume } from './consume.js';
@@ -74,7 +74,6 @@ export interface ConnectOptions extends ClientOptions {
   /** Cancels connecting. */
   signal?: AbortSignal | undefined;
 }
-
 
 const handleOf = (answer: Answer): U64 => answer.exact(0);
 

@@ -1,4 +1,4 @@
-import type { RemovalNotice } from './admin.js';
+import type { RemovalNotice } from './generated-admin.js';
 import type { FollowedEvent } from './events.js';
 import type { WorkerOptions } from './generated-worker-options.js';
 import type { SubscriptionState } from './generated.js';

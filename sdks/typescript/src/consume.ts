@@ -1,6 +1,6 @@
 /** Runs a handler in a worker group. `@kimberlite/wasm` replaces this file. @internal */
 
-import { parseRemovalNotice } from './admin.js';
+import { parseRemovalNotice } from './generated-admin.js';
 import { text, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
 import type { TypedConsumeOptions } from './consume-options.js';

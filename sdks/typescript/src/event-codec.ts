@@ -1,6 +1,6 @@
 /** Converts between events and the members of a discriminated union. */
 
-import { Attribute } from './abi.js';
+import { Attribute } from './generated-abi.js';
 import {
   ErrorReason,
   InvalidArgumentError,

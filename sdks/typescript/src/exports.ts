@@ -2,7 +2,7 @@
 
 /** The exports that `@kimberlite/client` and `@kimberlite/wasm` have in common. */
 
-export * from './admin-exports.js';
+export * from './generated-admin-exports.js';
 export { Client, type ConnectOptions } from './client.js';
 export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
 export type { CompatibilityMethods } from './compatibility.js';

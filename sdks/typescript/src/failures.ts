@@ -1,7 +1,7 @@
 /** Converts the addon's failures to errors. @internal */
 
 import type { ErrorFacts } from './error-base.js';
-import { ERROR_CLASSES } from './abi.js';
+import { ERROR_CLASSES } from './generated-abi.js';
 import { CancelledError, UnknownError } from './generated.js';
 import { StreamId } from './ids.js';
 import { withJson } from './json.js';

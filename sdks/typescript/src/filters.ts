@@ -1,6 +1,6 @@
 /** Converts filters and places for the library. @internal */
 
-import { FROM_NOW } from './abi.js';
+import { FROM_NOW } from './generated-abi.js';
 import { dataClassOf, list, text, u64, wrongType } from './arguments.js';
 import { type DataClass, InvalidArgumentError } from './generated.js';
 import type { StreamId } from './ids.js';

@@ -10,7 +10,7 @@ import {
   SUBSCRIBE_FROM_NOW,
   SUBSCRIBE_UNTIL_NOW,
   SUBSCRIBE_REMOVAL_NOTICES,
-} from './abi.js';
+} from './generated-abi.js';
 import { dataClassOf, flag, text, u64 } from './arguments.js';
 import type { PackedAppend, PackedOptions } from './native.js';
 import type { AppendOptions, RangeOptions, StateOptions } from './types.js';

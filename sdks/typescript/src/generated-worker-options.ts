@@ -5,7 +5,7 @@ import {
   SUBSCRIBE_FROM_NOW,
   SUBSCRIBE_REMOVAL_NOTICES,
   SUBSCRIBE_WORKER,
-} from './abi.js';
+} from './generated-abi.js';
 import { flag, u64 } from './arguments.js';
 import type { PackedOptions } from './native.js';
 

@@ -1,4 +1,4 @@
-import type { Attribute } from './abi.js';
+import type { Attribute } from './generated-abi.js';
 import { type AttributeColumns, columnCount, textsOf } from './attributes.js';
 import { EventDecoder, type PageParts } from './event-decoder.js';
 import type { StreamEvent } from './events.js';

@@ -1,6 +1,6 @@
 /** Converts the options of reads, and iterates over a stream. @internal */
 
-import { PAGE_EVENTS } from './abi.js';
+import { PAGE_EVENTS } from './generated-abi.js';
 import { addon } from './addon.js';
 import { deadline, flag, targetStream, u64 } from './arguments.js';
 import { BatchFeed, type BatchSource } from './batch-feed.js';

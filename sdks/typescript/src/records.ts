@@ -1,6 +1,6 @@
 /** Encodes the arguments of administrative calls, and decodes their results. @internal */
 
-import { FIELD_BYTES, FIELD_NUMBER } from './abi.js';
+import { FIELD_BYTES, FIELD_NUMBER } from './generated-abi.js';
 import { addon } from './addon.js';
 import { list, text, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';

@@ -1,6 +1,6 @@
 /** Decodes the results of generated calls whose types are in types.ts. @internal */
 
-import { NO_OFFSET } from './abi.js';
+import { NO_OFFSET } from './generated-abi.js';
 import { placeOf } from './filters.js';
 import type { DataClass } from './generated.js';
 import type { StreamId } from './ids.js';

@@ -1,6 +1,6 @@
 /** The buffer of a subscription, which all its loops and calls share. @internal */
 
-import { DeliveryAction, FOREVER } from './abi.js';
+import { DeliveryAction, FOREVER } from './generated-abi.js';
 import type { ClientHandle } from './caller.js';
 import type { EventDecoder } from './event-decoder.js';
 import type { StreamEvent } from './events.js';

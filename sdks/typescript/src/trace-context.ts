@@ -1,6 +1,6 @@
 /** Adds a `traceparent` to the events of a write, and the same one to its retry. @internal */
 
-import { Attribute } from './abi.js';
+import { Attribute } from './generated-abi.js';
 import type { Packed } from './append.js';
 import { columnCount } from './attributes.js';
 import type { AppendKey } from './error-base.js';

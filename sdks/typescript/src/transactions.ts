@@ -1,6 +1,6 @@
 /** Converts transactions, their results and the options of writes. @internal */
 
-import { REPEAT_UNKNOWN, REPEAT_YES } from './abi.js';
+import { REPEAT_UNKNOWN, REPEAT_YES } from './generated-abi.js';
 import { type Packed, listOf, pack } from './append.js';
 import { expectedOffsetOf, keyOf, list, text, u64 } from './arguments.js';
 import { hasAppendOptions, packAppend } from './generated-options.js';

@@ -1,6 +1,6 @@
 /** A WebAssembly module that replaces the native addon of `@kimberlite/client`. @internal */
 
-import { ABI_VERSION, CompletionKind } from './abi.js';
+import { ABI_VERSION, CompletionKind } from './generated-abi.js';
 import {
   CancelledError,
   ClosedError,

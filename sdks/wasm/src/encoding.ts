@@ -1,6 +1,6 @@
 /** Converts between the addon's values and the numbers and pieces of messages. @internal */
 
-import { PARAM_NAME } from './abi.js';
+import { PARAM_NAME } from './generated-abi.js';
 import { type SubscriptionState, ValueType } from './generated.js';
 import type { Answer, Message } from './module.js';
 import type {

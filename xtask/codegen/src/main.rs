@@ -76,13 +76,25 @@ const JAVA: &str = "sdks/java/src/generated/java/com/kimberlite";
 
 /// A folder of templates, a folder of the repository, and the files that are written there.
 const FILES: &[(&str, &str, &[&str])] = &[
-    ("rust", "crates/kimberlite-wire/src", &["contract.rs", "messages.rs", "options.rs"]),
-    ("c", "crates/kimberlite-ffi", &["src/generated.rs", "tests/c/layouts.h"]),
-    ("python", "sdks/python/src/kimberlite", &["_generated.py", "errors.py", "_tables.py"]),
-    ("python", "sdks/python/src/kimberlite", &["__init__.py", "_abi.py", "_native.pyi"]),
-    ("go", "sdks/go", &["generated.go", "internal/native/abi.go"]),
-    ("typescript", "sdks/typescript/src", &["abi.ts", "addons.ts", "generated.ts"]),
-    ("typescript", "console/src/sql", &["tables.ts"]),
+    (
+        "rust",
+        "crates/kimberlite-wire/src",
+        &["generated_contract.rs", "generated_messages.rs", "generated_options.rs"],
+    ),
+    ("c", "crates/kimberlite-ffi", &["src/generated.rs", "tests/c/generated_layouts.h"]),
+    (
+        "python",
+        "sdks/python/src/kimberlite",
+        &["_generated.py", "errors.py", "_generated_tables.py"],
+    ),
+    ("python", "sdks/python/src/kimberlite", &["__init__.py", "_generated_abi.py", "_native.pyi"]),
+    ("go", "sdks/go", &["generated.go", "internal/native/generated_abi.go"]),
+    (
+        "typescript",
+        "sdks/typescript/src",
+        &["generated-abi.ts", "generated-addons.ts", "generated.ts"],
+    ),
+    ("typescript", "console/src/sql", &["generated-tables.ts"]),
     ("cpp", "sdks/cpp/include/kimberlite", &["generated.hpp", "exceptions.hpp"]),
     (
         "csharp",
@@ -113,6 +125,26 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("docs", "docs/reference", &["enums.md", "c-abi.md"]),
 ];
 
+/// The generated paths that users name, or that must match another file's name. All others must
+/// contain `generated`.
+const FIXED_PATHS: &[&str] = &[
+    "docs/reference/",
+    header::PATH,
+    "kimberlite/admin.hpp",
+    "kimberlite/exceptions.hpp",
+    "kimberlite/__init__.py",
+    "kimberlite/_native.pyi",
+    "kimberlite/admin.py",
+    "kimberlite/errors.py",
+];
+
+fn check_path(path: &str) -> Result<(), String> {
+    if path.to_lowercase().contains("generated") || FIXED_PATHS.iter().any(|p| path.contains(p)) {
+        return Ok(());
+    }
+    Err(format!("{path} must have `generated` in its name or directory"))
+}
+
 /// Each generated file: its path below the repository, and its text.
 fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, String> {
     let Sources { contract, abi, baselines, header } = sources;
@@ -135,6 +167,7 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
     outputs.extend(calls::outputs(contract, &templates, JAVA)?);
     outputs.extend(options::outputs(&templates)?);
     let paths = Vec::from_iter(outputs.iter().map(|(path, _)| path));
+    paths.iter().try_for_each(|path| check_path(path))?;
     let attributes = templates.render("gitattributes", context! { paths })?;
     outputs.push((".gitattributes".into(), attributes));
     outputs.extend(options::filled(root, &templates)?);

@@ -5,7 +5,7 @@ use kimberlite_wire::{
     Request, Response,
 };
 
-use super::types::{ClockConfirmation, ClockStatus};
+use super::generated_types::{ClockConfirmation, ClockStatus};
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::types::unexpected_response;

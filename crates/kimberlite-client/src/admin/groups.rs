@@ -4,7 +4,7 @@ use kimberlite_wire::{
     DescribeGroupRequest, Error, Request, ResolveParkedRequest, Response, RewindReaderRequest,
 };
 
-use super::types::{
+use super::generated_types::{
     DiscardParkedOptions, GroupStatus, ParkedEvent, ParkedResult, PartitionStatus,
     ReplayParkedOptions, RewindReaderOptions, RewindResult,
 };

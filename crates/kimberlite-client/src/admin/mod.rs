@@ -1,20 +1,20 @@
-//! Administrative calls. `types`, `methods` and `dispatch` are generated from spec/api.toml:
-//! `methods` validates arguments and calls the implementations, and `dispatch` serves other SDKs.
+//! Administrative calls. `generated_methods` validates arguments and calls the implementations, and
+//! `generated_dispatch` serves other SDKs.
 
 mod clock;
-pub(crate) mod dispatch;
 mod erase_scopes;
+pub(crate) mod generated_dispatch;
+mod generated_methods;
+mod generated_types;
 mod groups;
 mod ledger;
-mod methods;
 mod notices;
 mod permissions;
 mod proofs;
 mod removal;
 mod retention;
 mod token;
-mod types;
 mod values;
 
-pub use methods::*;
-pub use types::*;
+pub use generated_methods::*;
+pub use generated_types::*;

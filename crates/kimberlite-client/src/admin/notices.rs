@@ -2,7 +2,7 @@
 
 use kimberlite_wire::Error;
 
-use super::types::{EventRange, RemovalNotice};
+use super::generated_types::{EventRange, RemovalNotice};
 use crate::cloud_events::members::{members_of, text};
 use crate::types::StreamId;
 

@@ -9,11 +9,11 @@ use kimberlite_wire::{
     SignLedgerResponse,
 };
 
-use super::ledger::{LedgerPage, read_history, unknown_class, was_restored};
-use super::types::{
+use super::generated_types::{
     EventRange, HistoryReport, IssueProofOptions, IssuedProof, ProvenEvent,
     SignedCheckpointOptions, VerifiedCheckpoint,
 };
+use super::ledger::{LedgerPage, read_history, unknown_class, was_restored};
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};

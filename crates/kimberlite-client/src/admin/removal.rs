@@ -7,11 +7,11 @@ use kimberlite_wire::{
     RemovalStatusRequest, ReportBackupRequest, Request, Response, SettleErasureRequest,
 };
 
-use super::proofs::prove;
-use super::types::{
+use super::generated_types::{
     EraseOptions, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
     MemberRemoval, RemovalStatus, RemovalStatusOptions,
 };
+use super::proofs::prove;
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::subscription::history::remaining;

@@ -4,7 +4,7 @@ use kimberlite_wire::{
     Error, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetPolicyRequest,
 };
 
-use super::types::{
+use super::generated_types::{
     PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult, SetPolicyOptions, SetPolicyResult,
 };
 use super::values::milliseconds;

@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{Error, limit};
 
-use super::types::TokenIdentity;
+use super::generated_types::TokenIdentity;
 use crate::client::Client;
 use crate::config::CallOptions;
 

@@ -1,6 +1,6 @@
 /* The library as a whole, its errors, and its options: what needs no database. */
 #include "harness.h"
-#include "layouts.h"
+#include "generated_layouts.h"
 
 /* A column converts to times, and SQL is masked in place. */
 void test_conversions(void) {

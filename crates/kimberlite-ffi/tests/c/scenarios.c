@@ -5,7 +5,7 @@
  *   scenarios FILE.json
  */
 #include "kimberlite-ffi.h"
-#include "scenario_admin.h"
+#include "scenario_generated_admin.h"
 #include "scenario_events.h"
 #include "scenario_following.h"
 #include "scenario_reading.h"

@@ -8,9 +8,10 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The sizes of the header's structs, by name, as tests/c/layouts.h asserts them.
+/// The sizes of the header's structs, by name, as tests/c/generated_layouts.h asserts them.
 fn sizes_in_c() -> Vec<(String, usize)> {
-    let text = std::fs::read_to_string(root().join("crates/kimberlite-ffi/tests/c/layouts.h"));
+    let text =
+        std::fs::read_to_string(root().join("crates/kimberlite-ffi/tests/c/generated_layouts.h"));
     let size = |line: &str| {
         let (name, rest) = line.strip_prefix("_Static_assert(sizeof(")?.split_once(") == ")?;
         Some((name.to_string(), rest.split(',').next()?.parse().unwrap()))

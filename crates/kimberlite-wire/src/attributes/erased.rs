@@ -7,7 +7,7 @@ pub const ERASED_FIELD: u8 = 125;
 /// The attribute field with a block's salt.
 pub const SALT_FIELD: u8 = 126;
 /// The event type under which readers receive an erased event.
-pub const ERASED_TYPE: &str = crate::contract::system_event_type::ERASED;
+pub const ERASED_TYPE: &str = crate::generated_contract::system_event_type::ERASED;
 
 /// The erased events of a block; at least one.
 #[derive(Clone, Copy, Debug)]

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::value::check_unusual;
-use crate::contract::Attribute;
 use crate::error::Error;
+use crate::generated_contract::Attribute;
 
 /// The attributes of one event.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Who wrote the events of a block, and for whom.
 
 use super::value::check_name;
-use crate::contract::constant::ORIGIN_FIELD;
 use crate::error::Error;
-use crate::messages::Actor;
+use crate::generated_contract::constant::ORIGIN_FIELD;
+use crate::generated_messages::Actor;
 
 /// Who wrote an event. A text is empty if it is not known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

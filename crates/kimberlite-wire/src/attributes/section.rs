@@ -10,8 +10,8 @@ use std::ops::Range;
 use super::erased::SALT_FIELD;
 use super::origin::Origin;
 use super::value::check_value;
-use crate::contract::{Attribute, ErrorCode, constant, limit};
 use crate::error::Error;
+use crate::generated_contract::{Attribute, ErrorCode, constant, limit};
 use crate::varint::put_varint;
 
 const FIELD_HEADER_BYTES: usize = 5;

@@ -2,8 +2,8 @@
 
 use std::fmt::Arguments;
 
-use crate::contract::{Attribute, ErrorCode, limit};
 use crate::error::Error;
+use crate::generated_contract::{Attribute, ErrorCode, limit};
 
 impl Attribute {
     /// Its bit in a set of attributes.

@@ -5,8 +5,8 @@ mod reason;
 use std::fmt;
 
 use crate::codec::DecodeError;
-use crate::contract::ErrorCode;
-use crate::messages::ErrorBody;
+use crate::generated_contract::ErrorCode;
+use crate::generated_messages::ErrorBody;
 
 /// Precedes the stream id in the detail of a conflict. This is part of the protocol, and every
 /// released server writes it. `Error` and `ErrorBody` cannot gain a field, because programs

@@ -6,8 +6,8 @@
 
 use super::Error;
 use crate::codec::{DecodeError, Field, Reader};
-use crate::contract::{ErrorCode, ErrorReason};
-use crate::messages::ErrorBody;
+use crate::generated_contract::{ErrorCode, ErrorReason};
+use crate::generated_messages::ErrorBody;
 
 /// Servers before protocol version 4 send no reason. These parts of their messages identify it.
 const RELEASED_MESSAGES: [(ErrorReason, &str); 10] = [

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::packed::{PackedError, PackedEvents};
 use crate::attributes::event::AsEvent;
 use crate::attributes::{AttributeSection, check_value, stored_bytes, write_column};
-use crate::contract::{Attribute, limit};
 use crate::error::Error;
+use crate::generated_contract::{Attribute, limit};
 
 /// The events of one append, packed and within the limits. Clones share the data.
 #[derive(Clone, Debug, PartialEq, Eq)]

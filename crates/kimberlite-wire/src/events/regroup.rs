@@ -5,8 +5,8 @@ use std::ops::Range;
 use super::batch::EventBatch;
 use super::packed::PackedEvents;
 use crate::attributes::{AttributeSection, stored_bytes, write_column};
-use crate::contract::Attribute;
 use crate::error::Error;
+use crate::generated_contract::Attribute;
 
 /// The values of each attribute that a batch has, by event.
 type Columns<'a> = Vec<(Attribute, Vec<&'a [u8]>)>;

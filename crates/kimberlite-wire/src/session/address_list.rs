@@ -2,8 +2,8 @@
 
 use super::member_names::Endpoint;
 use super::util::Random;
-use crate::contract::{ErrorCode, limit};
 use crate::error::Error;
+use crate::generated_contract::{ErrorCode, limit};
 
 /// Where an address comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use super::named_stream::NamedStream;
 use super::payload::CollectedPayload;
 use super::types::{Action, Answer, Call, CallId, CallKind, ConnectionId};
 use super::util::sorted;
-use crate::contract::{ErrorCode, SentTwice};
 use crate::error::{AppendKey, Error};
-use crate::messages::{Actor, OpenProducerRequest, Request, Response, TransactRequest};
+use crate::generated_contract::{ErrorCode, SentTwice};
+use crate::generated_messages::{Actor, OpenProducerRequest, Request, Response, TransactRequest};
 
 /// A member without a leader refuses a write shortly before its timeout. The refusal gets up to
 /// this long to arrive, because the write's outcome is unknown without it.

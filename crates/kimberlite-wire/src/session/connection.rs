@@ -7,14 +7,14 @@ use bytes::Bytes;
 use super::types::CallId;
 use super::util::IdMap;
 use crate::codec::Field;
-use crate::contract::constant::{
-    ATTRIBUTES_PROTOCOL_VERSION, CLOCK_PROTOCOL_VERSION, LEDGER_PROTOCOL_VERSION,
-};
-use crate::contract::{ErrorCode, FrameKind, Operation, limit};
 use crate::error::Error;
 use crate::events::PackedEvents;
 use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame, flag};
-use crate::messages::{Actor, CreditBody, Request};
+use crate::generated_contract::constant::{
+    ATTRIBUTES_PROTOCOL_VERSION, CLOCK_PROTOCOL_VERSION, LEDGER_PROTOCOL_VERSION,
+};
+use crate::generated_contract::{ErrorCode, FrameKind, Operation, limit};
+use crate::generated_messages::{Actor, CreditBody, Request};
 
 /// Payloads up to this length are copied into the buffer of the frame, which is cheaper than
 /// another piece.

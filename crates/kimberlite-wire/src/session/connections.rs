@@ -7,9 +7,9 @@ use super::failover::MemberView;
 use super::leadership::MemberRole;
 use super::types::{Action, Answer, CallId, ConnectionId};
 use super::util::sorted;
-use crate::contract::{ErrorCode, MINIMUM_PROTOCOL_VERSION, PROTOCOL_VERSION, limit};
 use crate::error::Error;
-use crate::messages::{HelloRequest, HelloResponse, Request, Response};
+use crate::generated_contract::{ErrorCode, MINIMUM_PROTOCOL_VERSION, PROTOCOL_VERSION, limit};
+use crate::generated_messages::{HelloRequest, HelloResponse, Request, Response};
 
 /// If an address does not answer, the next one is dialled as well after this long.
 const STAGGER_MS: u64 = 300;

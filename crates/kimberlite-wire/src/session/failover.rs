@@ -8,9 +8,9 @@ use super::calls::{CallStage, CallState};
 use super::leadership::MemberRole;
 use super::types::{CallId, ConnectionId};
 use super::util::sorted;
-use crate::contract::{ErrorCode, Operation, SentTwice};
 use crate::error::Error;
-use crate::messages::{GoawayBody, HelloResponse};
+use crate::generated_contract::{ErrorCode, Operation, SentTwice};
+use crate::generated_messages::{GoawayBody, HelloResponse};
 
 /// An address that is no member's own may be a balancer's. If it is silent for this long, another
 /// connection may reach another member.

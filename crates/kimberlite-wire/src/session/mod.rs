@@ -47,9 +47,9 @@ use self::leadership::Leadership;
 use self::name_cache::NameCache;
 use self::token_offers::TokenOffer;
 use self::util::{IdMap, Random};
-use crate::contract::ErrorCode;
 use crate::error::Error;
-use crate::messages::{Actor, HelloResponse, Response};
+use crate::generated_contract::ErrorCode;
+use crate::generated_messages::{Actor, HelloResponse, Response};
 use crate::producer::ProducerTable;
 
 /// At most this many times a tick checks the connections.

@@ -7,8 +7,8 @@
 
 use std::collections::HashMap;
 
-use crate::contract::{DataClass, limit};
-use crate::messages::{Request, Response};
+use crate::generated_contract::{DataClass, limit};
+use crate::generated_messages::{Request, Response};
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;
-use crate::messages::{CreateStreamRequest, Request, StreamInfoRequest};
+use crate::generated_contract::{DataClass, ErrorCode, limit};
+use crate::generated_messages::{CreateStreamRequest, Request, StreamInfoRequest};
 
 /// The name of a call's stream, and afterwards its id. Calls that share one, such as the pages of
 /// a read, all reach the same stream or fail.

@@ -8,10 +8,10 @@ use super::connection::{Connection, ConnectionPhase, InFlight};
 use super::named_stream::stream_field;
 use super::response_check;
 use super::types::{Action, CallId, CallKind, ConnectionId};
-use crate::contract::{ErrorCode, FrameKind, Operation};
 use crate::error::Error;
 use crate::frame::{Frame, flag};
-use crate::messages::{ErrorBody, GoawayBody, HelloResponse, Response};
+use crate::generated_contract::{ErrorCode, FrameKind, Operation};
+use crate::generated_messages::{ErrorBody, GoawayBody, HelloResponse, Response};
 
 impl Session {
     /// Handles every complete frame.

@@ -2,9 +2,9 @@
 //! never a result.
 
 use crate::constant::{ANY_OFFSET, NO_OFFSET};
-use crate::contract::{DataClass, Operation};
 use crate::error::Error;
-use crate::messages::{
+use crate::generated_contract::{DataClass, Operation};
+use crate::generated_messages::{
     AppendRequest, AppendResponse, ListStreamsRequest, ListStreamsResponse, Request, Response,
     StreamAppend, StreamInfo, StreamInfoRequest, VerifyResponse,
 };
@@ -183,8 +183,8 @@ fn check_stream(operation: &str, stream: &StreamInfo) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contract::*;
-    use crate::messages::*;
+    use crate::generated_contract::*;
+    use crate::generated_messages::*;
 
     fn stream(stream_id: u64) -> StreamInfo {
         StreamInfo { stream_id, name: "visits".into(), ..Default::default() }

@@ -10,8 +10,8 @@ use super::connection::ConnectionPhase;
 use super::connections::is_final_at_hello;
 use super::types::{Action, CallId};
 use super::{PendingConnect, Session};
-use crate::contract::ErrorCode;
 use crate::error::Error;
+use crate::generated_contract::ErrorCode;
 
 /// The pause before another attempt. Servers throttle addresses that often send wrong tokens.
 const RETRY_MS: u64 = 30_000;

@@ -5,8 +5,8 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::error::Error;
-use crate::messages::{Request, Response};
-use crate::options::ClientOptions;
+use crate::generated_messages::{Request, Response};
+use crate::generated_options::ClientOptions;
 
 /// The configuration of a session.
 #[derive(Clone)]

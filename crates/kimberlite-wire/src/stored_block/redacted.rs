@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 
 use super::survivors::{Survivors, put_field};
 use crate::attributes::{AttributeSection, REPEATABLE_VALUES, SALT_FIELD, put_value, take_code};
-use crate::contract::constant::ORIGIN_FIELD;
-use crate::contract::{Attribute, limit};
+use crate::generated_contract::constant::ORIGIN_FIELD;
+use crate::generated_contract::{Attribute, limit};
 
 const SURVIVES: u32 = 1 << 31;
 const LENGTH_MASK: u32 = (1 << 24) - 1;

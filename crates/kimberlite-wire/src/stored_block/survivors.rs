@@ -2,8 +2,8 @@
 
 use crate::attributes::{ERASED_FIELD, ERASED_TYPE, SALT_FIELD, write_column};
 use crate::block::BlockView;
-use crate::contract::Attribute;
-use crate::contract::constant::ORIGIN_FIELD;
+use crate::generated_contract::Attribute;
+use crate::generated_contract::constant::ORIGIN_FIELD;
 use crate::sha256::Sha256;
 
 const SALT_DOMAIN: &[u8] = b"kmb-salt-1";

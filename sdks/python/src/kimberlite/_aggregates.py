@@ -10,7 +10,6 @@ from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
 
-from kimberlite._abi import READ_EVENTS
 from kimberlite._appends import SubjectCondition
 from kimberlite._attributes import NewEvent
 from kimberlite._event_codec import ERASED_TYPES, EventCodec
@@ -24,6 +23,7 @@ from kimberlite._generated import (
     RemovedError,
     StreamNotFoundError,
 )
+from kimberlite._generated_abi import READ_EVENTS
 from kimberlite._generated_aggregate import MAX_ATTEMPTS, REMOVALS_QUERY, SEQUENCE_FIELD, backoff_ms
 from kimberlite._pages import Page
 from kimberlite._results import AppendResult

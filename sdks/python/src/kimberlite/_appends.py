@@ -5,7 +5,14 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import Any, Callable, Final, NamedTuple, Optional, TypeVar, Union
 
-from kimberlite._abi import (
+from kimberlite._accelerator import accelerated
+from kimberlite._attributes import Appendable
+from kimberlite._batches import Packed, batch_of, listed, packed, to_packed
+from kimberlite._completions import Completion
+from kimberlite._error_base import AppendKey
+from kimberlite._events import StreamId
+from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_abi import (
     ANY_OFFSET,
     APPEND_EXPECT_OFFSET,
     APPEND_OPTIONS,
@@ -15,13 +22,6 @@ from kimberlite._abi import (
     SUBJECT_CONDITION,
     TRANSACTED,
 )
-from kimberlite._accelerator import accelerated
-from kimberlite._attributes import Appendable
-from kimberlite._batches import Packed, batch_of, listed, packed, to_packed
-from kimberlite._completions import Completion
-from kimberlite._error_base import AppendKey
-from kimberlite._events import StreamId
-from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_options import Options, pack_append
 from kimberlite._native import quick, string_at, u64, utf8, waiting
 from kimberlite._operations import address_of, call_options, stream_fields

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Callable, Final
 
-from kimberlite._abi import PAGE
 from kimberlite._generated import Attribute
+from kimberlite._generated_abi import PAGE
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
 

@@ -7,11 +7,11 @@ from time import monotonic_ns
 from typing import TYPE_CHECKING, Any, Callable, Optional, cast
 
 from kimberlite import _following as following
-from kimberlite._abi import FOREVER
 from kimberlite._async_runtime import AsyncQueue, iterate
 from kimberlite._deliveries import EventBuffer
 from kimberlite._events import Event, Place, SourcedEvent
 from kimberlite._generated import ClosedError, SubscriptionState
+from kimberlite._generated_abi import FOREVER
 from kimberlite._handles import AnyClient, AnySubscription
 from kimberlite._native import u64
 from kimberlite._pages import Page

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from struct import Struct
 from typing import Any, Callable, Final
 
-from kimberlite._abi import CELL_OFFSET_SHIFT, CELLS
 from kimberlite._accelerator import accelerated
 from kimberlite._generated import ValueType
+from kimberlite._generated_abi import CELL_OFFSET_SHIFT, CELLS
 from kimberlite._memory import struct_from
 from kimberlite._native import error_from_detail, quick, string_at
 

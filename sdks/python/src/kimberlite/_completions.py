@@ -5,9 +5,9 @@ from __future__ import annotations
 import ctypes
 from typing import Any, Callable, ClassVar, Generic, TypeVar
 
-from kimberlite._abi import COMPLETION_FIELDS
 from kimberlite._accelerator import accelerated
 from kimberlite._generated import CompletionKind
+from kimberlite._generated_abi import COMPLETION_FIELDS
 from kimberlite._memory import Owned, OwnedPage, memory_of
 from kimberlite._native import error_from_detail, quick, waiting
 

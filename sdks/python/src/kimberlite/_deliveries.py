@@ -9,14 +9,14 @@ from operator import itemgetter
 from time import monotonic
 from typing import Any, Union
 
-from kimberlite._abi import (
+from kimberlite._buffers import EMPTY, Buffer, Offer
+from kimberlite._events import Place
+from kimberlite._generated import DeliveryAction, SubscriptionState
+from kimberlite._generated_abi import (
     DELIVERY,
     FOREVER,
     POLL_BUFFERED,
 )
-from kimberlite._buffers import EMPTY, Buffer, Offer
-from kimberlite._events import Place
-from kimberlite._generated import DeliveryAction, SubscriptionState
 from kimberlite._memory import OwnedPage, assign
 from kimberlite._native import check, quick
 from kimberlite._pages import decode_page

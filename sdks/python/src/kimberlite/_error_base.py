@@ -3,7 +3,7 @@
 # Annotations are not postponed here, because typing would compile them and slow down the import.
 from typing import ClassVar, NamedTuple, Optional
 
-from kimberlite._abi import ERROR_PAGES, UNKNOWN_CODE
+from kimberlite._generated_abi import ERROR_PAGES, UNKNOWN_CODE
 from kimberlite._generated_reasons import ErrorReason
 
 

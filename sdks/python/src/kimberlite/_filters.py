@@ -7,8 +7,8 @@ import struct
 from collections.abc import Iterable
 from typing import Optional, TypeVar, Union
 
-from kimberlite._abi import FILTER
 from kimberlite._generated import DataClass, InvalidArgumentError, InvalidDataClassError
+from kimberlite._generated_abi import FILTER
 from kimberlite._native import utf8
 
 T = TypeVar("T")

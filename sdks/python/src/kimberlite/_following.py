@@ -6,16 +6,16 @@ import ctypes
 from functools import partial
 from typing import Any, Callable, Literal, TypeVar
 
-from kimberlite._abi import (
+from kimberlite._completions import Operation, adopted
+from kimberlite._events import Event, Place
+from kimberlite._filters import Filter
+from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_abi import (
     FROM_NOW,
     PLACE,
     SUBSCRIBE_ALL_STREAMS,
     SUBSCRIBE_OPTIONS,
 )
-from kimberlite._completions import Operation, adopted
-from kimberlite._events import Event, Place
-from kimberlite._filters import Filter
-from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_options import Options, pack_subscribe
 from kimberlite._native import check, quick, u64, utf8
 from kimberlite._operations import address_of, call_options, nothing, stream_fields

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from kimberlite import _abi
+from kimberlite import _generated_abi as abi
 from kimberlite._native import u64
 from kimberlite._operations import data_class_number, flag, string_fields
 
@@ -22,10 +22,10 @@ BACKWARDS_INDEX: Final = 0
 def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
     """Returns the flags, then the numbers in the order of KmbAppendOptions."""
     flags = 0
-    flags |= flag(options[0], "idempotent", _abi.APPEND_IDEMPOTENT)
+    flags |= flag(options[0], "idempotent", abi.APPEND_IDEMPOTENT)
     create_stream = 0
     if options[1] is not None:
-        flags |= _abi.APPEND_CREATE_STREAM
+        flags |= abi.APPEND_CREATE_STREAM
         create_stream = data_class_number(options[1], "create_stream")
     traceparent = string_fields(options[2], "traceparent", keep)
     return flags, create_stream, *traceparent
@@ -34,22 +34,22 @@ def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
 def pack_read(options: Options) -> tuple[int, ...]:
     """Returns the flags, then the numbers in the order of KmbReadOptions."""
     flags = 0
-    flags |= flag(options[0], "backwards", _abi.READ_BACKWARDS)
+    flags |= flag(options[0], "backwards", abi.READ_BACKWARDS)
     before_offset = 0
     if options[1] is not None:
-        flags |= _abi.READ_BEFORE_OFFSET
+        flags |= abi.READ_BEFORE_OFFSET
         before_offset = u64(options[1], "before_offset")
-    flags |= flag(options[2], "skip_expired", _abi.READ_SKIP_EXPIRED)
+    flags |= flag(options[2], "skip_expired", abi.READ_SKIP_EXPIRED)
     return flags, before_offset
 
 
 def pack_subscribe(options: Options) -> tuple[int, ...]:
     """Returns the flags, then the numbers in the order of KmbSubscribeOptions."""
     flags = 0
-    flags |= flag(options[0], "skip_expired", _abi.SUBSCRIBE_SKIP_EXPIRED)
+    flags |= flag(options[0], "skip_expired", abi.SUBSCRIBE_SKIP_EXPIRED)
     last_timestamp_ns = u64(options[1], "last_timestamp_ns")
-    flags |= flag(options[2], "from_now", _abi.SUBSCRIBE_FROM_NOW)
-    flags |= flag(options[3], "until_now", _abi.SUBSCRIBE_UNTIL_NOW)
+    flags |= flag(options[2], "from_now", abi.SUBSCRIBE_FROM_NOW)
+    flags |= flag(options[3], "until_now", abi.SUBSCRIBE_UNTIL_NOW)
     until_position = u64(options[4], "until_position")
-    flags |= flag(options[5], "removal_notices", _abi.SUBSCRIBE_REMOVAL_NOTICES)
+    flags |= flag(options[5], "removal_notices", abi.SUBSCRIBE_REMOVAL_NOTICES)
     return flags, last_timestamp_ns, until_position, 0, 0, 0, 0

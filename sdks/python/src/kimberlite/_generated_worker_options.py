@@ -3,7 +3,7 @@
 
 from typing import TypedDict
 
-from kimberlite import _abi
+from kimberlite import _generated_abi as abi
 from kimberlite._native import u64
 from kimberlite._operations import flag
 
@@ -34,9 +34,9 @@ def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
     """Returns the flags, then the numbers in the order of KmbSubscribeOptions."""
     for name in options.keys() - WorkerOptions.__optional_keys__:
         raise TypeError(f"consume() got an unexpected keyword argument {name!r}")
-    flags = _abi.SUBSCRIBE_WORKER | (_abi.SUBSCRIBE_REMOVAL_NOTICES if notices else 0)
-    flags |= flag(options.get("skip_expired", False), "skip_expired", _abi.SUBSCRIBE_SKIP_EXPIRED)
-    flags |= flag(options.get("from_now", False), "from_now", _abi.SUBSCRIBE_FROM_NOW)
+    flags = abi.SUBSCRIBE_WORKER | (abi.SUBSCRIBE_REMOVAL_NOTICES if notices else 0)
+    flags |= flag(options.get("skip_expired", False), "skip_expired", abi.SUBSCRIBE_SKIP_EXPIRED)
+    flags |= flag(options.get("from_now", False), "from_now", abi.SUBSCRIBE_FROM_NOW)
     return (
         flags,
         *[0] * 2,

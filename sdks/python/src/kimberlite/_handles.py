@@ -7,11 +7,11 @@ import warnings
 from _weakref import ref
 from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn
 
-from kimberlite._abi import CLOSE_TIMEOUT_MS
 from kimberlite._arrow import schema_capsule
 from kimberlite._buffers import Buffer
 from kimberlite._completions import discard_client
 from kimberlite._events import Position
+from kimberlite._generated_abi import CLOSE_TIMEOUT_MS
 from kimberlite._native import check, quick, utf8
 from kimberlite._queries import RowBuffer, cursor_arrow, cursor_schema
 

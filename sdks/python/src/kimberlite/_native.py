@@ -11,7 +11,6 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, Final
 
-from kimberlite._abi import ABI_VERSION, DETAIL, DETAIL_OUTCOME_UNKNOWN, PROTOTYPES
 from kimberlite._error_base import AppendKey, KimberliteError
 from kimberlite._generated import (
     ERROR_CLASSES,
@@ -20,6 +19,7 @@ from kimberlite._generated import (
     UnknownError,
     VersionMismatchError,
 )
+from kimberlite._generated_abi import ABI_VERSION, DETAIL, DETAIL_OUTCOME_UNKNOWN, PROTOTYPES
 from kimberlite._generated_reasons import ErrorReason
 
 if TYPE_CHECKING:

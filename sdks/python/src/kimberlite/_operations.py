@@ -12,13 +12,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast
 
-from kimberlite._abi import (
-    CALL_OPTIONS,
-    CALL_STALE,
-    CREATE_EXACT_NAME,
-    STREAM_INFO,
-    STREAM_LIST,
-)
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._events import Offset, StreamId
 from kimberlite._generated import (
@@ -26,6 +19,13 @@ from kimberlite._generated import (
     DataClass,
     InvalidArgumentError,
     InvalidDataClassError,
+)
+from kimberlite._generated_abi import (
+    CALL_OPTIONS,
+    CALL_STALE,
+    CREATE_EXACT_NAME,
+    STREAM_INFO,
+    STREAM_LIST,
 )
 from kimberlite._logging import log_by_default
 from kimberlite._native import check, quick, string_at, u64, utf8

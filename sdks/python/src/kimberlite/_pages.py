@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any, Callable, Final, NoReturn, cast, overload
 
-from kimberlite._abi import ATTRIBUTES, ORIGINS, PAGE
 from kimberlite._accelerator import NEW_TUPLE, accelerated
 from kimberlite._arrow import ArrowSource, page_capsule, with_offsets
 from kimberlite._attributes import BITS, Values
@@ -34,6 +33,7 @@ from kimberlite._events import (
     Position,
     StreamId,
 )
+from kimberlite._generated_abi import ATTRIBUTES, ORIGINS, PAGE
 from kimberlite._memory import struct_from
 from kimberlite._native import quick, string_at
 from kimberlite._origins import Origins

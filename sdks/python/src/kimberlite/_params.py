@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from kimberlite._abi import (
+from kimberlite._generated import InvalidArgumentError, ValueType
+from kimberlite._generated_abi import (
     PARAM_NAME,
     PARAM_TEXT,
     QUERY_PARAM_BOOLEAN,
@@ -13,7 +14,6 @@ from kimberlite._abi import (
     QUERY_PARAM_F64,
     QUERY_PARAM_I64,
 )
-from kimberlite._generated import InvalidArgumentError, ValueType
 from kimberlite._native import utf8
 from kimberlite._operations import address_of
 

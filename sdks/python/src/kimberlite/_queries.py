@@ -6,14 +6,14 @@ import ctypes
 from functools import partial
 from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar
 
-from kimberlite._abi import (
-    QUERY_PARAM_BYTES,
-)
 from kimberlite._arrow import capsule, schema_address
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._events import Position
 from kimberlite._generated import AtKind, InvalidArgumentError
+from kimberlite._generated_abi import (
+    QUERY_PARAM_BYTES,
+)
 from kimberlite._memory import OwnedResult
 from kimberlite._native import check, quick, u64, utf8
 from kimberlite._operations import call_options, nothing

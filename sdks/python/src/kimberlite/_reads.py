@@ -6,12 +6,12 @@ import ctypes
 from functools import partial
 from typing import Any, Callable
 
-from kimberlite._abi import READ_OPTIONS
 from kimberlite._accelerator import accelerated
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation
 from kimberlite._filters import Texts, packed_filter
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_abi import READ_OPTIONS
 from kimberlite._generated_options import BACKWARDS_INDEX, READ_DEFAULTS, Options, pack_read
 from kimberlite._memory import Owned, OwnedPage, memory_of
 from kimberlite._native import check, quick, u64

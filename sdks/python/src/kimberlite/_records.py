@@ -8,9 +8,9 @@ from datetime import timedelta
 from struct import Struct
 from typing import Callable, Final, TypeVar
 
-from kimberlite._abi import FIELD_BYTES, FIELD_NUMBER, RECORD
 from kimberlite._completions import Operation
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated_abi import FIELD_BYTES, FIELD_NUMBER, RECORD
 from kimberlite._memory import Owned
 from kimberlite._native import check, quick, string_at, u64, utf8, waiting
 from kimberlite._operations import call_options, flag

@@ -6,10 +6,10 @@ import dataclasses
 import datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from kimberlite._abi import NO_OFFSET, REPEAT_NO, REPEAT_YES
 from kimberlite._attributes import utc
 from kimberlite._events import Offset, Place, Position, StreamId
 from kimberlite._generated import DataClass
+from kimberlite._generated_abi import NO_OFFSET, REPEAT_NO, REPEAT_YES
 
 if TYPE_CHECKING:
     from kimberlite._records import Reader

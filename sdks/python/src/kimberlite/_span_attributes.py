@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final, Union
 
-from kimberlite._abi import SUBSCRIBE_ALL_STREAMS, SUBSCRIBE_OPTIONS
 from kimberlite._completions import Operation
+from kimberlite._generated_abi import SUBSCRIBE_ALL_STREAMS, SUBSCRIBE_OPTIONS
 from kimberlite._native import quick
 from kimberlite._records import AdminOperation
 

@@ -11,10 +11,8 @@ from kimberlite import _following as following
 from kimberlite import _operations as operations
 from kimberlite import _queries as queries
 from kimberlite import _reads as reads
-from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._appends import Appends, StreamAppend, SubjectCondition, Transaction, Unchanged
 from kimberlite._arrow import AsyncEventTable
-from kimberlite._async_admin_methods import AsyncAdminMethods
 from kimberlite._async_compatibility import AsyncDeprecatedMethods
 from kimberlite._async_cursors import AsyncBatches, AsyncCursor
 from kimberlite._async_runtime import AsyncClientBase, iterate
@@ -31,6 +29,8 @@ from kimberlite._error_base import AppendKey
 from kimberlite._events import Event, Offset, Place, StreamId
 from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
+from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
+from kimberlite._generated_async_admin_methods import AsyncAdminMethods
 from kimberlite._operations import version
 from kimberlite._pages import Page
 from kimberlite._rows import QueryResult, Row

@@ -13,26 +13,26 @@ from kimberlite import _following as following
 from kimberlite import _operations as operations
 from kimberlite import _queries as queries
 from kimberlite import _reads as reads
-from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._appends import Appends, StreamAppend, SubjectCondition, Transaction, Unchanged
 from kimberlite._arrow import EventTable
-from kimberlite._admin_methods import AdminMethods
-from kimberlite._compatibility import DeprecatedMethods
-from kimberlite._cursors import Batches, Cursor
+from kimberlite._generated_compatibility import DeprecatedMethods
+from kimberlite._generated_cursors import Batches, Cursor
 from kimberlite._runtime import ClientBase, iterate
-from kimberlite._subscriptions import (
+from kimberlite._generated_subscriptions import (
     Follower,
     NamedReader,
     Subscription,
     OnState,
 )
-from kimberlite._workers import WorkerMethods
+from kimberlite._generated_workers import WorkerMethods
 from kimberlite._batches import BATCH_EVENTS
 from kimberlite._completions import discard_client
 from kimberlite._error_base import AppendKey
 from kimberlite._events import Event, Offset, Place, StreamId
 from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
+from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
+from kimberlite._generated_admin_methods import AdminMethods
 from kimberlite._operations import version
 from kimberlite._pages import Page
 from kimberlite._rows import QueryResult, Row

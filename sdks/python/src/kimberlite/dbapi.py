@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 from weakref import WeakSet
 
 from kimberlite import _queries as queries
-from kimberlite._cursors import Cursor as RowStream
 from kimberlite._dbapi_errors import (
     READ_ONLY,
     DatabaseError,
@@ -49,6 +48,7 @@ from kimberlite._dbapi_types import (
     TimestampFromTicks,
     row_converter,
 )
+from kimberlite._generated_cursors import Cursor as RowStream
 from kimberlite._query_span import QuerySpan
 from kimberlite.client import Client
 from kimberlite.errors import QuerySyntaxError

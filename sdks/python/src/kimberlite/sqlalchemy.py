@@ -20,8 +20,8 @@ from sqlalchemy.engine.default import DefaultDialect, DefaultExecutionContext
 from kimberlite import dbapi
 from kimberlite._dbapi_errors import READ_ONLY
 from kimberlite._dbapi_types import TYPE_CODES
+from kimberlite._generated_tables import STREAM_TABLE, SYSTEM_TABLES
 from kimberlite._sqlalchemy_urls import connect_arguments
-from kimberlite._tables import STREAM_TABLE, SYSTEM_TABLES
 from kimberlite.errors import PermissionDeniedError, QuerySyntaxError
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ import {
   fromCloudEvents,
   toCloudEvent,
 } from '@kimberlite/client';
-import { ADMIN_CALLS } from './admin.mjs';
+import { ADMIN_CALLS } from './generated-admin.mjs';
 import {
   APPEND_OPTION_KEYS,
   READ_OPTION_KEYS,

@@ -2,7 +2,7 @@
 //!
 //! The table drives validation and rendering; test-fixtures/README.md explains it.
 
-mod calls;
+mod generated_calls;
 mod generated_options;
 
 use Kind::*;
@@ -401,12 +401,12 @@ pub enum Role {
 impl Shape {
     /// The operation of this name.
     pub fn find(name: &str) -> Option<&'static Shape> {
-        OPERATIONS.iter().chain(calls::CALLS).find(|shape| shape.name == name)
+        OPERATIONS.iter().chain(generated_calls::CALLS).find(|shape| shape.name == name)
     }
 
     /// Whether it is an administrative call. Basic calls name the operation that they show.
     pub fn is_administrative(&self) -> bool {
-        self.shows.is_empty() && calls::CALLS.iter().any(|call| call.name == self.name)
+        self.shows.is_empty() && generated_calls::CALLS.iter().any(|call| call.name == self.name)
     }
 
     /// What this key means in a step of this operation.

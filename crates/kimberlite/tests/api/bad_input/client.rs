@@ -51,7 +51,7 @@ fn client() {
     configurations(&mut table);
     proofs(&mut table);
     server.shutdown(Duration::from_secs(5)).expect("stops");
-    super::admin::of_client(&mut table);
+    super::generated_admin::of_client(&mut table);
     super::attributes::of_client(&mut table);
     super::following::of_client(&mut table);
     let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));

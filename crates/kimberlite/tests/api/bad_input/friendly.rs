@@ -35,7 +35,7 @@ fn friendly() {
     table.refused("blocking::Client::with_options", "no time", invalid, &words, || {
         blocking.with_options(no_time).list_streams()
     });
-    super::admin::of_friendly(&mut table);
+    super::generated_admin::of_friendly(&mut table);
     super::typed::of_friendly(&mut table, &blocking);
     super::following::of_friendly(&mut table, (&client, &blocking), stream);
     let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));

@@ -2,12 +2,12 @@
 //! error, which names the field and its limit, and none may panic. If you add a public function,
 //! add a row to its crate's file here, or a reason to the exempt list at the end of its test.
 
-mod admin;
 mod attributes;
 mod client;
 mod engine;
 mod following;
 mod friendly;
+mod generated_admin;
 mod log;
 mod server;
 mod surface;

@@ -64,7 +64,7 @@ final class ScenarioOperations implements AutoCloseable {
             case "to_cloud_events" -> toCloudEvents(arguments);
             case "query" -> query(arguments);
             case "stream_info" -> streamInfo(arguments);
-            default -> ScenarioAdmin.run(operation, this, arguments);
+            default -> ScenarioGeneratedAdmin.run(operation, this, arguments);
         };
     }
 

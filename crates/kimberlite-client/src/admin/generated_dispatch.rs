@@ -5,7 +5,7 @@
 use kimberlite_wire::{Error, ErrorCode, VerifyResponse as Verification};
 use kimberlite_wire::{Place, ReaderInfo, StreamInfo};
 
-use super::types::*;
+use super::generated_types::*;
 use super::values::{Arguments, ToRecord, record_of};
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -169,7 +169,7 @@ fn verify_proof(record: &[u8]) -> Result<Vec<u8>, Error> {
     let proof: String = given.required("proof")?;
     let public_key: String = given.required("public_key")?;
     let origin: String = given.required("origin")?;
-    let result = super::methods::verify_proof(&proof, &public_key, &origin)?;
+    let result = super::generated_methods::verify_proof(&proof, &public_key, &origin)?;
     result.to_record()
 }
 
@@ -178,7 +178,7 @@ fn verify_checkpoint(record: &[u8]) -> Result<Vec<u8>, Error> {
     let checkpoint: String = given.required("checkpoint")?;
     let public_key: String = given.required("public_key")?;
     let origin: String = given.required("origin")?;
-    let result = super::methods::verify_checkpoint(&checkpoint, &public_key, &origin)?;
+    let result = super::generated_methods::verify_checkpoint(&checkpoint, &public_key, &origin)?;
     result.to_record()
 }
 
@@ -282,7 +282,7 @@ async fn settle_erasure(
 fn parse_removal_notice(record: &[u8]) -> Result<Vec<u8>, Error> {
     let given = Arguments::parse(record, &["json"])?;
     let json: String = given.required("json")?;
-    let result = super::methods::parse_removal_notice(&json)?;
+    let result = super::generated_methods::parse_removal_notice(&json)?;
     result.to_record()
 }
 

@@ -7,8 +7,8 @@ import java.util.List;
 import java.util.Map;
 
 /** The administrative calls as steps of scenarios. */
-final class ScenarioAdmin {
-    private ScenarioAdmin() {}
+final class ScenarioGeneratedAdmin {
+    private ScenarioGeneratedAdmin() {}
 
     static Map<String, Object> run(String call, ScenarioOperations scenario, ScenarioArguments given) {
         KimberliteClient client = scenario.client(given);
@@ -354,7 +354,7 @@ final class ScenarioAdmin {
 
     private static Object value(Object field) {
         if (field instanceof List<?> list) {
-            return list.stream().map(ScenarioAdmin::value).toList();
+            return list.stream().map(ScenarioGeneratedAdmin::value).toList();
         }
         if (field instanceof SetPolicyResult r) {
             return value(List.<Object>of(r.streams(), r.position(), r.expiring(), r.shortensRetention()));

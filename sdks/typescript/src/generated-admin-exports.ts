@@ -40,4 +40,4 @@ export {
   verifyProof,
   verifyCheckpoint,
   parseRemovalNotice,
-} from './admin.js';
+} from './generated-admin.js';

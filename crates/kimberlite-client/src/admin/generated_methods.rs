@@ -4,7 +4,7 @@
 
 use kimberlite_wire::Error;
 
-use super::types::*;
+use super::generated_types::*;
 use super::values::Check;
 use crate::client::Client;
 use crate::config::CallOptions;

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast, overload
 
 from kimberlite import _following as following
 from kimberlite._runtime import complete
-from kimberlite._subscriptions import Subscription, OnState
+from kimberlite._generated_subscriptions import Subscription, OnState
 from kimberlite._error_base import KimberliteError
 from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import SystemEventType
