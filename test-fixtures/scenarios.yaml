@@ -659,6 +659,23 @@ scenarios:
       - transact: {streams: [s, t], counts: [1, 1], events: [b, c], event_ids: [e2, e3], idempotent: true, expected_repeated: false}
       - transact: {streams: [s, t], counts: [1, 1], events: [b, c], event_ids: [e2, e3], idempotent: true, expected_repeated: true, expected_first_offsets: [2, 0]}
 
+  - name: a_retry_with_another_trace_context_is_a_repeat
+    backends: [embedded]  # WebAssembly has no tracing
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+    steps:
+      - append: {stream: s, events: [a, b], event_ids: [e1, e2], metadata: ['{"n":1}', '{"traceparent":"mine"}'], idempotent: true, traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", expected_repeated: false}
+      - append: {stream: s, events: [a, b], event_ids: [e1, e2], metadata: ['{"n":1}', '{"traceparent":"mine"}'], idempotent: true, traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", expected_repeated: true}
+      - transact: {streams: [s], counts: [1], events: [c], event_ids: [e3], idempotent: true, traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", expected_repeated: false}
+      - transact: {streams: [s], counts: [1], events: [c], event_ids: [e3], idempotent: true, expected_repeated: true}
+      - append: {stream: s, events: [d], traceparent: "00-1", expected_error: INVALID_ARGUMENT, expected_error_detail_contains: traceparent}
+      - read:
+          stream: s
+          expected_metadata:
+            - '{"n":1,"traceparent":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}'
+            - '{"traceparent":"mine"}'
+            - '{"traceparent":"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}'
+
   - name: repeats_compare_metadata_by_value
     setup:
       - create_stream: {name: s, data_class: NonPHI}

@@ -70,7 +70,7 @@ func (c *Client) append(
 		return AppendResult{}, err
 	}
 	defer call.Release()
-	injectTraceContext(call, events, &settings)
+	settings.trace(call)
 	if events.isInSendBuffer() {
 		settings.native.Flags |= native.AppendFromBuffer
 	}

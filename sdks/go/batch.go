@@ -49,7 +49,7 @@ func (b *batch) reserve(size int) []byte {
 	return b.buffer[:size]
 }
 
-// isInSendBuffer is false for small batches, and after tracing has rewritten the data.
+// isInSendBuffer is false for small batches.
 func (b *batch) isInSendBuffer() bool {
 	return b.sendBuffer != 0 && unsafe.SliceData(b.data) == native.At[byte](b.sendBuffer)
 }

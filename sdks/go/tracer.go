@@ -9,8 +9,8 @@ import (
 // Tracer observes a client's calls. The module otelkimberlite implements it for OpenTelemetry.
 type Tracer interface {
 	// StartCall runs before a call is sent, and the client calls end with its outcome. Unless
-	// traceparent is empty, a write adds it to the metadata of events without an id. It must be a
-	// W3C Trace Context header value.
+	// traceparent is empty, a write adds it to the metadata of its events. It must be a W3C
+	// Trace Context header value.
 	StartCall(ctx context.Context, call TracedCall) (traceparent string, end func(CallOutcome))
 }
 
@@ -79,7 +79,6 @@ type callSpan struct {
 	traceparent string
 	end         func(CallOutcome)
 	sql         string
-	batchBytes  int
 }
 
 // beginTraced starts a call and its span, which finish ends.
@@ -94,27 +93,15 @@ func (c *Client) beginTraced(ctx context.Context, traced TracedCall) (*native.Ca
 	return call, nil
 }
 
-// injectTraceContext adds the call's context to a batch; with a key, that of the first attempt.
-func injectTraceContext(call *native.Call, events *batch, settings *appendSettings) {
-	span, traced := call.Span.(*callSpan)
-	if !traced {
-		return
-	}
-	span.batchBytes = len(events.data)
-	if settings.native.Flags&native.AppendWithKey != 0 {
-		key := AppendKey{settings.native.KeyProducerID, settings.native.KeySequence}
-		span.traceparent = retryContexts.get(writeID{key, span.batchBytes})
-	}
-	if span.traceparent != "" {
-		events.addTraceparent(span.traceparent)
+// trace sets the option Traceparent to the call's context, unless the caller has set it.
+func (s *appendSettings) trace(call *native.Call) {
+	if span, traced := call.Span.(*callSpan); traced && s.traceparent == "" {
+		s.traceparent = span.traceparent
 	}
 }
 
 func endSpan(call *native.Call, err *Error) {
 	if span, traced := call.Span.(*callSpan); traced {
-		if err != nil && err.AppendKey != nil {
-			retryContexts.put(writeID{*err.AppendKey, span.batchBytes}, span.traceparent)
-		}
 		outcome := CallOutcome{Err: err}
 		if err == nil {
 			outcome.SQL = span.sql

@@ -77,7 +77,7 @@ func (c *Client) TransactWith(
 		return TransactResult{}, err
 	}
 	defer call.Release()
-	injectTraceContext(call, events, &settings)
+	settings.trace(call)
 	appending := &c.connected().appending
 	appending.RLock()
 	defer appending.RUnlock()

@@ -27,7 +27,7 @@ for (const name of [
   rmSync(`build/src/${name}`);
 }
 // Tracing is an entry point of the package for Node.
-for (const name of ['opentelemetry.ts', 'opentelemetry.mts', 'trace-context.ts']) {
+for (const name of ['opentelemetry.ts', 'opentelemetry.mts']) {
   rmSync(`build/src/${name}`);
 }
 

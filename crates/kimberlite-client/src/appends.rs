@@ -10,6 +10,7 @@ use crate::append_options::AppendOptions;
 use crate::backend::Backend;
 use crate::cancellation::Stop;
 use crate::config::CallOptions;
+use crate::trace_context::WriteTrace;
 use crate::transaction::{Transacted, Transaction};
 use crate::types::{AppendResult, Appended, StreamRef, unexpected_response};
 
@@ -32,9 +33,13 @@ pub(crate) async fn append(
             (&named, 0)
         }
     };
+    let trace = WriteTrace::new(backend, append)?;
+    let events = trace.apply(events);
     let request = append.append_request(stream_id, &events)?;
-    let Answer { body, payload: trailer, .. } =
-        backend.call(request, events.payload().clone(), options, Some(stop)).await?;
+    let Answer { body, payload: trailer, .. } = backend
+        .call(request, events.payload().clone(), options, Some(stop))
+        .await
+        .inspect_err(|error| trace.failed(backend, error))?;
     let appended = match body {
         Response::AppendIf(body) if body.first_offsets.len() == 1 => Appended {
             first_offset: body.first_offsets[0],
@@ -58,9 +63,13 @@ pub(crate) async fn transact(
     options: &CallOptions,
 ) -> Result<Transacted, Error> {
     reject_creation(append)?;
-    let (request, payload) = transaction.into_request()?;
+    let trace = WriteTrace::new(backend, append)?;
+    let (request, payload) = transaction.into_request(&trace)?;
     let request = append.transact_request(request)?;
-    let answer = backend.call(request, payload, options, Some(stop)).await?;
+    let answer = backend
+        .call(request, payload, options, Some(stop))
+        .await
+        .inspect_err(|error| trace.failed(backend, error))?;
     let repeated = repeated(append, &answer.payload);
     match answer.body {
         Response::Transact(TransactResponse { first_offsets, timestamp_ns, position })

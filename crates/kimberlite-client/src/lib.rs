@@ -38,6 +38,7 @@ pub mod runtime;
 mod schedules;
 mod subscription;
 mod sync;
+mod trace_context;
 mod transaction;
 mod types;
 mod wait;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kimberlite_wire::{AsEvent, Error, EventBatch, StreamAppend, StreamOffset, TransactRequest};
 
 use crate::config::ExpectedOffset;
+use crate::trace_context::WriteTrace;
 use crate::types::StreamId;
 
 /// Appends and conditions for [`Client::transact`](crate::Client::transact), which returns the
@@ -77,11 +78,14 @@ impl Transaction {
     }
 
     /// Its request without a producer, and the payload.
-    pub(crate) fn into_request(self) -> Result<(TransactRequest, Bytes), Error> {
+    pub(crate) fn into_request(
+        self,
+        trace: &WriteTrace,
+    ) -> Result<(TransactRequest, Bytes), Error> {
         let Transaction { appends, unchanged, batches, error } = self;
         let request = TransactRequest { appends, unchanged, ..TransactRequest::default() };
         error.map_or_else(|| request.check(), Err)?;
-        let events = EventBatch::concat(&batches)?;
+        let events = trace.apply(EventBatch::concat(&batches)?);
         let (count, payload_crc) = (events.count(), events.crc());
         Ok((TransactRequest { count, payload_crc, ..request }, events.payload().clone()))
     }

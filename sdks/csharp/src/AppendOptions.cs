@@ -26,6 +26,14 @@ namespace Kimberlite.Client
         /// <see cref="OffsetMismatchException"/>.</summary>
         public IReadOnlyList<SubjectCondition>? Conditions { get; set; }
 
+        /// <summary>Returns a copy with this trace context, unless one is set.</summary>
+        internal AppendOptions Traced(string traceparent)
+        {
+            var copy = (AppendOptions)MemberwiseClone();
+            copy.Traceparent = string.IsNullOrEmpty(Traceparent) ? traceparent : Traceparent;
+            return copy;
+        }
+
         /// <summary>Calls a function of the library with options that are valid until it
         /// returns.</summary>
         internal unsafe uint Lend(uint attributes, Borrower borrower)

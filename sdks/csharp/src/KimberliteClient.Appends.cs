@@ -49,13 +49,12 @@ namespace Kimberlite.Client
                 span,
                 (client, queue, call, tag, operation, detail) =>
                 {
-                    // Tracing may replace the packed events.
-                    using SendBuffer? buffer = span == null ? new SendBuffer() : null;
-                    using Packed packed = span.Sending(events.Pack(buffer), options);
+                    using var buffer = new SendBuffer();
+                    using Packed packed = events.Pack(buffer);
                     appended = packed.Count;
-                    return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
+                    return span.Sending(packed, options).Lend(packed.Attributes, lent =>
                     {
-                        lent->Flags |= buffer?.AppendFlag ?? 0;
+                        lent->Flags |= buffer.AppendFlag;
                         fixed (byte* data = packed.Data.Span, name = stream.Name(out var size))
                         fixed (uint* lengths = packed.Lengths)
                         {

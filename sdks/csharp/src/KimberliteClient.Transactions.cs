@@ -46,9 +46,8 @@ namespace Kimberlite.Client
                     List<KmbStreamPart> parts = Parts(appends, events);
                     int appendCount = parts.Count;
                     parts.AddRange((unchanged ?? Array.Empty<StreamOffset>()).Select(Condition));
-                    using Packed packed =
-                        span.Sending(AttributePacker.Pack(events.ToArray()), options);
-                    return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
+                    using Packed packed = AttributePacker.Pack(events.ToArray());
+                    return span.Sending(packed, options).Lend(packed.Attributes, lent =>
                     {
                         fixed (KmbStreamPart* first = parts.ToArray())
                         fixed (byte* data = packed.Data.Span)

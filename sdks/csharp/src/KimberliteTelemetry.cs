@@ -25,8 +25,8 @@ namespace Kimberlite.Client
         /// again replaces the settings.</summary>
         /// <param name="client">The client.</param>
         /// <param name="propagate">Whether sampled writes add a <c>traceparent</c> to the metadata
-        /// of events that have no event id. A retry with the key of an error must then use an
-        /// instrumented client in the same process.</param>
+        /// of their events. A retry with the key of an error must then come from the same
+        /// process.</param>
         public static void Instrument(KimberliteClient client, bool propagate = false)
         {
             Connection root =
@@ -110,29 +110,27 @@ namespace Kimberlite.Client
             return activity;
         }
 
-        /// <summary>It also exists without an activity, because an unsampled retry must still send
-        /// the first attempt's context.</summary>
         private sealed class CallSpan : ICallSpan
         {
             private readonly Activity? activity;
             private readonly string? sql;
-            private readonly TraceContext context;
+            private readonly bool propagate;
 
             internal CallSpan(Activity? activity, string? sql, bool propagate)
             {
                 this.activity = activity;
                 this.sql = sql;
-                bool sampled = activity is { Recorded: true, IdFormat: ActivityIdFormat.W3C };
-                context = new TraceContext(propagate && sampled ? activity!.Id : null);
+                this.propagate = propagate;
             }
 
-            public Packed Inject(Packed events, AppendKey? key)
+            public string? Writing(int events)
             {
-                if (events.Count > 1)
+                if (events > 1)
                 {
-                    activity?.SetTag("db.operation.batch.size", events.Count);
+                    activity?.SetTag("db.operation.batch.size", events);
                 }
-                return context.Inject(events, key);
+                bool sampled = activity is { Recorded: true, IdFormat: ActivityIdFormat.W3C };
+                return propagate && sampled ? activity!.Id : null;
             }
 
             public void End(Task call)
@@ -142,10 +140,6 @@ namespace Kimberlite.Client
                     Exception? error = call.Exception?.InnerException;
                     var own = (error is OperationCanceledException ? error.InnerException : error)
                         as KimberliteException;
-                    if (own?.AppendKey is AppendKey key)
-                    {
-                        context.Remember(key);
-                    }
                     string? code = call.IsCanceled ? "CANCELLED" : own?.ErrorName;
                     // The message is omitted, because it can quote SQL.
                     activity?.SetStatus(ActivityStatusCode.Error)

@@ -8,8 +8,8 @@ namespace Kimberlite.Client
     /// <summary>The span of one call.</summary>
     internal interface ICallSpan
     {
-        /// <summary>Takes ownership of a write's events, and returns those to send.</summary>
-        Packed Inject(Packed events, AppendKey? key);
+        /// <summary>Records a write's size, and returns the context to store, if any.</summary>
+        string? Writing(int events);
 
         /// <summary>Ends the span with the outcome of a completed call.</summary>
         void End(Task call);
@@ -18,9 +18,13 @@ namespace Kimberlite.Client
     /// <summary>Uses a span that is null unless the client is instrumented.</summary>
     internal static class CallSpans
     {
-        internal static Packed Sending(
-            this ICallSpan? span, Packed events, AppendOptions? options) =>
-            span == null ? events : span.Inject(events, options?.Key);
+        /// <summary>Returns the options that a write sends.</summary>
+        internal static AppendOptions Sending(
+            this ICallSpan? span, Packed events, AppendOptions? options)
+        {
+            options ??= AppendOptions.Default;
+            return span?.Writing(events.Count) is string parent ? options.Traced(parent) : options;
+        }
 
         /// <summary>Returns a task that completes like the call, after the span ends.</summary>
         internal static Task<T> Around<T>(this ICallSpan? span, Task<T> call)

@@ -126,7 +126,8 @@ namespace Kimberlite.Client.Tests
             await client.AppendAsync(stream, events);
             string? traceparent = spans.Last().Id;
             Check.Same(
-                pairs.Select(pair => "d" + pair.Stored.Replace("@", traceparent)).Append("ds"),
+                pairs.Select(pair => "d" + pair.Stored.Replace("@", traceparent))
+                    .Append("ds{\"traceparent\":\"" + traceparent + "\"}"),
                 (await client.ReadAsync(stream)).Select(e => e.Text + e.Subject + e.Metadata));
             var half = new byte[Limits.EventBytes];
             Check.Equal(2, (await client.AppendAsync(stream, new[] { half, half })).Count);
@@ -146,7 +147,7 @@ namespace Kimberlite.Client.Tests
             }
         });
 
-        /// <summary>Repeatable and unsampled writes store their events unchanged.</summary>
+        /// <summary>Idempotent writes have a context, unlike keyed and unsampled ones.</summary>
         [Test]
         public Task WritesWithoutContext() => Traced(async (client, stream) =>
         {
@@ -159,7 +160,8 @@ namespace Kimberlite.Client.Tests
             }
             sampling = ActivitySamplingResult.PropagationData;
             await client.AppendAsync(stream, "unsampled");
-            Check.Same(new string?[3], (await client.ReadAsync(stream)).Select(e => e.Metadata));
+            var traced = (await client.ReadAsync(stream)).Select(e => e.Metadata != null);
+            Check.Same(new[] { true, false, false }, traced);
         });
 
         /// <summary>Even a retry without an activity sends the first attempt's context.</summary>

@@ -21,9 +21,8 @@ type Options struct {
 	_ struct{}
 	// TracerProvider defaults to the global one.
 	TracerProvider trace.TracerProvider
-	// Propagate makes sampled writes add a traceparent to the metadata of events that have no
-	// EventID. A retry with the key of an error must then use an instrumented client in the same
-	// process.
+	// Propagate makes sampled writes add a traceparent to the metadata of their events. A retry
+	// with the key of an error must then come from the same process.
 	Propagate bool
 }
 

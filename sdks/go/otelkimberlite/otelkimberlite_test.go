@@ -184,6 +184,7 @@ func TestMetadataKeepsItsBytes(t *testing.T) {
 	for i, pair := range pairs {
 		events[i+1].Metadata = strings.Replace(pair[1], "@", f.lastTraceparent(), 1)
 	}
+	events[0].Metadata = `{"traceparent":"` + f.lastTraceparent() + `"}`
 	stored := f.read(0)
 	for i, event := range events {
 		equal(t, stored[i].ToNewEvent(), event)
@@ -207,7 +208,7 @@ func TestWriterContext(t *testing.T) {
 	}
 }
 
-// Repeatable, unsampled and unpropagated writes store their events unchanged.
+// Idempotent writes have a context; keyed, unsampled and unpropagated ones do not.
 func TestWritesWithoutContext(t *testing.T) {
 	f := setUp(t)
 	key := kimberlite.AppendKey{ProducerID: must(f.client.OpenProducer(background)), Sequence: 1}
@@ -221,8 +222,8 @@ func TestWritesWithoutContext(t *testing.T) {
 	never := sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample()))
 	Instrument(f.client, Options{TracerProvider: never, Propagate: true})
 	equal(t, must(f.client.Append(background, f.stream, plain)), 3)
-	for _, event := range f.read(0) {
-		equal(t, event.Metadata(), "")
+	for i, event := range f.read(0) {
+		equal(t, event.Metadata() != "", i == 0)
 	}
 }
 

@@ -172,7 +172,7 @@ def test_metadata_keeps_its_bytes(client: Client, stream: StreamId) -> None:
     client.append(stream, [*events, NewEvent(b"d", subject="s", event_id="1")])
     expected = [stored.replace("@", recorder.traceparent()) for _, stored in cases]
     found = [(e.data, e.subject, e.metadata_json) for e in client.read(stream)]
-    assert found == [(b"d", "s", stored) for stored in [*expected, None]]
+    assert found == [(b"d", "s", stored) for stored in [*expected, expected[0]]]
     for invalid in ['{"a":1,}', "[{}]", " ", '{"a":{}', '{"a":"}']:
         with pytest.raises(InvalidArgumentError):
             client.append(stream, [NewEvent(b"", metadata=invalid)])
@@ -189,7 +189,7 @@ def test_the_writers_context(client: Client, stream: StreamId) -> None:
 
 
 def test_writes_without_context(client: Client, stream: StreamId) -> None:
-    """Repeatable, unsampled and unpropagated writes store their events unchanged."""
+    """Idempotent writes have a context; keyed, unsampled and unpropagated ones do not."""
     recorder = Recorder(client)
     key = AppendKey(client.open_producer(), 1)
     for _ in range(2):
@@ -200,7 +200,7 @@ def test_writes_without_context(client: Client, stream: StreamId) -> None:
     client.append(stream, [b"default"])
     instrument(client, tracer_provider=TracerProvider(sampling.ALWAYS_OFF), propagate=True)
     client.append(stream, [b"unsampled"])
-    assert [event.metadata for event in client.read(stream)] == [None] * 5
+    assert [list(e.metadata or ()) for e in client.read(stream)] == [["traceparent"]] + [[]] * 4
 
 
 def test_a_retry_repeats_the_first_context() -> None:

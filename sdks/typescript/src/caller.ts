@@ -6,7 +6,7 @@ import { checked } from './failures.js';
 import { ClosedError } from './generated.js';
 import type { Started, U64 } from './native.js';
 import { type Answer, queue, run } from './queue.js';
-import type { Inject, Traceable, Tracer } from './tracer.js';
+import type { Traceable, Tracer, WriteSpan } from './tracer.js';
 import type { CallOptions } from './types.js';
 
 /** Closes clients in the background that were collected without being closed. */
@@ -56,7 +56,7 @@ export class ClientHandle implements Traceable {
 }
 
 /** Submits an operation of a client. @internal */
-export type Start = (client: U64, timeoutMs: U64, tag: number, inject?: Inject) => Started;
+export type Start = (client: U64, timeoutMs: U64, tag: number, span?: WriteSpan) => Started;
 
 /** @internal */
 export class Caller {
@@ -116,11 +116,11 @@ export class Caller {
     start: Start,
     decode: (answer: Answer) => T,
     options: CallOptions,
-    inject?: Inject,
+    span?: WriteSpan,
   ): Promise<T> {
     return run(
       this,
-      (tag) => this.withHandle((client) => start(client, deadline(options.timeoutMs), tag, inject)),
+      (tag) => this.withHandle((client) => start(client, deadline(options.timeoutMs), tag, span)),
       decode,
       options.signal,
     );

@@ -289,13 +289,14 @@ export class Client extends AdminMethods implements AsyncDisposable {
     return this.#run(
       'append',
       stream,
-      (client, timeoutMs, tag, inject) => {
+      (client, timeoutMs, tag, span) => {
         const target = targetStream(stream);
         const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
-        const more = writeOptionsOf(options);
+        const more = writeOptionsOf(span?.options(options) ?? options);
         // The call must follow the packing directly, because the next batch reuses the same buffer.
         const packed = pack(events);
-        const { data, lengths, attributes } = inject?.(packed, options.key) ?? packed;
+        span?.sending(packed);
+        const { data, lengths, attributes } = packed;
         return queue.append(
           client,
           target,
@@ -336,11 +337,11 @@ export class Client extends AdminMethods implements AsyncDisposable {
     return await this.#caller.run(
       'transact',
       undefined,
-      (client, timeoutMs, tag, inject) => {
-        const more = writeOptionsOf(options);
+      (client, timeoutMs, tag, span) => {
+        const more = writeOptionsOf(span?.options(options) ?? options);
         const { parts, appendCount, ...packed } = packTransaction(appends, options);
-        const sent = inject?.(packed, options.key) ?? packed;
-        const batch = [sent.data, sent.lengths, sent.attributes] as const;
+        span?.sending(packed);
+        const batch = [packed.data, packed.lengths, packed.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
       transactedOf,

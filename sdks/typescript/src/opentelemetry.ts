@@ -6,16 +6,16 @@
 
 import * as api from '@opentelemetry/api';
 import { Client, KimberliteError, type StreamEvent, VERSION } from './index.js';
-import { WriteContext, countOf } from './trace-context.js';
-import { TRACEABLE } from './tracer.js';
+import { columnCount } from './attributes.js';
+import { TRACEABLE, type WriteSpan } from './tracer.js';
 
 /** The options of {@link instrument}. */
 export interface InstrumentOptions {
   /** Defaults to the global provider. */
   tracerProvider?: api.TracerProvider | undefined;
   /**
-   * Makes sampled writes add a `traceparent` to the metadata of events that have no `eventId`. A
-   * retry with the key of an error must then use an instrumented client in the same thread.
+   * Makes sampled writes add a `traceparent` to the metadata of their events. A retry with the key
+   * of an error must then come from the same process.
    */
   propagate?: boolean | undefined;
 }
@@ -44,10 +44,31 @@ function errorAttributes(error: unknown): api.Attributes {
     : { 'error.type': error instanceof Error ? error.name : '_OTHER' };
 }
 
-function traceparentOf({ traceId, spanId, traceFlags }: api.SpanContext): string | undefined {
-  return (traceFlags & api.TraceFlags.SAMPLED) === 0
+function traceparentOf(ids: api.SpanContext): string | undefined {
+  return (ids.traceFlags & api.TraceFlags.SAMPLED) === 0 || !api.isSpanContextValid(ids)
     ? undefined
-    : `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`;
+    : `00-${ids.traceId}-${ids.spanId}-${ids.traceFlags.toString(16).padStart(2, '0')}`;
+}
+
+function writeSpan(span: api.Span, propagate: boolean): WriteSpan {
+  return {
+    options(given) {
+      const value =
+        propagate && (given.traceparent ?? '') === ''
+          ? traceparentOf(span.spanContext())
+          : undefined;
+      // A copy would lose inherited options.
+      return value === undefined
+        ? given
+        : (Object.create(given, { traceparent: { value } }) as typeof given);
+    },
+    sending({ lengths, attributes }) {
+      const count = lengths.length / (1 + columnCount(attributes));
+      if (count > 1) {
+        span.setAttribute('db.operation.batch.size', count);
+      }
+    },
+  };
 }
 
 /**
@@ -75,23 +96,14 @@ export function instrument(client: Client, options: InstrumentOptions = {}): voi
   traceable.tracer = async (name, target, run) => {
     const attributes = { ...common, ...callAttributes(name, target) };
     const span = tracer.startSpan(name, { kind: api.SpanKind.CLIENT, attributes });
-    const write = new WriteContext(propagate ? traceparentOf(span.spanContext()) : undefined);
     try {
-      const result = await run((events, key) => {
-        if (countOf(events) > 1) {
-          span.setAttribute('db.operation.batch.size', countOf(events));
-        }
-        return write.inject(events, key);
-      });
+      const result = await run(writeSpan(span, propagate));
       // Masking is reliable only for valid SQL.
       if (name === 'query' && typeof target === 'string') {
         span.setAttributes({ 'db.query.text': traceable.maskSql?.(target) });
       }
       return result;
     } catch (error) {
-      if (error instanceof KimberliteError && error.appendKey !== undefined) {
-        write.remember(error.appendKey);
-      }
       span.setAttributes(errorAttributes(error)).setStatus({ code: api.SpanStatusCode.ERROR });
       throw error;
     } finally {

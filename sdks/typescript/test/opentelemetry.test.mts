@@ -122,7 +122,7 @@ test('the context is added to metadata only where it fits', async () => {
   const expected = pairs.map(([, stored]) => stored.replace('@', lastTraceparent()));
   assert.deepEqual(
     (await client.read(stream)).map((e) => [e.data.toString(), e.subject, e.metadataJson]),
-    [...expected, undefined].map((stored) => ['d', 's', stored]),
+    [...expected, expected[0]].map((stored) => ['d', 's', stored]),
   );
   const half = new Uint8Array(Limit.EVENT_BYTES);
   assert.equal(await client.append(stream, [half, half]), pairs.length + 1);
@@ -141,7 +141,7 @@ test("only a valid top-level traceparent is the writer's context", async () => {
   );
 });
 
-test('repeatable, unsampled and unpropagated writes are stored unchanged', async () => {
+test('idempotent writes have a context, unlike keyed, unsampled and unpropagated ones', async () => {
   await using client = await tracedClient();
   const stream = await client.createStream('s', DataClass.NonPHI);
   const key = { producerId: await client.openProducer(), sequence: 1 };
@@ -154,8 +154,8 @@ test('repeatable, unsampled and unpropagated writes are stored unchanged', async
   const never = new sdk.BasicTracerProvider({ sampler: new sdk.AlwaysOffSampler() });
   instrument(client, { tracerProvider: never, propagate: true });
   await client.append(stream, ['unsampled']);
-  const stored = (await client.read(stream)).map((event) => event.metadataJson ?? '');
-  assert.deepEqual(stored, ['', '', '', '']);
+  const stored = (await client.read(stream)).map((event) => Object.keys(event.metadata ?? {}));
+  assert.deepEqual(stored, [['traceparent'], [], [], []]);
 });
 
 test("a retry with a key repeats the first attempt's context", async () => {
@@ -180,5 +180,5 @@ test("a retry with a key repeats the first attempt's context", async () => {
 });
 
 test('the main entry point loads no tracing', () => {
-  assert.doesNotMatch(read('../dist/index.js'), /@opentelemetry|traceparent/);
+  assert.doesNotMatch(read('../dist/index.js'), /@opentelemetry|startSpan/);
 });

@@ -175,6 +175,15 @@ impl Backend {
         }
     }
 
+    /// The version that was negotiated with the last server.
+    pub(crate) fn protocol_version(&self) -> u16 {
+        match &self.shared.kind {
+            BackendKind::Server(server) => server.protocol_version(),
+            #[cfg(feature = "embedded")]
+            BackendKind::Embedded(_) => kimberlite_wire::PROTOCOL_VERSION,
+        }
+    }
+
     pub(crate) fn log_id(&self) -> [u8; 16] {
         match &self.shared.kind {
             BackendKind::Server(server) => server.log_id(),

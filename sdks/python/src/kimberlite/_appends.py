@@ -142,7 +142,7 @@ def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
 class StreamAppend(Write[T]):
     """An append to one stream."""
 
-    __slots__ = ("_count",)
+    __slots__ = ()
 
     def __init__(
         self,
@@ -153,7 +153,7 @@ class StreamAppend(Write[T]):
         timeout_ms: Optional[int],
         convert: Callable[[Fields], T],
     ) -> None:
-        batch, self._count = batch_of(events)
+        batch, self.count = batch_of(events)
         self.function, self.target, self._convert = stream_append, client, convert
         self.arguments = stream, batch, options, call_options(timeout_ms)
         self.known = self.key = self._result = None
@@ -162,7 +162,7 @@ class StreamAppend(Write[T]):
 
     def _fields(self, completion: Completion) -> Fields:
         repeat = completion.result
-        return completion.value0, self._count, completion.value2, completion.value1, repeat
+        return completion.value0, self.count, completion.value2, completion.value1, repeat
 
     def _content(self) -> tuple[object, ...]:
         stream, batch, _, _ = self.arguments
@@ -185,7 +185,9 @@ class Transaction(Write[T]):
         convert: Callable[[Fields], T],
     ) -> None:
         self.function, self.target, self._convert = transact_with, client, convert
-        self.arguments = *_packed_parts(appends, unchanged), options, call_options(timeout_ms)
+        *parts, batch = _packed_parts(appends, unchanged)
+        _, _, self.count, _ = batch
+        self.arguments = *parts, batch, options, call_options(timeout_ms)
         self.known = self.key = self._result = None
         if (key := options[1]) is not None:
             self._use_key(key)

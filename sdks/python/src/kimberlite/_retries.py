@@ -48,9 +48,11 @@ class Write(Operation[T]):
     Its arguments end with a batch, the write's options and the call's options.
     """
 
-    __slots__ = ("_convert", "_result", "key")
+    __slots__ = ("_convert", "_result", "count", "key")
 
     is_write = True
+    count: int
+    """The number of events."""
     key: AppendKey | None
     _result: Fields | None
     _convert: Callable[[Fields], T]
@@ -63,6 +65,14 @@ class Write(Operation[T]):
     def _content(self) -> tuple[object, ...]:
         """Returns what a retry must repeat. Pickled keys have its checksum, so it cannot change."""
         raise NotImplementedError
+
+    def trace(self, traceparent: str) -> None:
+        """Sets the option ``traceparent``, unless the caller has."""
+        arguments: tuple[Any, ...] = self.arguments
+        *before, (*fixed, (idempotent, create_stream, given, *later)), call = arguments
+        if given in (None, ""):
+            options = *fixed, (idempotent, create_stream, traceparent, *later)
+            self.arguments = *before, options, call
 
     def _use_key(self, key: AppendKey) -> None:
         self.key = checked_key(key)

@@ -27,7 +27,6 @@ from kimberlite._span_attributes import (
     statement_attributes,
     stream_attributes,
 )
-from kimberlite._trace_context import TracedWrite
 from kimberlite.aio import AsyncClient
 from kimberlite.client import Client, version
 
@@ -43,9 +42,8 @@ def instrument(
     """Records a span for each call of a client, and of the objects that it creates afterwards.
 
     ``tracer_provider`` defaults to the global one. With ``propagate``, sampled writes add a
-    ``traceparent`` to the metadata of events that have no ``event_id``. A retry with the key of
-    an error must then use an instrumented client in the same process. Calling this function again
-    replaces the settings.
+    ``traceparent`` to the metadata of their events. A retry with the key of an error must then
+    come from the same process. Calling this function again replaces the settings.
     """
     if not isinstance(client, (Client, AsyncClient)):
         raise TypeError(f"client must be a Client or an AsyncClient, not {type(client).__name__}")
@@ -151,18 +149,15 @@ class _TracedQueue:
         if name is None or (name == "query" and _IN_DRIVER_SPAN.get()):
             yield
         elif isinstance(operation, Write):
-            write = TracedWrite(operation)
-            if write.count > 1:
-                attributes["db.operation.batch.size"] = write.count
+            if operation.count > 1:
+                attributes["db.operation.batch.size"] = operation.count
             with self._span(name, attributes) as span:
                 ids = span.get_span_context()
-                traceparent = f"00-{ids.trace_id:032x}-{ids.span_id:016x}-{ids.trace_flags:02x}"
-                write.inject(traceparent if propagate and ids.trace_flags.sampled else None)
-                try:
-                    yield
-                except BaseException:
-                    write.remember()
-                    raise
+                if propagate and ids.is_valid and ids.trace_flags.sampled:
+                    operation.trace(
+                        f"00-{ids.trace_id:032x}-{ids.span_id:016x}-{ids.trace_flags:02x}"
+                    )
+                yield
         else:
             arguments: tuple[Any, ...] = operation.arguments
             with self._span(name, attributes) as span:

@@ -92,6 +92,10 @@ impl ServerBackend {
         self.driver.drive(|calls, _| calls.session.cached_stream_id(name))
     }
 
+    pub(crate) fn protocol_version(&self) -> u16 {
+        self.driver.drive(|calls, _| calls.session.welcome().map_or(0, |w| w.protocol_version))
+    }
+
     pub(crate) fn is_cluster(&self) -> bool {
         self.driver.drive(|calls, _| calls.session.is_cluster())
     }

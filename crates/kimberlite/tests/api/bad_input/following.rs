@@ -134,6 +134,7 @@ fn append_options(t: &mut Table) {
         ("expected_offset", new().expected_offset(u64::MAX), "expected_offset"),
         ("key", new().key(AppendKey { producer_id: 0, sequence: 1 }), "producer_id is 0"),
         ("create_stream", new().create_stream(DataClass::Phi), "stream name"),
+        ("traceparent", new().traceparent("00-1"), "traceparent must be"),
         ("condition", new().condition(SubjectCondition::new("", 0u64)), "subject"),
     ] {
         let transaction = || Transaction::new().append(s, ["x"]);

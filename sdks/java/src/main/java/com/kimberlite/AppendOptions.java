@@ -146,8 +146,8 @@ public final class AppendOptions extends GeneratedAppendOptions {
         return subjects.toByteArray();
     }
 
-    /** Returns null if there is none. */
-    AppendKey key() {
-        return key;
+    /** The trace context is the first of the string options. */
+    boolean hasTraceparent() {
+        return strings[0].length > 0;
     }
 }

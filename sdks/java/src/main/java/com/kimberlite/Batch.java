@@ -24,10 +24,10 @@ final class Batch {
     byte[] data;
 
     /** The length of each event's data, then that of each value. */
-    int[] lengths;
+    final int[] lengths;
 
     /** The set of the attributes that some event has. */
-    int attributes;
+    final int attributes;
 
     private Batch(byte[] data, int[] lengths, int attributes) {
         this.data = data;

@@ -17,7 +17,6 @@ import io.opentelemetry.context.propagation.TextMapGetter;
 
 import java.util.List;
 import java.util.Map;
-import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -25,6 +24,8 @@ import java.util.regex.Pattern;
 // A transitive requirement would make every modular program need OpenTelemetry to compile.
 @SuppressWarnings("exports")
 public final class KimberliteTelemetry {
+    private static final Pattern MEMBER = Pattern.compile("\"traceparent\"\\s*:\\s*\"([^\"]*)\"");
+
     private static final Pattern SERVER =
             Pattern.compile("(?!embedded:|memory:)(?:\\w+://)?\\[?([^\\]/]+)\\]?:(\\d{1,5})");
 
@@ -54,9 +55,8 @@ public final class KimberliteTelemetry {
      *
      * @param client the client
      * @param openTelemetry provides the tracer
-     * @param propagate whether sampled writes add a {@code traceparent} to the metadata of events
-     *     that have no event id. A retry with the key of an error must then use an instrumented
-     *     client in the same process.
+     * @param propagate whether sampled writes add a {@code traceparent} to the metadata of their
+     *     events. A retry with the key of an error must then come from the same process.
      */
     public static void instrument(
             KimberliteClient client, OpenTelemetry openTelemetry, boolean propagate) {
@@ -73,7 +73,7 @@ public final class KimberliteTelemetry {
      * @return the context, which is unchanged if the event has no valid {@code traceparent}
      */
     public static Context writerContext(Event event) {
-        var carrier = Map.of("traceparent", TraceContext.find(event.metadata().orElse("")));
+        var carrier = Map.of("traceparent", Metadata.find(event.metadata().orElse(""), MEMBER));
         return W3CTraceContextPropagator.getInstance()
                 .extract(Context.current(), carrier, new MapGetter());
     }
@@ -101,28 +101,18 @@ public final class KimberliteTelemetry {
         return all.build();
     }
 
-    private Consumer<KimberliteException> start(
-            String operation, long stream, String sql, Batch batch, AppendKey key) {
+    private Tracing.Started start(String operation, long stream, String sql, int events) {
         SpanBuilder builder = tracer.spanBuilder(operation).setSpanKind(SpanKind.CLIENT);
         builder.setAllAttributes(common).setAttribute("db.operation.name", operation);
         if (stream != 0) {
             builder.setAttribute("kimberlite.stream.id", stream);
         }
-        if (batch != null && batch.count() > 1) {
-            builder.setAttribute("db.operation.batch.size", batch.count());
+        if (events > 1) {
+            builder.setAttribute("db.operation.batch.size", events);
         }
         Span span = builder.startSpan();
-        if (batch == null) {
-            return error -> end(span, sql, error);
-        }
-        TraceContext context = new TraceContext(batch, key, traceparent(span.getSpanContext()));
-        context.inject(batch);
-        return error -> {
-            if (error != null) {
-                error.appendKey().ifPresent(context::remember);
-            }
-            end(span, sql, error);
-        };
+        String traceparent = events == 0 ? null : traceparent(span.getSpanContext());
+        return new Tracing.Started(traceparent, error -> end(span, sql, error));
     }
 
     private String traceparent(SpanContext ids) {

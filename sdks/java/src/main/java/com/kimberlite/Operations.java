@@ -124,7 +124,6 @@ final class Operations {
 
     Operation<AppendResult> append(StreamArgument stream, Batch batch, AppendOptions options) {
         long id = stream.id;
-        long[] numbers = options.numbers();
         return new Request<>(connection, "append", id, batch, options) {
             @Override
             public long start(long queue, long tag) {
@@ -141,8 +140,8 @@ final class Operations {
                                 batch.data,
                                 batch.lengths,
                                 batch.attributes,
-                                numbers,
-                                options.subjects());
+                                sent.numbers(),
+                                sent.subjects());
                 batch.release();
                 return submitted;
             }
@@ -163,7 +162,6 @@ final class Operations {
             List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
         PackedTransaction packed = new PackedTransaction(appends, unchanged);
         Batch batch = packed.batch;
-        long[] numbers = options.numbers();
         return new Request<>(connection, "transact", 0, batch, options) {
             @Override
             public long start(long queue, long tag) {
@@ -181,8 +179,8 @@ final class Operations {
                                 batch.data,
                                 batch.lengths,
                                 batch.attributes,
-                                numbers,
-                                options.subjects());
+                                sent.numbers(),
+                                sent.subjects());
                 batch.release();
                 return submitted;
             }

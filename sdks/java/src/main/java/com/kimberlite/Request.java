@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import java.util.Objects;
 import java.util.function.Consumer;
 
 /** An operation that has a span if its client is instrumented. */
@@ -8,8 +9,10 @@ abstract class Request<T> implements Operation<T> {
     private final String operation;
     private final long stream;
     private String sql;
-    private Batch batch;
-    private AppendKey key;
+    private int events;
+
+    /** The options that a write sends, which include its span's context. */
+    AppendOptions sent;
 
     /** Ends the span. It is volatile because another thread may receive the completion. */
     private volatile Consumer<KimberliteException> end;
@@ -36,8 +39,8 @@ abstract class Request<T> implements Operation<T> {
             Batch batch,
             AppendOptions options) {
         this(connection, operation, stream);
-        this.batch = batch;
-        this.key = options.key();
+        this.events = batch.count();
+        this.sent = Objects.requireNonNull(options, "options");
     }
 
     @Override
@@ -45,7 +48,11 @@ abstract class Request<T> implements Operation<T> {
         if (tracing == null) {
             return Operation.super.submit(queue, tag);
         }
-        end = tracing.start(operation, stream, sql, batch, key);
+        Tracing.Started span = tracing.start(operation, stream, sql, events);
+        end = span.end();
+        if (span.traceparent() != null && !sent.hasTraceparent()) {
+            sent = sent.withTraceparent(span.traceparent());
+        }
         try {
             return Operation.super.submit(queue, tag);
         } catch (KimberliteException e) {

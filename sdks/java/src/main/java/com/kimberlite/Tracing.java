@@ -5,11 +5,13 @@ import java.util.function.Consumer;
 /** The client's hook for tracing, which keeps OpenTelemetry's classes optional. */
 interface Tracing {
     /**
-     * Starts a call's span, and may add its context to the batch. Arguments that do not apply are 0
-     * or null.
+     * A call's span.
      *
-     * @return the action that ends the span, given the call's error or null
+     * @param traceparent the context that a write stores, or null
+     * @param end ends the span, given the call's error or null
      */
-    Consumer<KimberliteException> start(
-            String operation, long stream, String sql, Batch batch, AppendKey key);
+    record Started(String traceparent, Consumer<KimberliteException> end) {}
+
+    /** Starts a call's span. Arguments that do not apply are 0 or null. */
+    Started start(String operation, long stream, String sql, int events);
 }

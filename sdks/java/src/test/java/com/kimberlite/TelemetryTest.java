@@ -2,7 +2,6 @@ package com.kimberlite;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.gson.Gson;
 import com.google.gson.JsonParser;
@@ -168,6 +167,7 @@ class TelemetryTest {
         List<NewEvent> stored = new ArrayList<>(given);
         pairs.forEach(pair -> given.add(event.withMetadata(pair[0])));
         client.append(stream, given, AppendOptions.DEFAULT);
+        stored.set(0, given.get(0).withMetadata("{\"traceparent\":\"" + lastTraceparent() + "\"}"));
         for (String[] pair : pairs) {
             stored.add(event.withMetadata(pair[1].replace("@", lastTraceparent())));
         }
@@ -190,7 +190,7 @@ class TelemetryTest {
         }
     }
 
-    /** Repeatable and unsampled writes store their events unchanged. */
+    /** Idempotent writes have a context, unlike keyed and unsampled ones. */
     @Test
     void writesWithoutContext() {
         AppendOptions keyed =
@@ -202,7 +202,8 @@ class TelemetryTest {
         }
         KimberliteTelemetry.instrument(client, sdk(Sampler.alwaysOff()), true);
         assertEquals(2, client.append(stream, NewEvent.of("unsampled")).firstOffset());
-        assertTrue(client.read(stream).stream().allMatch(event -> event.metadata().isEmpty()));
+        var traced = client.read(stream).stream().map(event -> event.metadata().isPresent());
+        assertEquals(List.of(true, false, false), traced.toList());
     }
 
     /** The span of a cancelled future ends with the outcome of its call. */
