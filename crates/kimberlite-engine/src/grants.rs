@@ -102,6 +102,12 @@ impl Grants {
         self.0.iter().any(|grant| grant.covers(Action::Read, class) && grant.name != AUDIT)
     }
 
+    /// The readable names of a class, each with whether it is a prefix.
+    pub(crate) fn readable(&self, class: DataClass) -> Vec<(&str, bool)> {
+        let grants = self.0.iter().filter(|g| g.covers(Action::Read, class) && g.name != AUDIT);
+        grants.map(|grant| (grant.name.as_str(), grant.is_prefix)).collect()
+    }
+
     pub(crate) fn read_anything(&self) -> bool {
         self.0.iter().any(|grant| grant.actions & Action::Read as u8 != 0)
     }

@@ -53,8 +53,8 @@ impl CommitGroup<'_> {
         let ClaimWithRequest { name, owner, from_position, filter, removal_notices } = request;
         let found = self.reader(caller, operation, name)?;
         found.iter().try_for_each(|found| found.record.check_notices(name, *removal_notices))?;
-        let before = found.as_ref().map(|found| found.record.filters);
-        let place = match found {
+        let before = found.as_ref().map(|found| &found.record);
+        let place = match &found {
             Some(FoundReader { group: Some(_), .. }) => {
                 let detail =
                     format!("{name:?} is a worker group, not a named reader; use another name");
@@ -75,8 +75,9 @@ impl CommitGroup<'_> {
         }
         self.check_reader_count(caller.tenant_id(), name)?;
         self.check_space()?;
-        let record =
+        let mut record =
             ReaderRecord::claimed(before, caller.principal(), place, filter, *removal_notices);
+        record.widen_scope(name, caller.grants())?;
         let position =
             self.set_reader(caller, name, Some(ReaderRecord { owner: *owner, ..record }));
         Ok(match operation {
@@ -111,7 +112,7 @@ impl CommitGroup<'_> {
         let found = self.reader(caller, Operation::CommitReader, name)?;
         let record = found.map(|found| found.record);
         let is_rewound = record.as_ref().is_some_and(|record| record.owner == REWOUND);
-        let Some(record) = record.filter(|record| record.owner == *owner) else {
+        let Some(mut record) = record.filter(|record| record.owner == *owner) else {
             let detail = match is_rewound {
                 true => format!("reader {name:?} was rewound; reopen it"),
                 false => {
@@ -121,7 +122,7 @@ impl CommitGroup<'_> {
             return Err(Error::new(ErrorCode::ReaderTaken, detail));
         };
         check_position("the place's position", place.position, self.decided_position())?;
-        if *release || *place > record.place {
+        if record.widen_scope(name, caller.grants())? || *release || *place > record.place {
             self.check_space()?;
             let (owner, place) = (if *release { 0 } else { *owner }, record.place.max(*place));
             let filters =

@@ -53,6 +53,7 @@ impl CommitGroup<'_> {
     ) -> Result<Response, Error> {
         let (tenant_id, name, worker) = (caller.tenant_id(), &request.name, request.worker);
         let (mut record, mut group) = self.join(caller, request)?;
+        record.widen_scope(name, caller.grants())?;
         self.check_progress(request, group.partitions.len())?;
         let last_event = self.catalogue.tenant(tenant_id).map_or(0, |t| t.changes.last_position());
         let last_change = last_event.max(self.catalogue.removals.last_of(tenant_id).any);
@@ -91,7 +92,7 @@ impl CommitGroup<'_> {
         request: &GroupHeartbeatRequest,
     ) -> Result<(ReaderRecord, WorkerGroup), Error> {
         let GroupHeartbeatRequest { name, filter, partition_count, .. } = request;
-        let settings = |before, place| {
+        let settings = |before: Option<&ReaderRecord>, place| {
             ReaderRecord::claimed(
                 before,
                 caller.principal(),
@@ -133,7 +134,7 @@ impl CommitGroup<'_> {
             let what = format!("the number of workers of group {name:?}");
             return Err(Error::limit(&what, others + 1, limit::GROUP_WORKERS));
         }
-        let record = settings(Some(before.filters), before.place);
+        let record = settings(Some(&before), before.place);
         if (record.filters, record.removal_notices) == (before.filters, before.removal_notices) {
             return Ok((before, group));
         }

@@ -25,6 +25,7 @@ mod named_reader;
 mod offset_set;
 mod principals;
 mod producers;
+mod reader_scope;
 mod recent_blocks;
 mod recent_times;
 mod removals;

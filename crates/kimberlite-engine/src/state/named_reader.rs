@@ -4,9 +4,11 @@ use std::time::Instant;
 
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_nested};
-use kimberlite_wire::{Error, EventFilter, Place};
+use kimberlite_wire::{Error, ErrorCode, EventFilter, Place};
 
+use super::reader_scope::ReaderScope;
 use super::worker_group::{LEASE, WorkerGroup};
+use crate::grants::Grants;
 use crate::sync::{Mutex, lock};
 
 pub(crate) fn reader_not_found(name: &str) -> Error {
@@ -26,6 +28,8 @@ pub(crate) struct ReaderRecord {
     pub(crate) filters: FilterDigests,
     /// Whether any claim has asked for removal notices. It needs member format 3.
     pub(crate) removal_notices: bool,
+    /// The streams whose notices it must receive.
+    pub(crate) scope: ReaderScope,
 }
 
 impl ReaderRecord {
@@ -39,17 +43,48 @@ impl ReaderRecord {
         Err(Error::invalid(detail))
     }
 
+    /// Extends the scope to what an owner with these grants receives, and returns whether it has
+    /// grown. An owner with a narrower view would commit past notices without getting them.
+    pub(crate) fn widen_scope(
+        &mut self,
+        name: &str,
+        grants: Option<&Grants>,
+    ) -> Result<bool, Error> {
+        if !self.removal_notices {
+            return Ok(false);
+        }
+        let scope = ReaderScope::new(&self.streams, grants);
+        if !scope.covers(&self.scope) {
+            let (code, cause) = match ReaderScope::new(&self.streams, None).covers(&self.scope) {
+                true => (ErrorCode::PermissionDenied, "grants"),
+                false => (ErrorCode::InvalidArgument, "filter"),
+            };
+            let detail = format!(
+                "reader {name:?} would miss the removal notices of streams that it has followed; \
+                 restore its {cause}, or delete it and its copies of those streams"
+            );
+            return Err(Error::new(code, detail));
+        }
+        let has_grown = !self.scope.covers(&scope);
+        if has_grown {
+            self.scope = scope;
+        }
+        Ok(has_grown)
+    }
+
     /// The record after a claim, without its owner. `before` is `None` for a new reader.
     pub(crate) fn claimed(
-        before: Option<FilterDigests>,
+        before: Option<&ReaderRecord>,
         principal: &str,
         place: Place,
         filter: &EventFilter,
         removal_notices: bool,
     ) -> ReaderRecord {
         let streams = EventFilter { types: Vec::new(), subjects: Vec::new(), ..filter.clone() };
+        let scope = before.map(|before| before.scope.clone()).unwrap_or_default();
+        let before = before.map(|before| before.filters);
         let (principal, filters) = (principal.to_string(), FilterDigests::claimed(before, filter));
-        ReaderRecord { principal, owner: 0, place, streams, filters, removal_notices }
+        ReaderRecord { principal, owner: 0, place, streams, filters, removal_notices, scope }
     }
 }
 
@@ -99,6 +134,7 @@ impl Field for ReaderRecord {
                 self.filters.committed.put(out);
                 if self.removal_notices {
                     true.put(out);
+                    self.scope.put(out);
                 }
             }
         });
@@ -119,7 +155,8 @@ impl Field for ReaderRecord {
             committed: nested.field("committed")?,
         };
         let removal_notices = nested.field("removal_notices")?;
-        Ok(ReaderRecord { principal, owner, place, streams, filters, removal_notices })
+        let scope = nested.field("scope")?;
+        Ok(ReaderRecord { principal, owner, place, streams, filters, removal_notices, scope })
     }
 }
 

@@ -229,3 +229,55 @@ fn every_partition_must_pass_a_notice() {
     }
     assert_eq!(blockers(&site), "complete");
 }
+
+/// Neither a narrower filter nor a withdrawn grant lets a reader or group pass notices unseen.
+#[test]
+fn a_notified_reader_cannot_narrow() {
+    use ErrorCode::{InvalidArgument, PermissionDenied};
+    let granted = |site: &Site, grants: &[&str]| {
+        let caller = Arc::new(site.caller.restricted_to(Some(Grants::parse(grants).unwrap())));
+        Client { caller, ..site.officer.clone() }
+    };
+    let open = |site: &Site, grants: &[&str], prefix: &str| {
+        let (client, filter) =
+            (granted(site, grants), EventFilter::default().stream_prefix(prefix));
+        let (name, removal_notices) = ("r".into(), true);
+        let claim = ClaimWithRequest {
+            name,
+            owner: 1,
+            from_position: 0,
+            filter: filter.clone(),
+            removal_notices,
+        };
+        let name = "g".into();
+        let join = GroupHeartbeatRequest {
+            name,
+            worker: 1,
+            filter,
+            removal_notices,
+            ..Default::default()
+        };
+        let refusal = |request| client.call(request).err().map(|error| error.code);
+        let of_reader = refusal(Request::ClaimWith(claim));
+        assert_eq!(refusal(Request::GroupHeartbeat(join)), of_reader);
+        of_reader
+    };
+    let site = Site::new(1);
+    assert_eq!(open(&site, &["read:ab*", "read:ac", "read:x"], "a"), None);
+    for site in reopened(&site) {
+        assert_eq!(open(&site, &["read:*"], "ab"), Some(InvalidArgument));
+        for grants in
+            [["read:ab", "read:ac"], ["read:ab*", "read@PHI:ac"], ["read:ab*", "append:ac"]]
+        {
+            assert_eq!(open(&site, &grants, "a"), Some(PermissionDenied), "{grants:?}");
+        }
+        let sufficient = ["read:AB*", "read:ac"];
+        assert_eq!(open(&site, &sufficient, ""), None);
+        let renewal = CommitReaderRequest { name: "r".into(), owner: 1, ..Default::default() };
+        call!(site, CommitReader, renewal.clone()).unwrap();
+        assert_eq!(
+            code(call!(granted(&site, &sufficient), CommitReader, renewal)),
+            PermissionDenied
+        );
+    }
+}

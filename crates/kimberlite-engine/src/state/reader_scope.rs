@@ -1,0 +1,76 @@
+//! The streams that a reader with removal notices may have copied: its filter within its grants.
+
+use kimberlite_wire::codec::{DecodeError, Field, Reader};
+use kimberlite_wire::{DataClass, EventFilter};
+
+use crate::grants::Grants;
+
+/// A sorted list of patterns.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReaderScope(Vec<Pattern>);
+
+/// The streams of one data class with a name or prefix, which is in lower case.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Pattern {
+    class: u8,
+    name: String,
+    is_prefix: bool,
+}
+
+impl Pattern {
+    fn covers(&self, other: &Pattern) -> bool {
+        self == other
+            || (self.class == other.class && self.is_prefix && other.name.starts_with(&self.name))
+    }
+}
+
+impl ReaderScope {
+    pub(crate) fn new(filter: &EventFilter, grants: Option<&Grants>) -> ReaderScope {
+        let (prefix, mut patterns) = (&filter.stream_prefix, Vec::new());
+        for class in DataClass::ALL.into_iter().filter(|class| filter.passes_stream(prefix, *class))
+        {
+            let pattern = |name: &str, is_prefix| Pattern {
+                class: class.number(),
+                name: name.to_ascii_lowercase(),
+                is_prefix,
+            };
+            let wanted = pattern(prefix, true);
+            for (name, is_prefix) in grants.map_or(vec![("", true)], |g| g.readable(class)) {
+                let granted = pattern(name, is_prefix);
+                if wanted.covers(&granted) {
+                    patterns.push(granted);
+                } else if granted.covers(&wanted) {
+                    patterns.push(wanted.clone());
+                }
+            }
+        }
+        patterns.sort_unstable();
+        patterns.dedup();
+        ReaderScope(patterns)
+    }
+
+    /// Whether it includes every stream that the other could.
+    pub(crate) fn covers(&self, other: &ReaderScope) -> bool {
+        self == other || other.0.iter().all(|theirs| self.0.iter().any(|own| own.covers(theirs)))
+    }
+}
+
+impl Field for ReaderScope {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.0.len() as u32).put(out);
+        for Pattern { class, name, is_prefix } in &self.0 {
+            class.put(out);
+            name.put(out);
+            is_prefix.put(out);
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ReaderScope, DecodeError> {
+        let mut patterns = Vec::new();
+        for _ in 0..u32::take(reader)? {
+            let (class, name) = (u8::take(reader)?, String::take(reader)?);
+            patterns.push(Pattern { class, name, is_prefix: bool::take(reader)? });
+        }
+        Ok(ReaderScope(patterns))
+    }
+}
