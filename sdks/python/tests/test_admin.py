@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from conftest import run_python
-from kimberlite import Client, InvalidArgumentError, SetPolicyResult
+from kimberlite import Client, DataClass, InvalidArgumentError, SetPolicyResult
 
 ADDRESSES = ["memory:?allow_removal=true"]
 
@@ -43,3 +43,17 @@ def test_a_duration_is_rounded_up() -> None:
 def test_results_and_codecs_load_on_first_use() -> None:
     loaded = run_python("import sys, kimberlite; print(*sys.modules)").split()
     assert not {"kimberlite.admin", "kimberlite._records"} & set(loaded)
+
+
+def test_a_tenant_id_uses_all_64_bits(client: Client) -> None:
+    """Other numbers in a record must be below 2**63."""
+    assert client.create_tenant(2**64 - 2)
+    assert client.tenants() == [1, 2**64 - 2]
+    client.delete_tenant(2**64 - 2)
+
+
+def test_a_listed_stream_matches_its_description(client: Client) -> None:
+    """The two calls have separate decoders."""
+    stream = client.create_stream("visits", DataClass.DEIDENTIFIED)
+    client.append(stream, [b"one", b"two", b"three"])
+    assert client.streams() == [client.stream_info(stream)]
