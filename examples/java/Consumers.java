@@ -7,6 +7,7 @@ import com.kimberlite.NewEvent;
 import com.kimberlite.OffsetMismatchException;
 import com.kimberlite.Page;
 import com.kimberlite.ReadOptions;
+import com.kimberlite.RepeatReport;
 import com.kimberlite.StreamId;
 import com.kimberlite.SubjectCondition;
 import com.kimberlite.SubscribeOptions;
@@ -31,8 +32,9 @@ final class Consumers {
         NewEvent deposit = NewEvent.of("100").withSubject("account/7").withEventId("deposit-1");
         AppendOptions once = AppendOptions.DEFAULT.withIdempotent(true);
         AppendResult first = client.append(ledger, List.of(deposit), once);
-        AppendResult repeat = client.append(ledger, List.of(deposit), once); // appends nothing
-        check(repeat.repeated());
+        var report = new RepeatReport();
+        var repeat = client.append(ledger, List.of(deposit), once.withRepeatReport(report));
+        check(report.repeated()); // nothing was appended
         // cut-end
         check(repeat.equals(first));
     }

@@ -135,7 +135,10 @@ def session(seed: int) -> list[object]:
         for _ in range(40):
             end = client.stream_info(stream).next_offset
             conditions = [[SubjectCondition("a", 0)], (SubjectCondition("a", end, stream),)]
-            write = options(expected_offset=[end, 0], idempotent=[False], conditions=conditions)
+            write = options(
+                expected_offset=[end, 0], idempotent=[False], conditions=conditions,
+                create_stream=list(DataClass),
+            )  # fmt: skip
             found.append(outcome(rng.choice(writers).append, events=random_batch(rng), **write))
             read = options(
                 from_offset=[1, end], max_events=[1, 300], max_bytes=[100], skip_expired=[True],

@@ -11,6 +11,11 @@ from kimberlite._operations import data_class_number, flag, string_fields
 
 Options = tuple[Any, ...]
 
+APPEND_DEFAULTS: Final[Options] = (
+    False,
+    None,
+    None,
+)
 READ_DEFAULTS: Final[Options] = (
     False,
     None,

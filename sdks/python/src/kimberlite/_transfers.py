@@ -29,6 +29,7 @@ from kimberlite._generated import (
     RemovedError,
     SystemEventType,
 )
+from kimberlite._generated_options import APPEND_DEFAULTS
 from kimberlite._native import u64
 from kimberlite._ndjson import (
     MAX_LINE_BYTES,
@@ -91,7 +92,7 @@ class TransferStream:
 
     async def append(self, events: list[_SourceEvent], offset: int) -> None:
         """Appends events at the stream's end, which must be this offset."""
-        options = offset, None, False, ()
+        options = offset, None, (), APPEND_DEFAULTS
         await self.step(
             appending.StreamAppend(
                 self.client, self.stream_id, events, options, self.timeout_ms, tuple

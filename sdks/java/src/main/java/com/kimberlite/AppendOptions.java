@@ -17,22 +17,25 @@ import java.util.Objects;
 public final class AppendOptions extends GeneratedAppendOptions {
     /** An unconditional append. */
     public static final AppendOptions DEFAULT =
-            new AppendOptions(Abi.ANY_OFFSET, null, List.of(), UNSET, NO_STRINGS);
+            new AppendOptions(Abi.ANY_OFFSET, null, List.of(), null, UNSET, NO_STRINGS);
 
     private final long expectedOffset;
     private final AppendKey key;
     private final List<SubjectCondition> conditions;
+    private final RepeatReport report;
 
     private AppendOptions(
             long expectedOffset,
             AppendKey key,
             List<SubjectCondition> conditions,
+            RepeatReport report,
             long[] packed,
             byte[][] strings) {
         super(packed, strings);
         this.expectedOffset = expectedOffset;
         this.key = key;
         this.conditions = conditions;
+        this.report = report;
     }
 
     /**
@@ -44,7 +47,12 @@ public final class AppendOptions extends GeneratedAppendOptions {
      */
     public AppendOptions withExpectedOffset(long expectedOffset) {
         return new AppendOptions(
-                checkOffset(expectedOffset, "expectedOffset"), key, conditions, packed, strings);
+                checkOffset(expectedOffset, "expectedOffset"),
+                key,
+                conditions,
+                report,
+                packed,
+                strings);
     }
 
     /**
@@ -57,7 +65,12 @@ public final class AppendOptions extends GeneratedAppendOptions {
      */
     public AppendOptions withKey(AppendKey key) {
         return new AppendOptions(
-                expectedOffset, Objects.requireNonNull(key, "key"), conditions, packed, strings);
+                expectedOffset,
+                Objects.requireNonNull(key, "key"),
+                conditions,
+                report,
+                packed,
+                strings);
     }
 
     /**
@@ -81,17 +94,35 @@ public final class AppendOptions extends GeneratedAppendOptions {
     public AppendOptions withConditions(Collection<SubjectCondition> conditions) {
         List<SubjectCondition> all = new ArrayList<>(this.conditions);
         all.addAll(conditions);
-        return new AppendOptions(expectedOffset, key, List.copyOf(all), packed, strings);
+        return new AppendOptions(expectedOffset, key, List.copyOf(all), report, packed, strings);
+    }
+
+    /**
+     * Reports whether an {@linkplain #withIdempotent idempotent} write was a repeat.
+     *
+     * @param report a new report, which is filled before the call completes
+     * @return a copy with this option
+     */
+    public AppendOptions withRepeatReport(RepeatReport report) {
+        Objects.requireNonNull(report, "report");
+        return new AppendOptions(expectedOffset, key, conditions, report, packed, strings);
+    }
+
+    /** Takes the {@code KMB_REPEAT_*} value of a successful write. */
+    void report(long repeat) {
+        if (report != null) {
+            report.set(repeat);
+        }
     }
 
     @Override
     AppendOptions withPacked(long[] changed) {
-        return new AppendOptions(expectedOffset, key, conditions, changed, strings);
+        return new AppendOptions(expectedOffset, key, conditions, report, changed, strings);
     }
 
     @Override
     AppendOptions withStrings(byte[][] changed) {
-        return new AppendOptions(expectedOffset, key, conditions, packed, changed);
+        return new AppendOptions(expectedOffset, key, conditions, report, packed, changed);
     }
 
     /** Rejects a negative offset, which the library would read as a very large one. */

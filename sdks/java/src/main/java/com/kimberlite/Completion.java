@@ -37,11 +37,6 @@ record Completion(
                 numbers[i + 7]);
     }
 
-    /** Converts a {@code KMB_REPEAT_*} value. */
-    static Boolean repeated(long repeat) {
-        return repeat == Abi.REPEAT_UNKNOWN ? null : repeat == Abi.REPEAT_YES;
-    }
-
     /** Frees a result that is no longer wanted. */
     void discard() {
         Native.discard(kind, result, detail);

@@ -118,8 +118,8 @@ final class Operations {
             batch.release();
             Reference.reachabilityFence(connection);
         }
-        Boolean repeated = Completion.repeated(appended[3]);
-        return new AppendResult(appended[0], batch.count(), appended[2], appended[1], repeated);
+        options.report(appended[3]);
+        return new AppendResult(appended[0], batch.count(), appended[2], appended[1]);
     }
 
     Operation<AppendResult> append(StreamArgument stream, Batch batch, AppendOptions options) {
@@ -148,12 +148,9 @@ final class Operations {
 
             @Override
             public AppendResult decode(Completion completion) {
+                options.report(completion.result());
                 return new AppendResult(
-                        completion.first(),
-                        batch.count(),
-                        completion.third(),
-                        completion.second(),
-                        Completion.repeated(completion.result()));
+                        completion.first(), batch.count(), completion.third(), completion.second());
             }
         };
     }
@@ -187,7 +184,7 @@ final class Operations {
 
             @Override
             public TransactResult decode(Completion completion) {
-                return packed.result(completion);
+                return packed.result(completion, options);
             }
         };
     }

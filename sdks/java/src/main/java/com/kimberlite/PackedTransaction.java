@@ -38,11 +38,11 @@ final class PackedTransaction {
         batch = Batch.ofEvents(events);
     }
 
-    TransactResult result(Completion completion) {
+    TransactResult result(Completion completion, AppendOptions options) {
         long[] numbers = new long[RESULT_NUMBERS + appendCount];
         Native.transacted(completion.result(), numbers);
         List<Long> firstOffsets = Arrays.stream(numbers).skip(RESULT_NUMBERS).boxed().toList();
-        Boolean repeated = Completion.repeated(numbers[2]);
-        return new TransactResult(firstOffsets, numbers[1], numbers[0], repeated);
+        options.report(numbers[2]);
+        return new TransactResult(firstOffsets, numbers[1], numbers[0]);
     }
 }

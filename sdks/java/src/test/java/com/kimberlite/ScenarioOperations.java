@@ -180,7 +180,8 @@ final class ScenarioOperations implements AutoCloseable {
         Object stream = arguments.any("stream");
         boolean creates = arguments.has("create_stream");
         List<NewEvent> events = arguments.withAttributes(arguments.events());
-        AppendOptions options = arguments.appendOptions(this::stream);
+        RepeatReport report = new RepeatReport();
+        AppendOptions options = arguments.appendOptions(this::stream).withRepeatReport(report);
         arguments.done();
         AppendResult result =
                 creates && stream instanceof String name
@@ -193,7 +194,7 @@ final class ScenarioOperations implements AutoCloseable {
                                 c -> c.append(stream(stream), events, options),
                                 c -> c.append(stream(stream), events, options));
         return Map.of(
-                "repeated", result.repeated(),
+                "repeated", report.repeated(),
                 "first_offset", unsigned(result.firstOffset()),
                 "count", BigInteger.valueOf(result.count()),
                 "timestamp_ns", unsigned(result.timestampNs()),
@@ -360,7 +361,8 @@ final class ScenarioOperations implements AutoCloseable {
             long offset = ScenarioArguments.number(offsets.get(unchanged.size()), "the offset");
             unchanged.add(new StreamOffset(stream(stream), offset));
         }
-        AppendOptions options = arguments.appendOptions(this::stream);
+        RepeatReport report = new RepeatReport();
+        AppendOptions options = arguments.appendOptions(this::stream).withRepeatReport(report);
         arguments.done();
         TransactResult result =
                 of(
@@ -368,7 +370,7 @@ final class ScenarioOperations implements AutoCloseable {
                         c -> c.transact(appends, unchanged, options),
                         c -> c.transact(appends, unchanged, options));
         return Map.of(
-                "repeated", result.repeated(),
+                "repeated", report.repeated(),
                 "first_offsets",
                         result.firstOffsets().stream().map(ScenarioValues::unsigned).toList(),
                 "timestamp_ns", unsigned(result.timestampNs()),
