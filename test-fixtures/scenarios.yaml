@@ -1719,9 +1719,10 @@ scenarios:
       - append: {stream: s, events: [c], types: [t]}
       - next: {subscription: plain, expected_events: [c]}
       - next: {subscription: named, wanted: 2, expected_types: [kimberlite.removal, t], expected_streams: [s, s], expected_subjects: [null, null]}
-      - removal_status: {reference: r, expected_readers: [model]}
+      - pending_readers: {reference: r, expected_readers: [model]}
       - commit: {subscription: named, event: 0}
-      - removal_status: {reference: r, expected_readers: []}
+      - pending_readers: {reference: r, expected_readers: []}
+      - pending_readers: {reference: typo, expected_error: INVALID_ARGUMENT}
       - close: {subscription: named}
       - reader: {name: model, subscription: again, removal_notices: true}
       - next: {subscription: again, expected_events: [c]}

@@ -710,6 +710,11 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_SETTLE_ERASURE 19
 
 /**
+ * Lists the named readers and worker groups that have yet to commit an erasure's removal notices.
+ */
+#define KMB_INVOKE_PENDING_READERS 41
+
+/**
  * Decodes an event of the type `kimberlite.removal`.
  */
 #define KMB_INVOKE_PARSE_REMOVAL_NOTICE 40

@@ -535,6 +535,24 @@ func (c *Client) SettleErasure(
 	return readErasureSettlement(r), nil
 }
 
+// PendingReaders lists the named readers and worker groups that have yet to commit an erasure's
+// removal notices.
+//
+// reference: the erasure's reference.
+func (c *Client) PendingReaders(
+	ctx context.Context,
+	reference string,
+) (ErasureReaders, error) {
+	var args record
+	args.putText("reference", reference)
+	traced := TracedCall{Operation: "pending_readers"}
+	r, err := c.invoke(ctx, traced, 41, args, true)
+	if err != nil {
+		return ErasureReaders{}, err
+	}
+	return readErasureReaders(r), nil
+}
+
 // ParseRemovalNotice decodes an event of the type `kimberlite.removal`.
 //
 // json: the event's data.
@@ -1219,9 +1237,6 @@ type RemovalStatus struct {
 	// The number of events that any call with the reference had to keep, and that are still
 	// readable.
 	Kept uint64
-	// The named readers and worker groups that have yet to commit the removal notices of the
-	// reference.
-	Readers []string
 }
 
 func readRemovalStatus(r record) (result RemovalStatus) {
@@ -1234,6 +1249,17 @@ func readRemovalStatus(r record) (result RemovalStatus) {
 	result.Position = Position(r.number())
 	result.Erased = r.number()
 	result.Kept = r.number()
+	return result
+}
+
+// ErasureReaders is the named readers and worker groups that an erasure waits for.
+type ErasureReaders struct {
+	_ keyed
+	// Their names, in order.
+	Readers []string
+}
+
+func readErasureReaders(r record) (result ErasureReaders) {
 	result.Readers = readList(r.data(), func(r *record) string {
 		return string(r.data())
 	})

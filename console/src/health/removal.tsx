@@ -18,10 +18,16 @@ function progress({ isRemoved, obstacle, doneBytes, totalBytes }: MemberRemoval)
 /** Shows whether one erasure, or every removal, has reached the disks and the backup. */
 export function RemovalProgress({ reference }: { reference?: string }): VNode {
   const { client, rights } = useSession();
-  const status = useLoad((signal) => client.removalStatus({ reference, signal }), [reference]);
+  const status = useLoad(
+    async (signal) => ({
+      ...(await client.removalStatus({ reference, signal })),
+      readers: reference ? (await client.pendingReaders(reference, { signal })).readers : [],
+    }),
+    [reference],
+  );
   const compaction = useAction();
   useEffect(() => {
-    if (status.value?.isRemoved !== false && !status.value?.readers?.length) return undefined;
+    if (status.value?.isRemoved !== false && !status.value?.readers.length) return undefined;
     const timer = setTimeout(status.reload, POLL_INTERVAL_MS);
     return () => clearTimeout(timer);
   }, [status.value]);
@@ -47,7 +53,7 @@ export function RemovalProgress({ reference }: { reference?: string }): VNode {
               <Facts
                 of={{
                   ...Object.fromEntries(members.map((m) => [m.name || 'Server', progress(m)])),
-                  'Readers that have yet to delete their copies': readers?.join(', '),
+                  'Readers that have yet to delete their copies': readers.join(', '),
                   Backup: isBackedUp
                     ? 'Has recorded the removal; older generations may still contain the events'
                     : 'No backup has recorded the removal yet',

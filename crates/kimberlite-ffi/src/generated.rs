@@ -524,6 +524,9 @@ pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;
 /// blockers `interrupted` and `unknown`, erases nothing, and is audited.
 pub const KMB_INVOKE_SETTLE_ERASURE: u32 = 19;
 
+/// Lists the named readers and worker groups that have yet to commit an erasure's removal notices.
+pub const KMB_INVOKE_PENDING_READERS: u32 = 41;
+
 /// Decodes an event of the type `kimberlite.removal`.
 pub const KMB_INVOKE_PARSE_REMOVAL_NOTICE: u32 = 40;
 

@@ -40,6 +40,7 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("expire", &["deleted_tenant", "dry_run"]),
     ("removal_status", &["reference", "compact"]),
     ("settle_erasure", &["reference", "reason"]),
+    ("pending_readers", &["reference"]),
     ("parse_removal_notice", &["json"]),
     ("set_token", &["token"]),
     ("clock_status", &[]),
@@ -367,7 +368,6 @@ pub fn run(
                     "position",
                     "erased",
                     "kept",
-                    "readers",
                 ],
                 &result.to_json(),
             ))
@@ -379,6 +379,10 @@ pub fn run(
                 &a.options()?,
             )?;
             Ok(named(&["calls", "kept"], &result.to_json()))
+        }
+        "pending_readers" => {
+            let result = client.pending_readers(a.text("reference", ""), &a.options()?)?;
+            Ok(named(&["readers"], &result.to_json()))
         }
         "parse_removal_notice" => {
             let result = kimberlite_client::parse_removal_notice(a.text("json", ""))?;
@@ -730,8 +734,13 @@ impl ToJson for kimberlite_client::RemovalStatus {
             self.position.to_json(),
             self.erased.to_json(),
             self.kept.to_json(),
-            self.readers.to_json(),
         ])
+    }
+}
+
+impl ToJson for kimberlite_client::ErasureReaders {
+    fn to_json(&self) -> Json {
+        Json::from([self.readers.to_json()])
     }
 }
 

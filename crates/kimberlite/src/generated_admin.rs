@@ -5,13 +5,13 @@
 use kimberlite_client::Error;
 pub use kimberlite_client::{
     ClockConfirmation, ClockStatus, DiscardParkedOptions, EraseOffsetsOptions, EraseOptions,
-    EraseStreamOptions, EraseSubjectOptions, ErasureReceipt, ErasureSettlement, EventRange,
-    ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IssueProofOptions, IssuedProof,
-    MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult,
-    ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions,
-    ReplayParkedOptions, RewindReaderOptions, RewindResult, SetPolicyOptions, SetPolicyResult,
-    SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint, parse_removal_notice,
-    verify_checkpoint, verify_proof,
+    EraseStreamOptions, EraseSubjectOptions, ErasureReaders, ErasureReceipt, ErasureSettlement,
+    EventRange, ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IssueProofOptions,
+    IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions,
+    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
+    RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult, SetPolicyOptions,
+    SetPolicyResult, SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint,
+    parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -185,6 +185,14 @@ impl Client {
         reason: &str,
     ) -> Result<ErasureSettlement, Error> {
         self.as_core().settle_erasure(reference, reason, &self.options).await
+    }
+
+    /// Lists the named readers and worker groups that have yet to commit an erasure's removal
+    /// notices.
+    ///
+    /// `reference`: The erasure's reference.
+    pub async fn pending_readers(&self, reference: &str) -> Result<ErasureReaders, Error> {
+        self.as_core().pending_readers(reference, &self.options).await
     }
 
     /// Replaces the client's token once a server has accepted the new one; a rejection changes
@@ -375,6 +383,11 @@ mod blocking {
             reason: &str,
         ) -> Result<ErasureSettlement, Error> {
             block_on(self.to_async().settle_erasure(reference, reason))
+        }
+
+        /// See [`crate::Client::pending_readers`].
+        pub fn pending_readers(&self, reference: &str) -> Result<ErasureReaders, Error> {
+            block_on(self.to_async().pending_readers(reference))
         }
 
         /// See [`crate::Client::set_token`].

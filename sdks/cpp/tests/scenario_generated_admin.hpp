@@ -30,6 +30,7 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"expire", { "deleted_tenant", "dry_run" }},
     {"removal_status", { "reference", "compact" }},
     {"settle_erasure", { "reference", "reason" }},
+    {"pending_readers", { "reference" }},
     {"parse_removal_notice", { "json" }},
     {"set_token", { "token" }},
     {"clock_status", {  }},
@@ -201,6 +202,11 @@ inline Json fields_of(const kimberlite::RemovalStatus &r) {
   fields.push_back(integer(r.position));
   fields.push_back(integer(r.erased));
   fields.push_back(integer(r.kept));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::ErasureReaders &r) {
+  Json fields = Json::array();
   fields.push_back(Json::array());
   for (const auto &e : r.readers) fields.back().push_back(e);
   return fields;
@@ -418,13 +424,19 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("reference")) options.reference = given.at("reference").get<std::string>();
     if (given.contains("compact")) options.compact = given.at("compact").get<bool>();
     const auto result = client.removal_status(options);
-    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers" });
+    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" });
   }
   if (call == "settle_erasure") {
     kimberlite::CallOptions options;
     options.timeout = timeout;
     const auto result = client.settle_erasure(given.at("reference").get<std::string>(), given.at("reason").get<std::string>(), options);
     return named(fields_of(result), { "calls", "kept" });
+  }
+  if (call == "pending_readers") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.pending_readers(given.at("reference").get<std::string>(), options);
+    return named(fields_of(result), { "readers" });
   }
   if (call == "parse_removal_notice") {
     const auto result = kimberlite::parse_removal_notice(given.at("json").get<std::string>());

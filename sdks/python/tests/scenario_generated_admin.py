@@ -303,7 +303,7 @@ class AdminOperations(Operations):
         if compact is not None:
             given["compact"] = plain(compact)
         result = await self.of(self.clients[client].removal_status(**given))
-        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers")
+        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept")
 
     async def op_settle_erasure(
         self,
@@ -319,6 +319,18 @@ class AdminOperations(Operations):
             given["reason"] = plain(reason)
         result = await self.of(self.clients[client].settle_erasure(**given))
         return _named(result, "calls", "kept")
+
+    async def op_pending_readers(
+        self,
+        reference: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if reference is not None:
+            given["reference"] = plain(reference)
+        result = await self.of(self.clients[client].pending_readers(**given))
+        return _named(result, "readers")
 
     async def op_parse_removal_notice(
         self,

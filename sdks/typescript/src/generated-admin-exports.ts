@@ -28,6 +28,7 @@ export {
   type ExpireResult,
   type MemberRemoval,
   type RemovalStatus,
+  type ErasureReaders,
   type RemovalNotice,
   type TokenIdentity,
   type ClockStatus,

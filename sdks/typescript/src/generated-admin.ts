@@ -718,11 +718,6 @@ export interface RemovalStatus {
    * The number of events that any call with the reference had to keep, and that are still readable.
    */
   readonly kept: number;
-  /**
-   * The named readers and worker groups that have yet to commit the removal notices of the
-   * reference. The SDK always sets it.
-   */
-  readonly readers?: readonly string[];
 }
 
 function readRemovalStatus(r: RecordReader): RemovalStatus {
@@ -734,6 +729,21 @@ function readRemovalStatus(r: RecordReader): RemovalStatus {
     position: r.number(),
     erased: r.number(),
     kept: r.number(),
+  });
+}
+
+/**
+ * The named readers and worker groups that an erasure waits for.
+ */
+export interface ErasureReaders {
+  /**
+   * Their names, in order.
+   */
+  readonly readers: readonly string[];
+}
+
+function readErasureReaders(r: RecordReader): ErasureReaders {
+  return withJson({
     readers: r.nested().elements((r) => r.text()),
   });
 }
@@ -1403,6 +1413,21 @@ export abstract class AdminMethods extends CompatibilityMethods {
     call.text('reason', reason);
     const r = await this[INVOKE]('settle_erasure', call, options);
     return readErasureSettlement(r);
+  }
+
+  /**
+   * Lists the named readers and worker groups that have yet to commit an erasure's removal notices.
+   * @param reference The erasure's reference.
+   */
+  async pendingReaders(
+    reference: string,
+    options: CallOptions = {},
+  ): Promise<ErasureReaders> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(41);
+    call.text('reference', reference);
+    const r = await this[INVOKE]('pending_readers', call, options);
+    return readErasureReaders(r);
   }
 
   /**

@@ -254,7 +254,8 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     out.flush()?;
     if status.is_removed || status.position == 0 {
         check_kept(status.kept)?;
-        return match status.readers.len() {
+        let Some(reference) = &args.reference else { return Ok(()) };
+        return match client.pending_readers(reference).await?.readers.len() {
             0 => Ok(()),
             count => Err(Failure::new(exit::UNAVAILABLE, format!("pending readers: {count}"))),
         };

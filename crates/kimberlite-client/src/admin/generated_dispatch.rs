@@ -33,6 +33,7 @@ pub async fn invoke(
         10 => Box::pin(expire(client, record, call)).await,
         11 => Box::pin(removal_status(client, record, call)).await,
         19 => Box::pin(settle_erasure(client, record, call)).await,
+        41 => Box::pin(pending_readers(client, record, call)).await,
         12 => Box::pin(set_token(client, record, call)).await,
         13 => Box::pin(clock_status(client, record, call)).await,
         14 => Box::pin(confirm_clock(client, record, call)).await,
@@ -60,8 +61,8 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
         _ if [
-            6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 12, 13, 14, 32, 33, 34, 35, 50, 51,
-            52, 53, 54, 55, 56, 57, 58,
+            6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 41, 12, 13, 14, 32, 33, 34, 35, 50,
+            51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -276,6 +277,17 @@ async fn settle_erasure(
     let reference: String = given.required("reference")?;
     let reason: String = given.required("reason")?;
     let result = client.settle_erasure(&reference, &reason, call).await?;
+    result.to_record()
+}
+
+async fn pending_readers(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["reference"])?;
+    let reference: String = given.required("reference")?;
+    let result = client.pending_readers(&reference, call).await?;
     result.to_record()
 }
 
@@ -613,8 +625,13 @@ impl ToRecord for RemovalStatus {
             ("position", &self.position),
             ("erased", &self.erased),
             ("kept", &self.kept),
-            ("readers", &self.readers),
         ])
+    }
+}
+
+impl ToRecord for ErasureReaders {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("readers", &self.readers)])
     }
 }
 

@@ -297,6 +297,19 @@ impl Client {
         super::removal::settle_erasure(self, reference, reason, call).await
     }
 
+    /// Lists the named readers and worker groups that have yet to commit an erasure's removal
+    /// notices.
+    ///
+    /// `reference`: The erasure's reference.
+    pub async fn pending_readers(
+        &self,
+        reference: &str,
+        call: &CallOptions,
+    ) -> Result<ErasureReaders, Error> {
+        reference.check("reference")?;
+        super::notices::pending_readers(self, reference, call).await
+    }
+
     /// Replaces the client's token once a server has accepted the new one; a rejection changes
     /// nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
     ///
@@ -533,6 +546,15 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<ErasureSettlement, Error> {
             block_on(self.to_async().settle_erasure(reference, reason, call))
+        }
+
+        /// See [`crate::Client::pending_readers`].
+        pub fn pending_readers(
+            &self,
+            reference: &str,
+            call: &CallOptions,
+        ) -> Result<ErasureReaders, Error> {
+            block_on(self.to_async().pending_readers(reference, call))
         }
 
         /// See [`crate::Client::set_token`].

@@ -673,8 +673,13 @@ pub struct RemovalStatus {
     /// The number of events that any call with the reference had to keep, and that are still
     /// readable.
     pub kept: u64,
-    /// The named readers and worker groups that have yet to commit the removal notices of the
-    /// reference.
+}
+
+/// The named readers and worker groups that an erasure waits for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ErasureReaders {
+    /// Their names, in order.
     pub readers: Vec<String>,
 }
 

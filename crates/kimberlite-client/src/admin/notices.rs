@@ -1,10 +1,27 @@
-//! Decodes the data of removal notices.
+//! Decodes removal notices, and lists the readers that have yet to commit them.
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode, PendingReadersRequest, Request, Response};
 
-use super::generated_types::{EventRange, RemovalNotice};
+use super::generated_types::{ErasureReaders, EventRange, RemovalNotice};
+use crate::client::Client;
 use crate::cloud_events::members::{members_of, text};
-use crate::types::StreamId;
+use crate::config::CallOptions;
+use crate::types::{StreamId, unexpected_response};
+
+pub(super) async fn pending_readers(
+    client: &Client,
+    reference: &str,
+    call: &CallOptions,
+) -> Result<ErasureReaders, Error> {
+    let request = PendingReadersRequest { reference: reference.into() };
+    match client.request(Request::PendingReaders(request), call).await {
+        Ok(Response::PendingReaders(body)) => Ok(ErasureReaders { readers: body.readers }),
+        Ok(other) => Err(unexpected_response(&other)),
+        // The server predates removal notices.
+        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(ErasureReaders::default()),
+        Err(error) => Err(error),
+    }
+}
 
 pub(super) fn parse_removal_notice(json: &str) -> Result<RemovalNotice, Error> {
     parse(json).ok_or_else(|| Error::invalid("json is not the data of a removal notice"))

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    BackupState, CopyRemovalsRequest, EraseRequest, Error, ErrorCode, ExpireRequest,
-    ListStreamsRequest, MemberCompaction, OffsetRange, PendingReadersRequest, RemovalRecord,
-    RemovalStatusRequest, ReportBackupRequest, Request, Response, SettleErasureRequest,
+    BackupState, CopyRemovalsRequest, EraseRequest, Error, ExpireRequest, ListStreamsRequest,
+    MemberCompaction, OffsetRange, RemovalRecord, RemovalStatusRequest, ReportBackupRequest,
+    Request, Response, SettleErasureRequest,
 };
 
 use super::generated_types::{
@@ -154,7 +154,6 @@ pub(super) async fn removal_status(
     options: &RemovalStatusOptions,
     call: &CallOptions,
 ) -> Result<RemovalStatus, Error> {
-    let started_ms = now_ms();
     let request = RemovalStatusRequest {
         reference: options.reference.clone().unwrap_or_default(),
         compact: options.compact,
@@ -171,29 +170,8 @@ pub(super) async fn removal_status(
             erased: body.erased,
             kept: body.kept,
             position: body.position,
-            readers: match &options.reference {
-                Some(reference) => {
-                    let call = remaining(&client.backend, call, started_ms)?;
-                    pending_readers(client, reference.clone(), &call).await?
-                }
-                None => Vec::new(),
-            },
         }),
         other => Err(unexpected_response(&other)),
-    }
-}
-
-async fn pending_readers(
-    client: &Client,
-    reference: String,
-    call: &CallOptions,
-) -> Result<Vec<String>, Error> {
-    match client.request(Request::PendingReaders(PendingReadersRequest { reference }), call).await {
-        Ok(Response::PendingReaders(body)) => Ok(body.readers),
-        Ok(other) => Err(unexpected_response(&other)),
-        // The server predates removal notices.
-        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(Vec::new()),
-        Err(error) => Err(error),
     }
 }
 

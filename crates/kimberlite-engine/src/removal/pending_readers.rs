@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use kimberlite_proof::reference_hash;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
     Error, EventFilter, Operation, PendingReadersRequest, PendingReadersResponse, Place, Response,
@@ -67,7 +66,7 @@ pub(crate) async fn pending_readers(
     let tenant_id = caller.tenant_id();
     let mut task = Task::new(path, caller, deadline);
     let found = task.run(move |reads| {
-        let request = RequestState::load(reads, tenant_id, reference_hash(&reference))?;
+        let request = RequestState::find(reads, tenant_id, &reference)?;
         NotifiedReaders::load(reads, tenant_id).pending(reads, &request)
     });
     let body = PendingReadersResponse { readers: found.await? };

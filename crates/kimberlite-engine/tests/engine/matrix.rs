@@ -297,13 +297,16 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         }
         (
             Role::Admin | Role::Auditor,
-            SignLedger | ReadLedger | RemovalStatus | PendingReaders | ClockStatus
-            | DescribePermissions,
+            SignLedger | ReadLedger | RemovalStatus | ClockStatus | DescribePermissions,
             _,
         ) if target != Target::Missing => {
             return Ok;
         }
         (Role::Admin | Role::Auditor, Prove, Target::Audit) => return Ok,
+        // There is no such erasure.
+        (Role::Admin | Role::Auditor, PendingReaders, _) if target != Target::Missing => {
+            return InvalidArgument;
+        }
         // Beyond that, an auditor may do nothing.
         (Role::Auditor, ..) => Role::None,
         _ => role,

@@ -145,6 +145,11 @@ static cJSON *json_of_RemovalStatus(KmbField record) {
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "erased", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "kept", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_ErasureReaders(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
   cJSON_AddItemToArray(fields, json_of_list(json_of_string, field_of(record, "readers", NULL)));
   return fields;
 }
@@ -409,7 +414,7 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
       {"reference", false},
       {"compact", false},
       {NULL, false}};
-  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers" };
+  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" };
   const AdminCall call = {KMB_INVOKE_REMOVAL_STATUS, false, parameters, names,
                           json_of_RemovalStatus};
   return run_admin(&call, a, result);
@@ -423,6 +428,16 @@ static KmbError op_settle_erasure(const cJSON *a, cJSON *result) {
   static const char *const names[] = { "calls", "kept" };
   const AdminCall call = {KMB_INVOKE_SETTLE_ERASURE, false, parameters, names,
                           json_of_ErasureSettlement};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_pending_readers(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"reference", false},
+      {NULL, false}};
+  static const char *const names[] = { "readers" };
+  const AdminCall call = {KMB_INVOKE_PENDING_READERS, false, parameters, names,
+                          json_of_ErasureReaders};
   return run_admin(&call, a, result);
 }
 
@@ -527,6 +542,7 @@ static KmbError op_rewind_reader(const cJSON *a, cJSON *result) {
   {"expire", op_expire, " deleted_tenant dry_run "}, \
   {"removal_status", op_removal_status, " reference compact "}, \
   {"settle_erasure", op_settle_erasure, " reference reason "}, \
+  {"pending_readers", op_pending_readers, " reference "}, \
   {"parse_removal_notice", op_parse_removal_notice, " json "}, \
   {"set_token", op_set_token, " token "}, \
   {"clock_status", op_clock_status, "  "}, \

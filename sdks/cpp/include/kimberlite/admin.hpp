@@ -371,8 +371,11 @@ struct RemovalStatus {
   /// The number of events that any call with the reference had to keep, and that are still
   /// readable.
   std::uint64_t kept{};
-  /// The named readers and worker groups that have yet to commit the removal notices of the
-  /// reference.
+};
+
+/// The named readers and worker groups that an erasure waits for.
+struct ErasureReaders {
+  /// Their names, in order.
   std::vector<std::string> readers{};
 };
 
@@ -629,6 +632,11 @@ inline RemovalStatus read_removal_status(RecordReader r) {
   result.position = r.number();
   result.erased = r.number();
   result.kept = r.number();
+  return result;
+}
+
+inline ErasureReaders read_erasure_readers(RecordReader r) {
+  ErasureReaders result;
   result.readers = r.nested().elements([](RecordReader &e) { return std::string(e.data()); });
   return result;
 }
@@ -972,6 +980,18 @@ class AdminCalls {
     arguments.add("reason", reason);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SETTLE_ERASURE, arguments, options.timeout, internal::read_erasure_settlement);
+  }
+
+  /// Lists the named readers and worker groups that have yet to commit an erasure's removal
+  /// notices.
+  /// @param reference The erasure's reference.
+  /// @param options The options.
+  /// @return `ErasureReaders`
+  auto pending_readers(std::string_view reference, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_PENDING_READERS, arguments, options.timeout, internal::read_erasure_readers);
   }
 
   /// Replaces the client's token once a server has accepted the new one; a rejection changes

@@ -312,6 +312,24 @@ namespace Kimberlite.Client
                 r => ErasureSettlement.Read(r),
                 cancellationToken);
 
+        /// <summary>Lists the named readers and worker groups that have yet to commit an erasure's
+        /// removal notices.</summary>
+        /// <param name="reference">The erasure's reference.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureReaders> PendingReadersAsync(
+            string reference,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("pending_readers"),
+                41,
+                call =>
+                {
+                    call.Add("reference", reference);
+                },
+                r => ErasureReaders.Read(r),
+                cancellationToken);
+
         /// <summary>Replaces the client's token once a server has accepted the new one; a rejection
         /// changes nothing. Subscriptions continue without a gap. Embedded databases ignore the
         /// token.</summary>
@@ -1545,10 +1563,6 @@ namespace Kimberlite.Client
         /// still readable.</summary>
         public long Kept { get; init; }
 
-        /// <summary>The named readers and worker groups that have yet to commit the removal notices
-        /// of the reference.</summary>
-        public IReadOnlyList<string> Readers { get; init; } = Array.Empty<string>();
-
         internal static RemovalStatus Read(RecordReader r) => new RemovalStatus
         {
             IsRemoved = r.Number() != 0,
@@ -1558,6 +1572,17 @@ namespace Kimberlite.Client
             Position = r.Number(),
             Erased = r.Number(),
             Kept = r.Number(),
+        };
+    }
+
+    /// <summary>The named readers and worker groups that an erasure waits for.</summary>
+    public sealed class ErasureReaders
+    {
+        /// <summary>Their names, in order.</summary>
+        public IReadOnlyList<string> Readers { get; init; } = Array.Empty<string>();
+
+        internal static ErasureReaders Read(RecordReader r) => new ErasureReaders
+        {
             Readers = r.Nested().Elements(r => r.Text()),
         };
     }

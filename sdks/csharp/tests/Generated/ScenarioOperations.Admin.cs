@@ -29,6 +29,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "ExpireAsync",
             "RemovalStatusAsync",
             "SettleErasureAsync",
+            "PendingReadersAsync",
             "SetTokenAsync",
             "ClockStatusAsync",
             "ConfirmClockAsync",
@@ -188,7 +189,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (given.Has("compact")) options.Compact = given.Need("compact") is true;
                 given.Done();
                 var result = await client.RemovalStatusAsync(options);
-                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers");
+                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
             }
             if (call == "settle_erasure")
             {
@@ -197,6 +198,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 given.Done();
                 var result = await client.SettleErasureAsync(reference, reason);
                 return NamedFields(result, "calls", "kept");
+            }
+            if (call == "pending_readers")
+            {
+                var reference = given.Text("reference");
+                given.Done();
+                var result = await client.PendingReadersAsync(reference);
+                return NamedFields(result, "readers");
             }
             if (call == "parse_removal_notice")
             {
@@ -345,7 +353,8 @@ namespace Kimberlite.Client.Tests.Scenarios
             ErasureReceipt r => FieldValue(new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof }),
             ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
             MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),
-            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept, r.Readers }),
+            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept }),
+            ErasureReaders r => FieldValue(new object[] { r.Readers }),
             RemovalNotice r => FieldValue(new object[] { r.Kind, r.Reference, r.Stream, r.StreamId, r.Ranges }),
             TokenIdentity r => FieldValue(new object[] { r.Principal, r.Role }),
             ClockStatus r => FieldValue(new object[] { r.ClockNs, r.LogNs, r.Warning, r.Suspension }),

@@ -29,6 +29,7 @@ func init() {
 	operations["expire"] = operation{"deleted_tenant dry_run", callExpire}
 	operations["removal_status"] = operation{"reference compact", callRemovalStatus}
 	operations["settle_erasure"] = operation{"reference! reason! ", callSettleErasure}
+	operations["pending_readers"] = operation{"reference! ", callPendingReaders}
 	operations["parse_removal_notice"] = operation{"json! ", callParseRemovalNotice}
 	operations["set_token"] = operation{"token! ", callSetToken}
 	operations["clock_status"] = operation{"", callClockStatus}
@@ -299,7 +300,7 @@ func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, a
 	result, err := client.RemovalStatus(ctx,
 		options,
 	)
-	return namedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers"), err
+	return namedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
 }
 
 func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -308,6 +309,13 @@ func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, a
 		args.text("reason", ""),
 	)
 	return namedFields(result, "calls", "kept"), err
+}
+
+func callPendingReaders(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.PendingReaders(ctx,
+		args.text("reference", ""),
+	)
+	return namedFields(result, "readers"), err
 }
 
 func callParseRemovalNotice(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {

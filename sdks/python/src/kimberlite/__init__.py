@@ -91,6 +91,7 @@ if TYPE_CHECKING:
     from kimberlite.admin import (
         ClockConfirmation,
         ClockStatus,
+        ErasureReaders,
         ErasureReceipt,
         ErasureSettlement,
         EventRange,
@@ -132,9 +133,9 @@ else:
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
         "admin": """
-            ClockConfirmation ClockStatus ErasureReceipt ErasureSettlement EventRange ExpireResult
-            GroupStatus HistoryReport IssuedProof MemberRemoval ParkedEvent ParkedResult
-            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            ClockConfirmation ClockStatus ErasureReaders ErasureReceipt ErasureSettlement EventRange
+            ExpireResult GroupStatus HistoryReport IssuedProof MemberRemoval ParkedEvent
+            ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
             RemovalStatus RewindResult SetPolicyResult TokenIdentity VerifiedCheckpoint
             parse_removal_notice verify_checkpoint verify_proof
         """,
@@ -184,6 +185,7 @@ __all__ = [
     "CorruptionError",
     "Cursor",
     "DataClass",
+    "ErasureReaders",
     "ErasureReceipt",
     "ErasureSettlement",
     "ErrorReason",

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from kimberlite.admin import (
         ClockConfirmation,
         ClockStatus,
+        ErasureReaders,
         ErasureReceipt,
         ErasureSettlement,
         ExpireResult,
@@ -469,6 +470,26 @@ class AdminMethods:
         call.text("reason", reason)
         operation = call.operation("settle_erasure", self._handle, timeout_ms)
         return read_erasure_settlement(self._queue.run(operation))
+
+    def pending_readers(
+        self: Any,
+        reference: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> ErasureReaders:
+        """Lists the named readers and worker groups that have yet to commit an erasure's removal
+        notices.
+
+        :param reference:
+            The erasure's reference.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_erasure_readers
+
+        call = Invocation(41)
+        call.text("reference", reference)
+        operation = call.operation("pending_readers", self._handle, timeout_ms)
+        return read_erasure_readers(self._queue.run(operation))
 
     def set_token(
         self: Any,

@@ -386,9 +386,6 @@ class RemovalStatus:
     kept: int
     """The number of events that any call with the reference had to keep, and that are still
     readable."""
-    readers: tuple[str, ...] = ()
-    """The named readers and worker groups that have yet to commit the removal notices of the
-    reference."""
 
 
 def read_removal_status(r: Reader) -> RemovalStatus:
@@ -400,6 +397,19 @@ def read_removal_status(r: Reader) -> RemovalStatus:
         position=Position(r.number()),
         erased=r.number(),
         kept=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class ErasureReaders:
+    """The named readers and worker groups that an erasure waits for."""
+
+    readers: tuple[str, ...]
+    """Their names, in order."""
+
+
+def read_erasure_readers(r: Reader) -> ErasureReaders:
+    return ErasureReaders(
         readers=r.nested().elements(lambda r: r.text()),
     )
 
@@ -692,6 +702,7 @@ def parse_removal_notice(
 __all__ = [
     "ClockConfirmation",
     "ClockStatus",
+    "ErasureReaders",
     "ErasureReceipt",
     "ErasureSettlement",
     "EventRange",

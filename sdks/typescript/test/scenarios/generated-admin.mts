@@ -240,7 +240,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('compact') && { compact: given.json("compact") === true }),
         },
       );
-      return named(result, ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers"]);
+      return named(result, ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"]);
     },
   },
   settle_erasure: {
@@ -255,6 +255,19 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
         },
       );
       return named(result, ["calls", "kept"]);
+    },
+  },
+  pending_readers: {
+    required: ["reference"],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).pendingReaders(
+        given.text("reference", ''),
+        {
+          ...given.call,
+        },
+      );
+      return named(result, ["readers"]);
     },
   },
   parse_removal_notice: {

@@ -220,7 +220,6 @@ pub const CALLS: &[Shape] = &[
             ("position", Number),
             ("erased", Number),
             ("kept", Number),
-            ("readers", List(&Text)),
         ],
     },
     Shape {
@@ -228,6 +227,12 @@ pub const CALLS: &[Shape] = &[
         shows: "",
         arguments: &[("reference", Text), ("reason", Text)],
         results: &[("calls", Number), ("kept", Number)],
+    },
+    Shape {
+        name: "pending_readers",
+        shows: "",
+        arguments: &[("reference", Text)],
+        results: &[("readers", List(&Text))],
     },
     Shape {
         name: "parse_removal_notice",

@@ -310,6 +310,8 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::settle_erasure", "reference", blocking.settle_erasure("", "x"));
     rejects(t, "Client::settle_erasure", "reason", block_on(client.settle_erasure("x", "")));
     rejects(t, "blocking::Client::settle_erasure", "reason", blocking.settle_erasure("x", ""));
+    rejects(t, "Client::pending_readers", "reference", block_on(client.pending_readers("")));
+    rejects(t, "blocking::Client::pending_readers", "reference", blocking.pending_readers(""));
     rejects(t, "Client::set_token", "token", block_on(client.set_token("")));
     rejects(t, "blocking::Client::set_token", "token", blocking.set_token(""));
     rejects(t, "Client::confirm_clock", "date", block_on(client.confirm_clock("")));
@@ -766,6 +768,13 @@ pub fn of_client(t: &mut Table) {
         "reason",
         blocking.settle_erasure("x", "", &call),
     );
+    rejects(t, "Client::pending_readers", "reference", block_on(client.pending_readers("", &call)));
+    rejects(
+        t,
+        "blocking::Client::pending_readers",
+        "reference",
+        blocking.pending_readers("", &call),
+    );
     rejects(t, "Client::set_token", "token", block_on(client.set_token("", &call)));
     rejects(t, "blocking::Client::set_token", "token", blocking.set_token("", &call));
     rejects(t, "Client::confirm_clock", "date", block_on(client.confirm_clock("", &call)));
@@ -1002,8 +1011,8 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 40, 12, 13, 14, 32, 33, 34, 35, 50,
-        51, 52, 53, 54, 55, 56, 57, 58,
+        6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 41, 40, 12, 13, 14, 32, 33, 34, 35,
+        50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -290,6 +290,20 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
+     * Lists the named readers and worker groups that have yet to commit an erasure's removal
+     * notices.
+     *
+     * @param reference The erasure's reference.
+     * @return the result
+     */
+    public ErasureReaders pendingReaders(String reference) {
+        Invocation call = new Invocation(41);
+        call.add("reference", reference);
+        return Waiting.run(
+                call.operation("pending_readers", 0, operations(), ErasureReaders::read));
+    }
+
+    /**
      * Replaces the client's token once a server has accepted the new one; a rejection changes
      * nothing. Subscriptions continue without a gap. Embedded databases ignore the token.
      *

@@ -14,8 +14,6 @@ package com.kimberlite;
  * @param erased The number of events erased under the reference.
  * @param kept The number of events that any call with the reference had to keep, and that are still
  * readable.
- * @param readers The named readers and worker groups that have yet to commit the removal notices of
- * the reference.
  */
 public record RemovalStatus(
         boolean isRemoved,
@@ -24,34 +22,7 @@ public record RemovalStatus(
         boolean isExpirySuspended,
         long position,
         long erased,
-        long kept,
-        java.util.List<String> readers) {
-    /**
-     * Sets {@code readers} and any later components to be empty.
-     *
-     * @param isRemoved Whether no member's files contain the removed events. Kept events remain.
-     * @param members The state of each member.
-     * @param isBackedUp Whether a backup has reported that it has the removal's records.
-     * @param isExpirySuspended Whether a restore or a jump in time has suspended the tenant's
-     * automatic expiry.
-     * @param position The position of the newest removal concerned; 0 if there is none.
-     * @param erased The number of events erased under the reference.
-     * @param kept The number of events that any call with the reference had to keep, and that are
-     * still readable.
-     */
-    public RemovalStatus(
-            boolean isRemoved,
-            java.util.List<MemberRemoval> members,
-            boolean isBackedUp,
-            boolean isExpirySuspended,
-            long position,
-            long erased,
-            long kept) {
-        this(
-                isRemoved, members, isBackedUp, isExpirySuspended, position, erased, kept,
-                java.util.List.of());
-    }
-
+        long kept) {
     static RemovalStatus read(Invocation.Reader r) {
         return new RemovalStatus(
                 r.number() != 0,
@@ -60,7 +31,6 @@ public record RemovalStatus(
                 r.number() != 0,
                 r.number(),
                 r.number(),
-                r.number(),
-                r.nested().elements(e -> e.text()));
+                r.number());
     }
 }

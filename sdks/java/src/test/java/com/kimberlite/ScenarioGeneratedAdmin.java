@@ -209,7 +209,7 @@ final class ScenarioGeneratedAdmin {
                 var options = chosen;
                 given.done();
                 var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
-                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept", "readers");
+                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
             }
             case "settle_erasure" -> {
                 var reference = given.text("reference");
@@ -217,6 +217,12 @@ final class ScenarioGeneratedAdmin {
                 given.done();
                 var result = scenario.of(client, c -> c.settleErasure(reference, reason), c -> c.settleErasure(reference, reason));
                 return named(result, "calls", "kept");
+            }
+            case "pending_readers" -> {
+                var reference = given.text("reference");
+                given.done();
+                var result = scenario.of(client, c -> c.pendingReaders(reference), c -> c.pendingReaders(reference));
+                return named(result, "readers");
             }
             case "parse_removal_notice" -> {
                 var json = given.text("json");
@@ -393,7 +399,10 @@ final class ScenarioGeneratedAdmin {
             return value(List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes()));
         }
         if (field instanceof RemovalStatus r) {
-            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept(), r.readers()));
+            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept()));
+        }
+        if (field instanceof ErasureReaders r) {
+            return value(List.<Object>of(r.readers()));
         }
         if (field instanceof RemovalNotice r) {
             return value(List.<Object>of(r.kind(), r.reference(), r.stream(), r.streamId(), r.ranges()));
