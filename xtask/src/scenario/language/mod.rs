@@ -110,6 +110,7 @@ pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
     ("append", "idempotent", "append_if"),
     ("read", "backwards", "read_backwards"),
     ("reader", "prefix", "check_reader"),
+    ("reader", "removal_notices", "claim_with"),
     ("consume", "name", "follow_with"),
     ("commit", "event", "commit_checked"),
     ("subscribe", "last_timestamp_ns", "check_history"),
