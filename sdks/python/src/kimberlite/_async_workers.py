@@ -23,17 +23,6 @@ if TYPE_CHECKING:
     class _Stop(Protocol):
         def is_set(self) -> bool: ...
 
-    class _Options(WorkerOptions, total=False):
-        prefix: str
-        data_classes: Classes
-        types: Texts
-        subjects: Texts
-        on_removal: Callable[[RemovalNotice], object] | None
-        on_error: Callable[[Exception, SourcedEvent], object] | None
-        on_state: OnState
-        stop: _Stop | None
-        timeout_ms: int | None
-
 
 E = TypeVar("E")
 
@@ -105,7 +94,16 @@ class AsyncWorkerMethods:
         handler: Callable[[SourcedEvent], object],
         *,
         codec: None = None,
-        **options: Unpack[_Options],
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        on_removal: Callable[[RemovalNotice], object] | None = None,
+        on_error: Callable[[Exception, SourcedEvent], object] | None = None,
+        on_state: OnState = None,
+        stop: _Stop | None = None,
+        timeout_ms: int | None = None,
+        **options: Unpack[WorkerOptions],
     ) -> None: ...
 
     @overload
@@ -115,7 +113,16 @@ class AsyncWorkerMethods:
         handler: Callable[[E, SourcedEvent], object],
         *,
         codec: EventCodec[E],
-        **options: Unpack[_Options],
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        on_removal: Callable[[RemovalNotice], object] | None = None,
+        on_error: Callable[[Exception, SourcedEvent], object] | None = None,
+        on_state: OnState = None,
+        stop: _Stop | None = None,
+        timeout_ms: int | None = None,
+        **options: Unpack[WorkerOptions],
     ) -> None: ...
 
     async def consume(

@@ -25,17 +25,6 @@ if TYPE_CHECKING:
     class _Stop(Protocol):
         def is_set(self) -> bool: ...
 
-    class _Options(WorkerOptions, total=False):
-        prefix: str
-        data_classes: Classes
-        types: Texts
-        subjects: Texts
-        on_removal: Callable[[RemovalNotice], object] | None
-        on_error: Callable[[Exception, SourcedEvent], object] | None
-        on_state: OnState
-        stop: _Stop | None
-        timeout_ms: int | None
-
 
 E = TypeVar("E")
 
@@ -107,7 +96,16 @@ class WorkerMethods:
         handler: Callable[[SourcedEvent], object],
         *,
         codec: None = None,
-        **options: Unpack[_Options],
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        on_removal: Callable[[RemovalNotice], object] | None = None,
+        on_error: Callable[[Exception, SourcedEvent], object] | None = None,
+        on_state: OnState = None,
+        stop: _Stop | None = None,
+        timeout_ms: int | None = None,
+        **options: Unpack[WorkerOptions],
     ) -> None: ...
 
     @overload
@@ -117,7 +115,16 @@ class WorkerMethods:
         handler: Callable[[E, SourcedEvent], object],
         *,
         codec: EventCodec[E],
-        **options: Unpack[_Options],
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        on_removal: Callable[[RemovalNotice], object] | None = None,
+        on_error: Callable[[Exception, SourcedEvent], object] | None = None,
+        on_state: OnState = None,
+        stop: _Stop | None = None,
+        timeout_ms: int | None = None,
+        **options: Unpack[WorkerOptions],
     ) -> None: ...
 
     def consume(
