@@ -32,3 +32,26 @@ func TestSharedTimes(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkScanTimes queries 10,000 times, and reports what scanning each takes.
+func BenchmarkScanTimes(b *testing.B) {
+	const rowCount = 10_000
+	client := kimberlitetest.Open(b)
+	for _, value := range []string{"i", "'2026-01-02T03:04:05.123456Z'"} {
+		sql := "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?) " +
+			"SELECT " + value + " FROM n"
+		b.Run(value, func(b *testing.B) {
+			var moment time.Time
+			var elapsed time.Duration
+			for range b.N {
+				rows := must(client.Query(context.Background(), sql, rowCount))
+				start := time.Now()
+				for rows.Next() {
+					must(0, rows.Scan(&moment))
+				}
+				elapsed += time.Since(start)
+			}
+			b.ReportMetric(float64(elapsed)/float64(b.N*rowCount), "ns/cell")
+		})
+	}
+}
