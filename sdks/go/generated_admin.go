@@ -1410,8 +1410,8 @@ type GroupStatus struct {
 	Workers uint64
 	// Whether it receives removal notices.
 	RemovalNotices bool
-	// The number of events of its streams, of any type, subject and partition, that its slowest
-	// partition has not passed.
+	// The number of events of its streams, of any type and subject, that their partitions have not
+	// passed. It is an upper bound while one partition is far behind.
 	LagEvents uint64
 	// The age of the oldest of those events; 0 if there are none.
 	LagMS uint64

@@ -961,8 +961,8 @@ export interface GroupStatus {
    */
   readonly removalNotices: boolean;
   /**
-   * The number of events of its streams, of any type, subject and partition, that its slowest
-   * partition has not passed.
+   * The number of events of its streams, of any type and subject, that their partitions have not
+   * passed. It is an upper bound while one partition is far behind.
    */
   readonly lagEvents: number;
   /**

@@ -783,8 +783,8 @@ pub struct GroupStatus {
     pub workers: u64,
     /// Whether it receives removal notices.
     pub removal_notices: bool,
-    /// The number of events of its streams, of any type, subject and partition, that its slowest
-    /// partition has not passed.
+    /// The number of events of its streams, of any type and subject, that their partitions have not
+    /// passed. It is an upper bound while one partition is far behind.
     pub lag_events: u64,
     /// The age of the oldest of those events; 0 if there are none.
     pub lag_ms: u64,

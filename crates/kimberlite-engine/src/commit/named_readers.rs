@@ -10,6 +10,7 @@ use kimberlite_wire::{
 use super::sequencer::CommitGroup;
 use crate::audit::records;
 use crate::caller::Caller;
+use crate::grants::Action;
 use crate::permissions;
 use crate::queue::{CommitResult, ReaderChange};
 use crate::state::{
@@ -77,13 +78,50 @@ impl CommitGroup<'_> {
         self.check_space()?;
         let mut record =
             ReaderRecord::claimed(before, caller.principal(), place, filter, *removal_notices);
-        record.widen_scope(name, caller.grants())?;
+        if *removal_notices {
+            before
+                .into_iter()
+                .try_for_each(|before| self.check_missed_notices(caller, name, before))?;
+            record.widen_scope(name, caller.grants())?;
+        }
         let position =
             self.set_reader(caller, name, Some(ReaderRecord { owner: *owner, ..record }));
         Ok(match operation {
             Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse { place, position }),
             _ => Response::ClaimReader(ClaimReaderResponse { place, position }),
         })
+    }
+
+    /// Rejects turning on notices for a reader that may have passed some. Only the ledger has the
+    /// positions of removals, so any place after the creation of a stream with removals counts.
+    pub(super) fn check_missed_notices(
+        &self,
+        caller: &Caller,
+        name: &str,
+        before: &ReaderRecord,
+    ) -> Result<(), Error> {
+        if before.removal_notices {
+            return Ok(());
+        }
+        let group = self.current_reader(caller.tenant_id(), name).and_then(|r| r.group.as_ref());
+        let furthest = group.and_then(|group| group.partitions.iter().map(|p| p.place).max());
+        // Stream ids ascend in order of creation.
+        let ids = self.catalogue.removals.streams.keys();
+        let oldest = ids.filter_map(|id| self.catalogue.stream(*id)).find(|stream| {
+            stream.identity.tenant_id == caller.tenant_id()
+                && !stream.is_internal()
+                && before.streams.passes_stream(&stream.identity.name, stream.identity.data_class)
+                && permissions::allows(caller.grants(), Action::Read, stream)
+        });
+        match oldest.map(|stream| stream.identity.created_at) {
+            Some(position) if position < furthest.unwrap_or(before.place).position => {
+                Err(Error::invalid(format!(
+                    "reader {name:?} may have passed removals in its streams; to turn on removal \
+                     notices, stop it and rewind it to position {position} or earlier"
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Where a new reader starts.
@@ -122,7 +160,8 @@ impl CommitGroup<'_> {
             return Err(Error::new(ErrorCode::ReaderTaken, detail));
         };
         check_position("the place's position", place.position, self.decided_position())?;
-        if record.widen_scope(name, caller.grants())? || *release || *place > record.place {
+        let has_widened = record.removal_notices && record.widen_scope(name, caller.grants())?;
+        if has_widened || *release || *place > record.place {
             self.check_space()?;
             let (owner, place) = (if *release { 0 } else { *owner }, record.place.max(*place));
             let filters =

@@ -13,6 +13,8 @@ use super::partitions;
 use super::sequencer::CommitGroup;
 use crate::audit::records;
 use crate::caller::Caller;
+use crate::grants::Action;
+use crate::permissions;
 use crate::state::{ReaderRecord, WorkerGroup, check_position, reader_not_found};
 
 /// Limits the size of a heartbeat's response.
@@ -144,6 +146,9 @@ impl CommitGroup<'_> {
                  setting; stop them first, or use another name"
             )));
         }
+        if request.removal_notices {
+            self.check_missed_notices(caller, name, &before)?;
+        }
         Ok((record, group))
     }
 
@@ -172,7 +177,10 @@ impl CommitGroup<'_> {
         let (mut events, replay) = (Vec::new(), self.decided_position() + 1);
         Arc::make_mut(&mut group.parked).retain(|event, entry| {
             let is_selected = [0, event.stream_id].contains(stream_id)
-                && (offsets.is_empty() || offsets.contains(&event.offset));
+                && (offsets.is_empty() || offsets.contains(&event.offset))
+                && self.catalogue.stream(event.stream_id).is_none_or(|stream| {
+                    permissions::allows(caller.grants(), Action::Read, stream)
+                });
             if is_selected {
                 events.push([event.stream_id, event.offset]);
                 entry.replay = if entry.replay == 0 { replay } else { entry.replay };

@@ -28,7 +28,7 @@ pub(crate) struct ReaderRecord {
     pub(crate) filters: FilterDigests,
     /// Whether any claim has asked for removal notices. It needs member format 3.
     pub(crate) removal_notices: bool,
-    /// The streams whose notices it must receive.
+    /// The streams that every owner must be able to read. Empty for a named reader without notices.
     pub(crate) scope: ReaderScope,
 }
 
@@ -44,25 +44,28 @@ impl ReaderRecord {
     }
 
     /// Extends the scope to what an owner with these grants receives, and returns whether it has
-    /// grown. An owner with a narrower view would commit past notices without getting them.
+    /// grown. An owner with a narrower view would commit past events and notices unseen.
     pub(crate) fn widen_scope(
         &mut self,
         name: &str,
         grants: Option<&Grants>,
     ) -> Result<bool, Error> {
-        if !self.removal_notices {
-            return Ok(false);
-        }
         let scope = ReaderScope::new(&self.streams, grants);
         if !scope.covers(&self.scope) {
             let (code, cause) = match ReaderScope::new(&self.streams, None).covers(&self.scope) {
                 true => (ErrorCode::PermissionDenied, "grants"),
                 false => (ErrorCode::InvalidArgument, "filter"),
             };
-            let detail = format!(
-                "reader {name:?} would miss the removal notices of streams that it has followed; \
-                 restore its {cause}, or delete it and its copies of those streams"
-            );
+            let detail = match self.removal_notices {
+                true => format!(
+                    "reader {name:?} would miss the removal notices of streams that it has \
+                     followed; restore its {cause}, or delete it and its copies of those streams"
+                ),
+                false => format!(
+                    "worker group {name:?} follows streams that this worker cannot read; give all \
+                     workers the same grants, narrow the group's filter, or delete the group"
+                ),
+            };
             return Err(Error::new(code, detail));
         }
         let has_grown = !self.scope.covers(&scope);
@@ -81,7 +84,11 @@ impl ReaderRecord {
         removal_notices: bool,
     ) -> ReaderRecord {
         let streams = EventFilter { types: Vec::new(), subjects: Vec::new(), ..filter.clone() };
-        let scope = before.map(|before| before.scope.clone()).unwrap_or_default();
+        let scope = match before {
+            Some(before) if before.removal_notices => before.scope.clone(),
+            Some(before) => before.scope.within(filter),
+            None => ReaderScope::default(),
+        };
         let before = before.map(|before| before.filters);
         let (principal, filters) = (principal.to_string(), FilterDigests::claimed(before, filter));
         ReaderRecord { principal, owner: 0, place, streams, filters, removal_notices, scope }
@@ -132,8 +139,8 @@ impl Field for ReaderRecord {
             if self.filters != FilterDigests::default() {
                 self.filters.claimed.put(out);
                 self.filters.committed.put(out);
-                if self.removal_notices {
-                    true.put(out);
+                if self.removal_notices || self.scope != ReaderScope::default() {
+                    self.removal_notices.put(out);
                     self.scope.put(out);
                 }
             }

@@ -1,4 +1,4 @@
-//! The streams that a reader with removal notices may have copied: its filter within its grants.
+//! The streams of a worker group, or of a reader with removal notices: its filter within its grants.
 
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, EventFilter};
@@ -26,20 +26,33 @@ impl Pattern {
 
 impl ReaderScope {
     pub(crate) fn new(filter: &EventFilter, grants: Option<&Grants>) -> ReaderScope {
+        let mut granted = Vec::new();
+        for class in DataClass::ALL {
+            for (name, is_prefix) in grants.map_or(vec![("", true)], |g| g.readable(class)) {
+                granted.push(Pattern {
+                    class: class.number(),
+                    name: name.to_ascii_lowercase(),
+                    is_prefix,
+                });
+            }
+        }
+        ReaderScope(granted).within(filter)
+    }
+
+    /// The part that passes a filter.
+    pub(crate) fn within(&self, filter: &EventFilter) -> ReaderScope {
         let (prefix, mut patterns) = (&filter.stream_prefix, Vec::new());
         for class in DataClass::ALL.into_iter().filter(|class| filter.passes_stream(prefix, *class))
         {
-            let pattern = |name: &str, is_prefix| Pattern {
+            let wanted = Pattern {
                 class: class.number(),
-                name: name.to_ascii_lowercase(),
-                is_prefix,
+                name: prefix.to_ascii_lowercase(),
+                is_prefix: true,
             };
-            let wanted = pattern(prefix, true);
-            for (name, is_prefix) in grants.map_or(vec![("", true)], |g| g.readable(class)) {
-                let granted = pattern(name, is_prefix);
-                if wanted.covers(&granted) {
-                    patterns.push(granted);
-                } else if granted.covers(&wanted) {
+            for own in &self.0 {
+                if wanted.covers(own) {
+                    patterns.push(own.clone());
+                } else if own.covers(&wanted) {
                     patterns.push(wanted.clone());
                 }
             }

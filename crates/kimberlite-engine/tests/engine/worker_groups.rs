@@ -1,6 +1,8 @@
 //! Worker groups: the partition filter, parking, replays, rewinds, permissions and auditing.
 
-use kimberlite_engine::EngineOptions;
+use std::sync::Arc;
+
+use kimberlite_engine::{EngineOptions, Grants};
 use kimberlite_log::FaultyDisk;
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::*;
@@ -263,5 +265,44 @@ fn invalid_requests_are_rejected() {
     ] {
         let error = client.call(request).unwrap_err();
         assert!(error.detail.contains(detail), "{error}");
+    }
+}
+
+/// A caller that cannot read one of a group's streams can neither pass its events nor see or
+/// discard its parked ones, even after a restart.
+#[test]
+fn narrower_grants_cannot_skip_events() {
+    let disk = FaultyDisk::new(1);
+    let mut worker = Worker::new(on(&disk), 2);
+    worker.beat(0, &[(0, 0, 1)]);
+    worker.client.engine.close();
+    worker.client = writer(&open(on(&disk)));
+    assert_eq!(worker.parked(), [(0, 1)]);
+    let grants = Grants::parse(&["read:t*"]).unwrap();
+    worker.client.caller = Arc::new(worker.client.caller.restricted_to(Some(grants)));
+    assert_eq!((worker.parked().len(), worker.resolve(&[], true)), (0, 0));
+    let join =
+        |filter| call!(worker.client, GroupHeartbeat, GroupHeartbeatRequest { filter, ..idle() });
+    for filter in [EventFilter::default(), EventFilter::default().event_type("x")] {
+        assert_eq!(code(join(filter)), ErrorCode::PermissionDenied);
+    }
+    join(EventFilter::default().stream_prefix("t")).unwrap();
+}
+
+/// An event stops counting as lag once its own partition has passed it.
+#[test]
+fn lag_ignores_handled_events() {
+    let client = root(&memory());
+    let stream_id = client.stream("s");
+    client.visit(stream_id, "a b a");
+    let join = GroupHeartbeatRequest { partition_count: 64, ..idle() };
+    let joined = call!(client, GroupHeartbeat, join).unwrap();
+    for (subject, lag) in [("a", 1), ("b", 0)] {
+        let lease = &joined.owned[partition_of(Some(subject.as_bytes()), stream_id, 64) as usize];
+        let commits = vec![PartitionLease { place: Place::before(joined.position), ..*lease }];
+        let commit = GroupHeartbeatRequest { commits, partition_count: 0, ..idle() };
+        call!(client, GroupHeartbeat, commit).unwrap();
+        let readers = call!(client, ListReaders, ListReadersRequest {}).unwrap().readers;
+        assert_eq!(readers[0].lag_events, lag);
     }
 }

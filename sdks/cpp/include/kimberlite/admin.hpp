@@ -464,8 +464,8 @@ struct GroupStatus {
   std::uint64_t workers{};
   /// Whether it receives removal notices.
   bool removal_notices{};
-  /// The number of events of its streams, of any type, subject and partition, that its slowest
-  /// partition has not passed.
+  /// The number of events of its streams, of any type and subject, that their partitions have not
+  /// passed. It is an upper bound while one partition is far behind.
   std::uint64_t lag_events{};
   /// The age of the oldest of those events; 0 if there are none.
   std::uint64_t lag_ms{};

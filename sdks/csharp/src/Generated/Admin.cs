@@ -1766,8 +1766,9 @@ namespace Kimberlite.Client
         /// <summary>Whether it receives removal notices.</summary>
         public bool RemovalNotices { get; init; }
 
-        /// <summary>The number of events of its streams, of any type, subject and partition, that
-        /// its slowest partition has not passed.</summary>
+        /// <summary>The number of events of its streams, of any type and subject, that their
+        /// partitions have not passed. It is an upper bound while one partition is far
+        /// behind.</summary>
         public long LagEvents { get; init; }
 
         /// <summary>The age of the oldest of those events; 0 if there are none.</summary>

@@ -585,8 +585,8 @@ class GroupStatus:
     removal_notices: bool
     """Whether it receives removal notices."""
     lag_events: int
-    """The number of events of its streams, of any type, subject and partition, that its slowest
-    partition has not passed."""
+    """The number of events of its streams, of any type and subject, that their partitions have not
+    passed. It is an upper bound while one partition is far behind."""
     lag_ms: int
     """The age of the oldest of those events; 0 if there are none."""
     partitions: tuple[PartitionStatus, ...]

@@ -9,8 +9,8 @@ package com.kimberlite;
  * @param principal The principal that it belongs to.
  * @param workers The number of workers with an unexpired lease.
  * @param removalNotices Whether it receives removal notices.
- * @param lagEvents The number of events of its streams, of any type, subject and partition, that
- * its slowest partition has not passed.
+ * @param lagEvents The number of events of its streams, of any type and subject, that their
+ * partitions have not passed. It is an upper bound while one partition is far behind.
  * @param lagMs The age of the oldest of those events; 0 if there are none.
  * @param partitions All partitions, in order; empty for a named reader.
  * @param parked The parked events, in commit order.
