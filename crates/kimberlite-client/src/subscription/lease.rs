@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
+use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{
     CheckReaderRequest, ClaimReaderRequest, ClaimWithRequest, CommitCheckedRequest,
     CommitReaderRequest, Error, ErrorCode, EventFilter, Place, Request, Response,
@@ -18,6 +19,7 @@ use kimberlite_wire::{
 use super::history::SeenHistory;
 use crate::backend::Backend;
 use crate::config::CallOptions;
+use crate::read::page::Page;
 use crate::sync::lock;
 use crate::types::unexpected_response;
 use crate::wait::background::{now_ms, random, spawn};
@@ -50,6 +52,9 @@ struct LeaseState {
     /// Whether the reader may advance past unmatched events. After a change of filter, those may
     /// be the old filter's backlog, so this waits for an explicit commit.
     skips_unmatched: bool,
+    /// Commits before this place are not stored, because they cover only removal notices, which
+    /// pass even a wrong filter. `None` until a new filter has matched an event.
+    first_match: Option<Place>,
     pending_commits: usize,
     is_closing: bool,
     /// Why it is over.
@@ -140,6 +145,7 @@ impl LeaseGuard {
             last_event: place,
             received: place,
             skips_unmatched,
+            first_match: (skips_unmatched || !removal_notices).then_some(Place::default()),
             ..LeaseState::default()
         };
         spawn(renew_until_ended(Arc::downgrade(&lease)))?;
@@ -161,8 +167,9 @@ impl PendingCommit {
     }
 
     pub(super) async fn send(self, place: Place, options: &CallOptions) -> Result<(), Error> {
-        self.0.send(place, false, options).await?;
-        lock(&self.0.state).skips_unmatched = true;
+        let is_stored = lock(&self.0.state).first_match.is_some_and(|first| place >= first);
+        self.0.send(if is_stored { place } else { Place::default() }, false, options).await?;
+        lock(&self.0.state).skips_unmatched |= is_stored;
         Ok(())
     }
 }
@@ -208,9 +215,16 @@ impl ReaderLease {
         }
     }
 
-    /// Notes the place after a page's last event, if there is a page, and the receiver's place.
-    pub(super) fn note_received(&self, last_event: Option<Place>, received: Place) {
+    /// Notes a page, if there is one, and the receiver's place.
+    pub(super) fn note_received(&self, page: Option<&Page>, received: Place) {
         let mut state = lock(&self.state);
+        if let (None, Some(page)) = (state.first_match, page) {
+            let is_event =
+                |at: &usize| page.attributes(*at).and_then(|a| a.event_type) != Some(REMOVAL);
+            let first = (0..page.count()).find(is_event);
+            state.first_match = first.and_then(|at| page.origin_columns().place_after(at));
+        }
+        let last_event = page.and_then(|page| page.origin_columns().place_after(page.count() - 1));
         (state.last_event, state.received) = (last_event.unwrap_or(state.last_event), received);
     }
 

@@ -283,8 +283,7 @@ impl PageSource for SubscriptionReceiver {
         let polled = self.poll_resuming(context);
         if let Some(LeaseGuard { lease, .. }) = &self.lease {
             let page = if let Poll::Ready(Ok(page)) = &polled { Some(page) } else { None };
-            let last = page.and_then(|page| page.origin_columns().place_after(page.count() - 1));
-            lease.note_received(last, self.place);
+            lease.note_received(page, self.place);
         }
         polled
     }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::system_event_type::REMOVAL;
 use kimberlite_client::{
-    Config, EraseOptions, ErrorCode, EventBatch, ExpectedOffset, NewEvent, Page, StreamId,
-    SubscribeOptions, SubscriptionState, block_on,
+    Config, EraseOptions, ErrorCode, EventBatch, EventFilter, ExpectedOffset, NewEvent, Page,
+    SetPolicyOptions, StreamId, SubscribeOptions, SubscriptionState, block_on,
 };
 use kimberlite_testbed::{TIMEOUT, wait_until};
+use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::partition::partition_of;
 
 use crate::common::*;
@@ -196,4 +198,83 @@ fn a_worker_follows_rewinds_and_deletion() {
     client.delete_reader(GROUP, &NONE).unwrap();
     assert_eq!(worker.next(Some(TIMEOUT)).unwrap_err().code, ErrorCode::ReaderTaken);
     worker.leave(&NONE).unwrap();
+}
+
+/// A worker that loses its partition during a handler gets that event's notice before anything else.
+#[test]
+fn an_overdue_handler_is_followed_by_its_notice() {
+    let (client, id) = database(3);
+    let worker = join(&client, group().partitions(1).removal_notices(true));
+    next(&worker);
+    client.erase("other", &EraseOptions::default().stream(id).offsets(vec![1u64]), &NONE).unwrap();
+    erase(&client, id, 0);
+    client.rewind_reader(GROUP, &Default::default(), &NONE).unwrap();
+    // Within one lease, the worker either learns of the rewind or loses the lease.
+    std::thread::sleep(Duration::from_millis(READER_LEASE_MS));
+    worker.settle(None).unwrap();
+    for outcome in [Some("Failure"), None] {
+        assert!(texts(&next(&worker))[0].contains("[[0,1]]"));
+        worker.settle(outcome).unwrap();
+    }
+    assert_eq!(handle(&worker, None), 2);
+}
+
+/// Opens a worker or named reader, acknowledges its first page, and closes it.
+fn take_one(client: &Client, options: SubscribeOptions, is_worker: bool) -> Page {
+    let subscription = join(client, options);
+    let page = next(&subscription);
+    if is_worker {
+        subscription.settle(None).unwrap();
+        subscription.leave(&NONE).unwrap();
+    } else {
+        subscription.commit(subscription.place()).unwrap();
+    }
+    page
+}
+
+/// Handling a notice does not commit past the events that a mistyped filter has skipped.
+#[test]
+fn a_notice_does_not_confirm_a_new_filter() {
+    for is_worker in [true, false] {
+        let (client, id) = database(1);
+        let options = || SubscribeOptions::reader(GROUP, 0).worker(is_worker).removal_notices(true);
+        take_one(&client, options(), is_worker);
+        append(&client, id, 1..2);
+        erase(&client, id, 0);
+        take_one(&client, options().filter(EventFilter::default().event_type("typo")), is_worker);
+        assert_eq!(texts(&take_one(&client, options(), is_worker))[0], "1");
+    }
+}
+
+/// Notices cannot be turned on past a removal without a rewind.
+#[test]
+fn turning_on_notices_needs_a_rewind() {
+    for is_worker in [true, false] {
+        let (client, id) = database(1);
+        let options = || SubscribeOptions::reader(GROUP, 0).worker(is_worker);
+        take_one(&client, options(), is_worker);
+        erase(&client, id, 0);
+        append(&client, id, 1..2);
+        take_one(&client, options(), is_worker);
+        let open = || client.subscribe_with(options().removal_notices(true), &NONE).map(drop);
+        assert!(open().unwrap_err().detail.contains("rewind it to position"));
+        client.rewind_reader(GROUP, &Default::default(), &NONE).unwrap();
+        open().unwrap();
+    }
+}
+
+/// The error for events that expired behind a blocked partition names a remedy that works.
+#[test]
+fn expiry_behind_a_blocked_partition_is_explained() {
+    let (client, id) = database(1);
+    let worker = join(&client, group());
+    handle(&worker, Some("Failure"));
+    worker.leave(&NONE).unwrap();
+    let period = Duration::from_secs(1);
+    client.set_policy(&SetPolicyOptions::default().stream(id).expire_after(period), &NONE).unwrap();
+    wait_until("the expiry", || client.expire(&Default::default(), &NONE).unwrap().expired > 0);
+    let error = join(&client, group()).next(Some(TIMEOUT)).unwrap_err();
+    assert!(error.code == ErrorCode::Removed && error.detail.contains("skip_expired"), "{error}");
+    append(&client, id, 1..2);
+    assert_eq!(handle(&join(&client, group().skip_expired(true)), None), 1);
 }

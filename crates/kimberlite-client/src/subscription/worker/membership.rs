@@ -65,7 +65,7 @@ impl Membership {
         if partitions > limit::GROUP_PARTITIONS {
             return Err(Error::limit("partitions", partitions, limit::GROUP_PARTITIONS));
         }
-        let scheduler = Scheduler::new(RetryPolicy::new(options.worker)?);
+        let scheduler = Scheduler::new(RetryPolicy::new(options.worker)?, options.removal_notices);
         let membership = Arc::new(Membership {
             backend: Arc::clone(backend),
             history: Arc::default(),
@@ -166,6 +166,15 @@ impl Membership {
 
     async fn run(self: Arc<Self>, mut request: GroupHeartbeatRequest, call: CallOptions) {
         let result = self.send_heartbeats(&mut request, call).await;
+        let overdue = self.state().scheduler.overdue();
+        if let Some(Place { position, .. }) = overdue {
+            let group = &*self.group;
+            tracing::warn!(
+                group,
+                position,
+                "a removal notice may be lost; rewind to this position"
+            );
+        }
         let mut state = self.state();
         // An error is reported once: by the next delivery, or else by leaving.
         state.left = Some(match state.ended {

@@ -3,6 +3,7 @@
 //! The scheduler decides. The membership sends its heartbeats in the background, so that they
 //! continue during a slow handler, and the source reads events on the consumer's thread.
 
+mod lookup;
 mod membership;
 mod partition_feed;
 mod retry_policy;

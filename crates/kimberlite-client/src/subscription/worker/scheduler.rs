@@ -31,6 +31,8 @@ pub(super) enum JobKind {
     },
     /// A removal notice, for all active partitions that have not passed it.
     Notice,
+    /// The notice for an overdue event, which belongs to no partition.
+    LateNotice,
     Replay {
         partition: u32,
         epoch: u64,
@@ -57,11 +59,21 @@ impl Job {
         match self.kind {
             JobKind::Event { partition } => partition == owned.number && is_next,
             JobKind::Notice => is_next,
+            JobKind::LateNotice => false,
             JobKind::Replay { partition, epoch, .. } => {
                 (partition, epoch) == (owned.number, owned.epoch) && owned.phase != Phase::Released
             }
         }
     }
+}
+
+/// The progress of checking an overdue event for removal. The check reads at the position of a
+/// heartbeat that was sent after the handler ended, so a lagging member cannot hide a removal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Recheck {
+    AwaitsHeartbeat,
+    AwaitsResponse,
+    Due { position: u64 },
 }
 
 /// What to do with the feed.
@@ -114,7 +126,11 @@ impl Partition {
 pub(super) struct Scheduler {
     policy: RetryPolicy,
     partitions: Vec<Partition>,
+    has_notices: bool,
     job: Option<Job>,
+    /// An event whose handler outlasted the worker's ownership. The handler may have stored it
+    /// after the next owner handled its removal notice.
+    overdue: Option<(Place, Recheck)>,
     replays: Vec<ParkedEntry>,
     /// Repeated in every heartbeat until one succeeds.
     outcomes: Vec<EventOutcome>,
@@ -126,13 +142,14 @@ pub(super) struct Scheduler {
     lease_ends_ms: u64,
     heartbeat_ms: u64,
     /// After a change of filter, unmatched events may be the old filter's backlog. They are not
-    /// committed until the handler has accepted an event.
+    /// committed until the handler has accepted an event. Notices pass any filter,
+    /// so they do not count.
     may_commit: bool,
 }
 
 impl Scheduler {
-    pub(super) fn new(policy: RetryPolicy) -> Scheduler {
-        Scheduler { policy, ..Scheduler::default() }
+    pub(super) fn new(policy: RetryPolicy, has_notices: bool) -> Scheduler {
+        Scheduler { policy, has_notices, ..Scheduler::default() }
     }
 
     fn active(&self) -> impl Iterator<Item = &Partition> {
@@ -145,7 +162,8 @@ impl Scheduler {
     }
 
     pub(super) fn state(&self, now_ms: u64) -> SubscriptionState {
-        let has_backlog = self.active().count() < self.partitions.len()
+        let has_backlog = self.overdue.is_some()
+            || self.active().count() < self.partitions.len()
             || (!self.is_caught_up && !self.partitions.is_empty());
         if now_ms >= self.lease_ends_ms {
             SubscriptionState::Disconnected
@@ -158,7 +176,9 @@ impl Scheduler {
 
     /// Whether a job may begin. The feed must not change or advance otherwise.
     pub(super) fn is_ready(&self, now_ms: u64) -> bool {
-        self.job.is_none() && now_ms < self.lease_ends_ms
+        let awaits_heartbeat =
+            self.overdue.is_some_and(|(_, recheck)| !matches!(recheck, Recheck::Due { .. }));
+        self.job.is_none() && !awaits_heartbeat && now_ms < self.lease_ends_ms
     }
 
     /// When the plan or the state next changes without any input.
@@ -217,6 +237,28 @@ impl Scheduler {
         self.job.is_some()
     }
 
+    /// The event that has yet to be checked for removal.
+    pub(super) fn overdue(&self) -> Option<Place> {
+        self.overdue.map(|(event, _)| event)
+    }
+
+    /// Begins the job that precedes all others, and returns the event and the position to read at.
+    /// Unless it succeeds, it is repeated after the next heartbeat.
+    pub(super) fn begin_recheck(&mut self) -> Option<(Place, u64)> {
+        let (event, Recheck::Due { position }) = self.overdue? else { return None };
+        let end = Place { offset: event.offset.saturating_add(1), ..event };
+        self.job = Some(Job { kind: JobKind::LateNotice, end, is_delivered: false });
+        self.overdue = Some((event, Recheck::AwaitsHeartbeat));
+        Some((event, position))
+    }
+
+    /// Whether another worker may own the job's partitions by now.
+    fn may_have_lost(&self, job: Job, now_ms: u64) -> bool {
+        job.kind != JobKind::LateNotice
+            && (now_ms >= self.lease_ends_ms
+                || !self.partitions.iter().any(|owned| job.affects(owned)))
+    }
+
     /// Begins a job for a parked event whose replay was requested.
     pub(super) fn begin_replay(&mut self) -> Option<ParkedEntry> {
         while let Some(entry) = self.replays.pop() {
@@ -235,10 +277,8 @@ impl Scheduler {
 
     /// Cancels an undelivered job if the worker may have lost its partition.
     pub(super) fn withdraw(&mut self, now_ms: u64) -> bool {
-        let is_stale = self.job.is_some_and(|job| {
-            let is_owned = self.partitions.iter().any(|owned| job.affects(owned));
-            !job.is_delivered && (now_ms >= self.lease_ends_ms || !is_owned)
-        });
+        let is_stale =
+            self.job.is_some_and(|job| !job.is_delivered && self.may_have_lost(job, now_ms));
         if is_stale {
             self.cancel();
         }
@@ -266,7 +306,13 @@ impl Scheduler {
     pub(super) fn settle(&mut self, error_type: Option<&str>, now_ms: u64) -> u32 {
         let Some(job) = self.job.take() else { return 0 };
         let mut attempts = u32::from(error_type.is_some());
-        if let JobKind::Replay { partition, epoch, replay } = job.kind {
+        let may_have_copied = job.is_delivered && job.kind != JobKind::Notice;
+        if self.has_notices && may_have_copied && self.may_have_lost(job, now_ms) {
+            (self.overdue, self.heartbeat_ms) = (Some((job.event(), Recheck::AwaitsHeartbeat)), 0);
+        }
+        if job.kind == JobKind::LateNotice {
+            self.overdue = self.overdue.filter(|_| error_type.is_some());
+        } else if let JobKind::Replay { partition, epoch, replay } = job.kind {
             let (event, error_type) = (job.event(), error_type.unwrap_or_default().into());
             self.report(EventOutcome { partition, epoch, event, replay, attempts, error_type });
         } else if let Some(error_type) = error_type {
@@ -274,7 +320,7 @@ impl Scheduler {
             self.advance(job.end);
         } else {
             self.advance(job.end);
-            self.may_commit = true;
+            self.may_commit |= job.kind != JobKind::Notice;
             self.turn_ends_ms = self.turn_ends_ms.min(now_ms + TURN_MS);
             self.heartbeat_ms = self.heartbeat_ms.min(now_ms + COMMIT_MS);
         }
@@ -326,6 +372,9 @@ impl Scheduler {
     /// Puts the progress into a heartbeat. Only one may be outstanding.
     pub(super) fn fill_heartbeat(&mut self, request: &mut GroupHeartbeatRequest, now_ms: u64) {
         self.heartbeat_ms = now_ms + RENEWAL_MS;
+        if let Some((_, recheck @ Recheck::AwaitsHeartbeat)) = &mut self.overdue {
+            *recheck = Recheck::AwaitsResponse;
+        }
         request.outcomes = self.outcomes.clone();
         request.commits.clear();
         for owned in &self.partitions {
@@ -347,6 +396,9 @@ impl Scheduler {
         sent_ms: u64,
     ) {
         self.lease_ends_ms = sent_ms + READER_LEASE_MS;
+        if let Some((_, recheck @ Recheck::AwaitsResponse)) = &mut self.overdue {
+            *recheck = Recheck::Due { position: response.position };
+        }
         self.may_commit |= response.same_filter;
         self.is_rebalancing = response.is_rebalancing;
         if self.is_rebalancing {

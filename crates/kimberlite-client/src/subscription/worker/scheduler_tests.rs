@@ -47,7 +47,7 @@ impl Model {
             log: log.collect(),
             random,
             now_ms: 0,
-            scheduler: Scheduler::new(RetryPolicy::new(options).unwrap()),
+            scheduler: Scheduler::new(RetryPolicy::new(options).unwrap(), false),
             stored: (0..PARTITIONS).map(unowned).collect(),
             lease_ends_ms: 0,
             done: BTreeSet::new(),
@@ -216,4 +216,24 @@ fn an_expired_lease_withdraws_an_undelivered_event() {
     assert!(scheduler.begin(model.log[0], end_of(0)));
     scheduler.mark_delivered();
     assert!(!scheduler.withdraw(READER_LEASE_MS + 1));
+}
+
+/// A handler that outlasts the lease causes a recheck, which waits for a later heartbeat.
+#[test]
+fn an_overdue_event_is_rechecked() {
+    for (settled_ms, poison) in [(2, None), (9_000, None), (9_000, Some(0))] {
+        let mut model = Model { now_ms: 1, poison, ..Model::new(1, 0) };
+        model.scheduler.has_notices = true;
+        model.heartbeat();
+        model.heartbeat();
+        model.deliver();
+        model.now_ms = settled_ms;
+        model.heartbeat();
+        model.finish_handler();
+        model.heartbeat();
+        assert_eq!(model.scheduler.is_ready(settled_ms), settled_ms == 2);
+        model.heartbeat();
+        model.heartbeat();
+        assert_eq!(model.scheduler.begin_recheck().is_some(), settled_ms > 2);
+    }
 }

@@ -6,29 +6,27 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use kimberlite_wire::partition::partition_of;
-use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER, REMOVAL};
-use kimberlite_wire::{Error, ErrorCode, EventFilter, ParkedEntry, Place, SubscriptionState};
+use kimberlite_wire::system_event_type::REMOVAL;
+use kimberlite_wire::{Error, ErrorCode, Place, SubscriptionState};
 
+use super::lookup::{find_notice, is_tombstone, read_event};
 use super::membership::Membership;
 use super::partition_feed::PartitionFeed;
 use super::scheduler::{FeedPlan, JobKind, Scheduler};
 use crate::backend::Backend;
 use crate::config::CallOptions;
-use crate::read::fetch::fetch_page;
-use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::subscription::options::SubscribeOptions;
 use crate::subscription::receiver::{SubscriptionReceiver, is_temporary};
 use crate::subscription::shared::PageSource;
-use crate::types::StreamId;
 use crate::wait::background::now_ms;
 use crate::wait::timer::Timer;
 
 /// A poll yields after this many steps without an event, so that a long search can be cancelled.
 const STEPS_PER_POLL: usize = 16;
 
-/// Reads a parked event; `None` if it was removed.
-type ParkedRead = Pin<Box<dyn Future<Output = Result<Option<Page>, Error>> + Send>>;
+/// Reads a parked event or a late notice; `None` if there is nothing to deliver.
+type Lookup = Pin<Box<dyn Future<Output = Result<Option<Page>, Error>> + Send>>;
 
 /// The worker leaves its group when this is dropped.
 pub(in crate::subscription) struct WorkerSource {
@@ -37,7 +35,7 @@ pub(in crate::subscription) struct WorkerSource {
     receiver: Option<SubscriptionReceiver>,
     /// The receiver's last page, and the index of its first event that may still be needed.
     page: Option<(Page, usize)>,
-    replay: Option<ParkedRead>,
+    lookup: Option<Lookup>,
     timer: Option<Timer>,
 }
 
@@ -53,7 +51,7 @@ impl WorkerSource {
             options,
             receiver: None,
             page: None,
-            replay: None,
+            lookup: None,
             timer: None,
         };
         membership.joined().await.map(|()| source)
@@ -61,17 +59,23 @@ impl WorkerSource {
 
     /// Does one piece of work, which may produce a page.
     fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Page>, Error>> {
-        if let Some(read) = &mut self.replay {
+        if let Some(read) = &mut self.lookup {
             let result = ready!(read.as_mut().poll(context));
-            self.replay = None;
-            return Poll::Ready(Ok(self.replayed(result)));
+            self.lookup = None;
+            return Poll::Ready(self.finish_lookup(result));
         }
         let (mut state, now_ms) = (self.membership.state(), now_ms());
         if !state.scheduler.is_ready(now_ms) {
             return Poll::Pending;
         }
+        if let Some((event, position)) = state.scheduler.begin_recheck() {
+            self.lookup =
+                Some(Box::pin(find_notice(Arc::clone(&self.membership), event, position)));
+            return Poll::Ready(Ok(None));
+        }
         if let Some(entry) = state.scheduler.begin_replay() {
-            self.replay = Some(Box::pin(read_parked(Arc::clone(&self.membership.backend), entry)));
+            let backend = Arc::clone(&self.membership.backend);
+            self.lookup = Some(Box::pin(read_event(backend, entry.event, entry.replay)));
             return Poll::Ready(Ok(None));
         }
         let plan = state.scheduler.plan_feed(now_ms, self.page.is_some());
@@ -106,7 +110,7 @@ impl WorkerSource {
                     *index += 1;
                 }
             } else if let Poll::Ready(page) = receiver.poll_page(context) {
-                self.page = Some((page?, 0));
+                self.page = Some((page.map_err(explain_expiry)?, 0));
                 return Poll::Ready(Ok(None));
             }
             let scheduler = &mut self.membership.state().scheduler;
@@ -123,20 +127,23 @@ impl WorkerSource {
         timer.poll(context).map_ok(|()| None)
     }
 
-    /// Returns a parked event for the handler, or ends its job.
-    fn replayed(&mut self, read: Result<Option<Page>, Error>) -> Option<Page> {
+    /// Returns a lookup's page for the handler, or ends its job.
+    fn finish_lookup(&mut self, read: Result<Option<Page>, Error>) -> Result<Option<Page>, Error> {
         let error_type = match read {
-            Ok(Some(page)) => return (!self.withdraw()).then_some(page),
+            Ok(Some(page)) => return Ok((!self.withdraw()).then_some(page)),
             Ok(None) => None,
             Err(error) if is_temporary(&error) => {
-                // The next heartbeat's response lists it again.
+                // It is repeated after the next heartbeat.
                 self.membership.schedule(Scheduler::cancel);
-                return None;
+                return Ok(None);
+            }
+            Err(error) if self.membership.state().scheduler.overdue().is_some() => {
+                return Err(error);
             }
             Err(error) => Some(error.code.name()),
         };
         self.membership.schedule(|scheduler| scheduler.settle(error_type, now_ms()));
-        None
+        Ok(None)
     }
 }
 
@@ -192,20 +199,13 @@ fn job_of(page: &Page, index: usize, partition_count: u32, has_notices: bool) ->
     (!is_tombstone(page, index)).then_some(JobKind::Event { partition })
 }
 
-fn is_tombstone(page: &Page, index: usize) -> bool {
-    page.lens().get(index) == Some(&0)
-        && matches!(page.attributes(index).and_then(|a| a.event_type), Some(ERASED | PLACEHOLDER))
-}
-
-async fn read_parked(backend: Arc<Backend>, entry: ParkedEntry) -> Result<Option<Page>, Error> {
-    let Place { stream_id, offset, .. } = entry.event;
-    // With a filter, the page has origins.
-    let read = ReadOptions::from_offset(offset).max_events(1).filter(EventFilter::default());
-    let call = CallOptions { min_position: entry.replay, ..CallOptions::default() };
-    match fetch_page(&backend, StreamId(stream_id), &read, &call).await {
-        Ok(page) if page.origin_columns().offsets() != [offset] => Ok(None),
-        Ok(page) => Ok((!is_tombstone(&page, 0)).then_some(page)),
-        Err(error) if error.code == ErrorCode::Removed => Ok(None),
-        Err(error) => Err(error),
+/// Expired events have lost their subjects, so the server cannot tell whose they were.
+fn explain_expiry(mut error: Error) -> Error {
+    if error.code == ErrorCode::Removed {
+        error.detail.push_str(
+            "; a blocked or lagging partition of the group had not passed the expired events, and \
+             may have missed some; set skip_expired to continue",
+        );
     }
+    error
 }
