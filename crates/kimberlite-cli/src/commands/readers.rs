@@ -198,6 +198,14 @@ async fn list(client: &Client) -> CliResult<QueryResult> {
 
 async fn rewind(client: &Client, reader: ReaderInfo, to: u64, yes: bool) -> CliResult<String> {
     let (name, position) = (reader.name, reader.place.position);
+    // A group's position is that of its slowest partition.
+    if to > position
+        && client.group_status(&name).await?.partitions.iter().all(|part| to > part.position)
+    {
+        return Err(Failure::usage(format!(
+            "--to is {to}, but {name:?} is at position {position}; a rewind cannot skip events"
+        )));
+    }
     let question = format!(
         "{name:?} is at position {position}, and will handle the events from position {to} again. \
          Rewind?"

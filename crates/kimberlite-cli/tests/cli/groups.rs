@@ -61,6 +61,7 @@ fn a_reader_is_rewound() {
     let next = || home.ok(&words("follow --reader r -l 1 -f raw"));
     assert_eq!(next(), "a");
     failed(&home.run(&words("readers rewind r --to 0")), 2, &["--yes"]);
+    failed(&home.run(&words("readers rewind r --to 99999")), 2, &["cannot skip"]);
     assert_eq!(next(), "b");
     assert_eq!(
         home.ok(&words("readers rewind r --to 0 --yes")),
