@@ -83,8 +83,9 @@ impl PendingOutcome {
         }
         self.audit(vec![(matched.stream_id, matched.offset..matched.offset + 1)]).await?;
         if self.required_writer(&*reads.known_stream(&self.caller, matched.stream_id)?).is_some() {
-            let rest = "has one of these event ids, so the events may already be stored; \
-                        comparing them with another principal's events requires a read grant";
+            let rest = "has one of these event ids, so the events may already be stored; a retry \
+                        must have exactly the original events and, without a read grant, the same \
+                        principal";
             return Err(Error::conflict(
                 conflict.code,
                 "an earlier event",
