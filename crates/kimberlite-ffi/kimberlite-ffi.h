@@ -1940,6 +1940,12 @@ typedef struct {
    * The length of traceparent in bytes.
    */
   size_t traceparent_len;
+  /**
+   * Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
+   * position. Pass that of the first page from which the new events are derived. Servers before
+   * protocol version 4 do not check it.
+   */
+  uint64_t read_position;
 } KmbAppendOptions;
 
 /**

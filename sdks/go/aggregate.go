@@ -119,12 +119,18 @@ func (a Aggregate[S, E]) Execute(
 		if err = a.commit(ctx, client, &snapshot, values); err == nil {
 			return snapshot, nil
 		}
-		if errors.Is(err, ErrOffsetMismatch) && attempt < cmp.Or(a.MaxAttempts, defaultMaxAttempts) {
+		removed := errors.Is(err, ErrRemoved)
+		conflict := removed || errors.Is(err, ErrOffsetMismatch)
+		if conflict && attempt < cmp.Or(a.MaxAttempts, defaultMaxAttempts) {
 			select {
 			case <-time.After(time.Duration(backoffMS(attempt)) * time.Millisecond):
 			case <-ctx.Done():
 			}
-			snapshot, err = a.catchUp(ctx, client, snapshot)
+			if removed {
+				snapshot, err = a.Load(ctx, client, id, nil)
+			} else {
+				snapshot, err = a.catchUp(ctx, client, snapshot)
+			}
 		}
 	}
 	return Snapshot[S]{}, err
@@ -283,7 +289,7 @@ func (a Aggregate[S, E]) commit(
 			events[i].Metadata = fmt.Sprintf("{%q:%d}", sequenceField, s.EventCount+uint64(i))
 		}
 	}
-	options := []AppendOption{unchanged}
+	options := []AppendOption{unchanged, ReadPosition(uint64(s.Position))}
 	if a.creates(s) {
 		options = append(options, CreateStream(*a.CreateStream))
 	}

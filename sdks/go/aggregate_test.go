@@ -221,3 +221,19 @@ func TestFirstCommandCreatesStream(t *testing.T) {
 		a.expectBalance(&saved, 3, 1)
 	})
 }
+
+// An erasure between the load and the append discards the decision.
+func TestAggregatesDecideAgainAfterAnErasure(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		a.SkipRemoved = true
+		must(a.execute(deposits(1)))
+		must(a.execute(func(state totals) ([]any, error) {
+			if state["balance"] > 0 {
+				must(a.client.EraseOffsets(background, "request", a.stream, []kimberlite.Offset{0},
+					kimberlite.EraseOffsetsOptions{}))
+			}
+			return []any{deposited{Amount: state["balance"] + 1}}, nil
+		}))
+		a.expectBalance(nil, 1, 1)
+	})
+}

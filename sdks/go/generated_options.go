@@ -62,6 +62,13 @@ func Traceparent(value string) AppendOption {
 	return AppendOption{generated: 3, text: value}
 }
 
+// ReadPosition fails the append with [ErrRemoved] if any of the stream's events were erased after
+// this position. Pass that of the first page from which the new events are derived. Servers before
+// protocol version 4 do not check it.
+func ReadPosition(value uint64) AppendOption {
+	return AppendOption{generated: 4, number: value}
+}
+
 // appendStrings has the options that must be pinned for the library.
 type appendStrings struct {
 	traceparent string
@@ -77,6 +84,8 @@ func (s *appendSettings) set(option AppendOption) {
 		s.native.CreateStream = option.number
 	case 3:
 		s.traceparent = option.text
+	case 4:
+		s.native.ReadPosition = option.number
 	}
 }
 

@@ -2,10 +2,14 @@
 
 use kimberlite_wire::{
     AppendIfRequest, AppendKey, AppendRequest, DataClass, Error, EventBatch, Request, StreamAppend,
-    SubjectCondition, TransactRequest,
+    StreamOffset, SubjectCondition, TransactRequest,
 };
 
+use crate::backend::Backend;
 use crate::config::ExpectedOffset;
+
+/// The first protocol version whose servers check `read_position`.
+const READ_POSITION_VERSION: u16 = 4;
 
 /// Options of an append or a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +31,10 @@ pub struct AppendOptions {
     pub create_stream: Option<DataClass>,
     /// A W3C `traceparent`, which is added to the metadata of each event that has none.
     pub traceparent: Option<String>,
+    /// The position of the first page that the events are derived from, or 0. If any of the
+    /// stream's events were erased since, the error is REMOVED. Servers before protocol version 4
+    /// do not check it. Not for transactions.
+    pub read_position: u64,
 }
 
 impl AppendOptions {
@@ -61,15 +69,23 @@ impl AppendOptions {
         AppendOptions { traceparent: Some(traceparent.into()), ..self }
     }
 
+    /// Rejects the append if any of the stream's events were erased after this position.
+    pub fn read_position(self, read_position: u64) -> AppendOptions {
+        AppendOptions { read_position, ..self }
+    }
+
     pub(crate) fn append_request(
         &self,
+        backend: &Backend,
         stream_id: u64,
         events: &EventBatch,
     ) -> Result<Request, Error> {
         let expected_offset =
             self.expected_offset.map_or(ExpectedOffset::Any, ExpectedOffset::Exact).checked()?;
         let (count, payload_crc) = (events.count(), events.crc());
-        if self.is_plain() {
+        let checks_erasures = self.read_position != 0
+            && !(1..READ_POSITION_VERSION).contains(&backend.protocol_version());
+        if self.is_plain() && !checks_erasures {
             let request = AppendRequest {
                 stream_id,
                 expected_offset,
@@ -80,10 +96,17 @@ impl AppendOptions {
             return self.keyed(Request::Append(request));
         }
         let appends = vec![StreamAppend { stream_id, expected_offset, count }];
-        self.append_if(TransactRequest { appends, count, payload_crc, ..Default::default() }, false)
+        let mut request = TransactRequest { appends, count, payload_crc, ..Default::default() };
+        if checks_erasures {
+            request.unchanged = vec![StreamOffset { stream_id: 0, offset: self.read_position }];
+        }
+        self.append_if(request, false)
     }
 
     pub(crate) fn transact_request(&self, request: TransactRequest) -> Result<Request, Error> {
+        if self.read_position != 0 {
+            return Err(Error::invalid("read_position is not supported in a transaction"));
+        }
         if self.expected_offset.is_some() {
             return Err(Error::invalid(
                 "expected_offset is set; in a transaction, set it per append",

@@ -35,7 +35,7 @@ pub(crate) async fn append(
     };
     let trace = WriteTrace::new(backend, append)?;
     let events = trace.apply(events);
-    let request = append.append_request(stream_id, &events)?;
+    let request = append.append_request(backend, stream_id, &events)?;
     let Answer { body, payload: trailer, .. } = backend
         .call(request, events.payload().clone(), options, Some(stop))
         .await

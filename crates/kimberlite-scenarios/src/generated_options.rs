@@ -10,7 +10,7 @@ impl Arguments<'_> {
     pub fn option_keys(operation: &str) -> &'static [&'static str] {
         match operation {
             "append" | "append_with_key" | "transact" => {
-                &["idempotent", "create_stream", "traceparent"]
+                &["idempotent", "create_stream", "traceparent", "read_position"]
             }
             "read" | "read_all" | "read_filtered" => {
                 &["backwards", "before_offset", "skip_expired"]
@@ -31,6 +31,7 @@ impl Arguments<'_> {
         options.idempotent = self.0["idempotent"] == true;
         options.create_stream = self.0["create_stream"].as_str().map(data_class).transpose()?;
         options.traceparent = self.0["traceparent"].as_str().map(String::from);
+        options.read_position = self.u64("read_position", 0)?;
         Ok(options)
     }
 

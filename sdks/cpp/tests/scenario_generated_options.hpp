@@ -13,7 +13,7 @@ namespace scenario {
 
 inline bool is_option(const std::string &operation, const std::string &key) {
   if (operation == "append" || operation == "append_with_key" || operation == "transact") {
-    return key == "idempotent" || key == "create_stream" || key == "traceparent";
+    return key == "idempotent" || key == "create_stream" || key == "traceparent" || key == "read_position";
   }
   if (operation == "read" || operation == "read_all" || operation == "read_filtered") {
     return key == "backwards" || key == "before_offset" || key == "skip_expired";
@@ -29,6 +29,7 @@ void add_append_options(const Arguments &a, Options &options) {
   if (a.has("idempotent")) options.idempotent = a.flag("idempotent");
   if (a.has("create_stream")) options.create_stream = a.data_class("create_stream");
   if (a.has("traceparent")) options.traceparent = a.text("traceparent", "");
+  if (a.has("read_position")) options.read_position = a.number("read_position", 0);
 }
 
 template <typename Arguments, typename Options>

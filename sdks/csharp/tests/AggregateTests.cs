@@ -166,5 +166,22 @@ namespace Kimberlite.Client.Tests
             using Subscription live = await client.SubscribeNamedAsync(id.StreamName!);
             Check.Equal(1, (await live.NextPageAsync(Timeout.InfiniteTimeSpan))!.Count);
         });
+
+        /// <summary>An erasure between the load and the append discards the decision.</summary>
+        [Test]
+        public Task DecidesAgainAfterAnErasure() => ForBothAsync(async () =>
+        {
+            skipRemoved = true;
+            await DepositAsync(1);
+            await Account.ExecuteAsync(client, id, state =>
+            {
+                if (state[0] > 0)
+                {
+                    client.EraseOffsetsAsync($"r-{id.Stream}", id.Stream, new[] { 0L }).Wait();
+                }
+                return new[] { new Deposited(state[0] + 1) };
+            });
+            await ExpectAsync(null, 1, 1);
+        });
     }
 }

@@ -2,9 +2,9 @@
 """The options that each step passes on to the SDK as keyword arguments."""
 
 OPTION_KEYS = {
-    "append": ["idempotent", "create_stream", "traceparent"],
-    "append_with_key": ["idempotent", "create_stream", "traceparent"],
-    "transact": ["idempotent", "create_stream", "traceparent"],
+    "append": ["idempotent", "create_stream", "traceparent", "read_position"],
+    "append_with_key": ["idempotent", "create_stream", "traceparent", "read_position"],
+    "transact": ["idempotent", "create_stream", "traceparent", "read_position"],
     "read": ["backwards", "before_offset", "skip_expired"],
     "read_all": ["backwards", "before_offset", "skip_expired"],
     "read_filtered": ["backwards", "before_offset", "skip_expired"],

@@ -287,6 +287,25 @@ def test_a_partial_erasure_invalidates_snapshots_and_fails_loads(
         assert LENIENT.load(client, saved.stream, subject=subject, snapshot=saved).state == [2]
 
 
+@both_scopes
+def test_an_erasure_during_a_command_discards_its_decision(
+    client: Client, stream: StreamId, subject: Optional[str]
+) -> None:
+    def decide(state: list[int]) -> list[Deposited]:
+        if state:
+            client.erase("request", stream=stream)
+        return [Deposited(sum(state) + 1)]
+
+    deposit(client, subject, [5])
+    assert LENIENT.execute(client, stream, decide, subject=subject).state == [1]
+
+
+@pytest.mark.parametrize("decide", [print, Deposited, asyncio.sleep])
+def test_a_decision_must_be_iterable(client: Client, stream: StreamId, decide: Any) -> None:
+    with pytest.raises(TypeError, match="decide"):
+        AMOUNTS.execute(client, stream, decide)
+
+
 def test_a_subject_that_is_erased_during_a_command_does_not_survive(client: Client) -> None:
     def decide(_: list[int]) -> list[Deposited]:
         client.erase("request", subject="a")

@@ -158,8 +158,7 @@ export class Aggregate<S, E extends TypedEvent> {
     }
     const subjects = subject === undefined ? undefined : [subject];
     const createStream = typeof stream === 'string' ? this.#options.createStream : undefined;
-    let current = snapshot && (await this.#resume(client, snapshot, { timeoutMs, signal }));
-    current ??= {
+    const empty = (): Snapshot<S> => ({
       state: initial(),
       stream,
       subject,
@@ -168,7 +167,9 @@ export class Aggregate<S, E extends TypedEvent> {
       eventCount: 0,
       lastOffset: 0,
       lastTimestampNs: '0',
-    };
+    });
+    let current = snapshot && (await this.#resume(client, snapshot, { timeoutMs, signal }));
+    current ??= empty();
     for (let attempt = 1; ; attempt += 1) {
       let page: Page;
       do {
@@ -189,17 +190,22 @@ export class Aggregate<S, E extends TypedEvent> {
         return current;
       }
       const sinceOffset = current.resumeOffset;
+      const common = { readPosition: current.position, createStream, timeoutMs, signal };
       const unchanged =
         subject === undefined
-          ? { expectedOffset: sinceOffset, createStream, timeoutMs, signal }
-          : { conditions: [{ subject, sinceOffset }], createStream, timeoutMs, signal };
+          ? { expectedOffset: sinceOffset, ...common }
+          : { conditions: [{ subject, sinceOffset }], ...common };
       try {
         const appended = await client.appendResult(stream, events, unchanged);
         current.resumeOffset = appended.firstOffset + events.length;
         current.lastOffset = current.resumeOffset - 1;
         current.lastTimestampNs = String(appended.timestampNs);
       } catch (error) {
-        if (error instanceof OffsetMismatchError && attempt < maxAttempts) {
+        const isRemoved = error instanceof RemovedError;
+        if ((isRemoved || error instanceof OffsetMismatchError) && attempt < maxAttempts) {
+          if (isRemoved) {
+            current = empty();
+          }
           await pause(attempt);
           continue;
         }
@@ -280,6 +286,9 @@ export class Aggregate<S, E extends TypedEvent> {
     { subject, eventCount }: Snapshot<S>,
     decision: readonly E[],
   ): { events: NewEvent[]; values: E[] } {
+    if (!(Symbol.iterator in Object(decision))) {
+      throw new TypeError('decide must return an array of events, or [] for none');
+    }
     const events: NewEvent[] = [];
     const values: E[] = [];
     for (const value of decision) {

@@ -16,16 +16,17 @@ import type { PackedAppend, PackedOptions } from './native.js';
 import type { AppendOptions, RangeOptions, StateOptions } from './types.js';
 
 /** @internal */
-export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent'] as const;
+export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packAppend(options: AppendOptions): PackedAppend {
-  const { idempotent, createStream, traceparent } = options;
+  const { idempotent, createStream, traceparent, readPosition } = options;
   let flags = 0;
   flags |= flag(idempotent, 'idempotent') ? APPEND_IDEMPOTENT : 0;
   flags |= createStream !== undefined ? APPEND_CREATE_STREAM : 0;
   const numbers = [
     createStream === undefined ? 0 : dataClassOf(createStream, 'createStream'),
+    readPosition === undefined ? 0 : u64(readPosition, 'readPosition'),
   ];
   const strings = [
     traceparent === undefined ? '' : text(traceparent, 'traceparent'),
@@ -78,5 +79,5 @@ export const TRANSACT_OPTIONS = ['idempotent', 'traceparent'] as const;
 
 /** Lets a plain append skip the packing. @internal */
 export function hasAppendOptions(options: AppendOptions): boolean {
-  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined;
+  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined;
 }

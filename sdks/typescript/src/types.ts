@@ -136,6 +136,12 @@ export interface AppendOptions extends WriteOptions {
    * StreamExistsError} if it has another class. Only for appends by stream name.
    */
   createStream?: DataClass | undefined;
+  /**
+   * Fails the append with {@link RemovedError} if any of the stream's events were erased after this
+   * position. Pass that of the first page from which the new events are derived. Servers before
+   * protocol version 4 do not check it.
+   */
+  readPosition?: number | bigint | undefined;
   // /generated
   /**
    * Appends only if this is the stream's next offset. Otherwise the call fails with

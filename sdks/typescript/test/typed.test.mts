@@ -189,6 +189,22 @@ inBothScopes('an erasure invalidates snapshots and fails loads', async (client, 
   }
 });
 
+inBothScopes('an erasure during a command discards its decision', async (client, id, subject) => {
+  await lenient.execute(client, id, count, { subject });
+  const decide = async (state: number[]) => {
+    if (state.length > 0) await client.erase('request', { stream: id });
+    return [deposit(state.length)];
+  };
+  assert.deepEqual((await lenient.execute(client, id, decide, { subject })).state, [0]);
+});
+
+inBothScopes('a decision must be an array', async (client, id, subject) => {
+  for (const decision of [undefined, deposit(1)]) {
+    const decide = () => decision as never;
+    await assert.rejects(amounts.execute(client, id, decide, { subject }), /decide must/);
+  }
+});
+
 inBothScopes('a snapshot is used only in its own history', async (client, id, subject) => {
   const saved = await amounts.execute(client, id, () => [7, 8].map(deposit), { subject });
   const snapshot = JSON.parse(JSON.stringify({ ...saved, state: [9] })) as typeof saved;

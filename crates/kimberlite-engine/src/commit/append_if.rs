@@ -58,6 +58,17 @@ impl CommitGroup<'_> {
                 return Err(erased_id_conflict(matched));
             }
         }
+        // An erasure changes no offset, so the other conditions cannot detect it.
+        if let Some(position) = guards.read_position {
+            let stream_id = write.request.stream_id;
+            // This rejects the streams of other tenants.
+            self.next_offset(&write.request, stream_id)?;
+            if self.staged.erasing.contains(&stream_id)
+                || self.catalogue.removals.last_erasure_of(stream_id) > position
+            {
+                return Err(erased_after_read(stream_id, position));
+            }
+        }
         let first_offsets = self.check_conditions(write)?;
         for (index, guard) in guards.subjects.iter().enumerate() {
             let SubjectCondition { stream_id, since_offset, .. } = guard.condition;
@@ -170,6 +181,14 @@ fn erased_id_conflict(MatchedEvent { stream_id, offset, index }: MatchedEvent) -
     let rest = format!("had the id of event {index}; do not append that event again");
     Error::conflict(ErrorCode::EventIdConflict, "an erased event", stream_id, &rest)
         .with_value(offset)
+}
+
+fn erased_after_read(stream_id: u64, position: u64) -> Error {
+    let detail = format!(
+        "events of stream {stream_id} were erased after read_position {position}; discard what \
+         was read and read it again"
+    );
+    Error::new(ErrorCode::Removed, detail).without_effect()
 }
 
 fn erased_conflict(index: usize, condition: &SubjectCondition) -> Error {

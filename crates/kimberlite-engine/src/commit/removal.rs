@@ -1,5 +1,6 @@
 //! Sequences erasures and expiries, whose events were selected outside the committer.
 
+use kimberlite_proof::LedgerRecord;
 use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response};
 
 use super::sequencer::CommitGroup;
@@ -41,6 +42,7 @@ impl CommitGroup<'_> {
                 if !batch.records.is_empty() {
                     self.ledger(tenant_id, &batch.records)?;
                     self.staged.removing.insert(tenant_id);
+                    self.staged.erasing.extend(batch.records.iter().filter_map(erased_stream));
                 }
                 first_offset = self.stream(trail).map_or(0, |trail| trail.next_offset);
                 self.audit(batch.audit_tenant_id, &batch.audit)?;
@@ -74,5 +76,12 @@ impl CommitGroup<'_> {
             || batch.unchanged.iter().any(|end| {
                 self.stream(end.stream_id).is_none_or(|stream| stream.next_offset != end.offset)
             })
+    }
+}
+
+fn erased_stream(record: &LedgerRecord) -> Option<u64> {
+    match record {
+        LedgerRecord::Erase(erase) if !erase.is_closing() => Some(erase.stream_id),
+        _ => None,
     }
 }

@@ -241,6 +241,8 @@ pub(super) struct StagedChanges {
     pub(super) retention: HashMap<u64, StagedRetention>,
     /// The tenants for which the group adds removal records.
     pub(super) removing: HashSet<u64>,
+    /// The streams in which they erase events.
+    pub(super) erasing: HashSet<u64>,
     pub(super) last_stream_id: u64,
     pub(super) last_producer_id: u64,
 }

@@ -27,8 +27,12 @@ pub(crate) fn append_if(
     checks::check_caller(&reads.applied, caller, Operation::AppendIf)?;
     request.check_conditions()?;
     let stream_id = request.stream_id();
-    let AppendIfRequest { appends, unchanged, mut conditions, count, payload_crc, .. } = request;
+    let AppendIfRequest { appends, mut unchanged, mut conditions, count, payload_crc, .. } =
+        request;
     let AppendIfRequest { producer_id, sequence, acked_below, is_transaction, .. } = request;
+    // The released message has no field for it; see docs/PROTOCOL.md.
+    let read_position =
+        unchanged.pop_if(|last| !is_transaction && last.stream_id == 0).map(|last| last.offset);
     if !is_transaction && (appends.len() != 1 || !unchanged.is_empty()) {
         return Err(Error::invalid("is_transaction is false, which allows only one append"));
     }
@@ -61,7 +65,7 @@ pub(crate) fn append_if(
         let subjects = conditions.iter().map(|condition| condition.stream_id).filter(is_known);
         permissions::check_write(&catalogue, caller, appends, subjects)?;
     }
-    let guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions));
+    let guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions, read_position));
     let matched = guards.matched.clone();
     let committed =
         lookups.submit(WriteOperation::AppendIf(write, guards), deadline.at(), may_block);

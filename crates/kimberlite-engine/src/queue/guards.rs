@@ -43,6 +43,8 @@ pub(crate) struct WriteGuards {
     /// Empty unless the write is idempotent.
     pub(crate) ids: Vec<IdGuard>,
     pub(crate) subjects: Vec<SubjectGuard>,
+    /// The append's stream must have no erasure after this position.
+    pub(crate) read_position: Option<u64>,
     /// Whether the log must be read before the committer can check them.
     pub(crate) needs_lookup: bool,
     /// The committer sets it whenever it validates the write, which may happen more than once.
@@ -54,6 +56,7 @@ impl WriteGuards {
         applied: &Arc<AppliedState>,
         ids: Vec<IdGuard>,
         conditions: Vec<SubjectCondition>,
+        read_position: Option<u64>,
     ) -> WriteGuards {
         let catalogue = applied.catalogue();
         let mut tails = lock(&applied.tails);
@@ -85,6 +88,7 @@ impl WriteGuards {
             applied: applied.clone(),
             ids,
             subjects,
+            read_position,
             needs_lookup,
             matched: Arc::default(),
         }

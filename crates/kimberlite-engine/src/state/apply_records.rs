@@ -58,8 +58,9 @@ impl EngineStateMachine {
                     retention.set_policy(scope, policy, position);
                 }
                 LedgerRecord::Erase(erase) if !erase.is_closing() => {
-                    catalogue
-                        .change_removed(erase.stream_id, |removed| removed.erase(index, &erase));
+                    catalogue.change_removed(erase.stream_id, |removed| {
+                        removed.erase(index, position, &erase)
+                    });
                     for range in &erase.ranges {
                         tails.forget(erase.stream_id, range.first_offset..range.end_offset);
                     }

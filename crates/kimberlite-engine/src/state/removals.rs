@@ -22,6 +22,9 @@ pub(crate) struct RemovedEvents {
     pub(crate) chain: Hash,
     /// Expiry does not shrink this, because running queries may still read expired blocks.
     pub(crate) erased: OffsetSet,
+    /// The position of the newest erasure. Checkpoints omit it, so after loading one it is only an
+    /// upper bound.
+    erased_at: u64,
     /// By a shared block's first offset: its newest record's ledger index, and its body hash.
     pub(crate) shared: BTreeMap<u64, (u64, Hash)>,
     /// In a compacted log, blocks precede their records. These offsets await an `erase` record.
@@ -31,7 +34,8 @@ pub(crate) struct RemovedEvents {
 }
 
 impl RemovedEvents {
-    pub(super) fn erase(&mut self, index: u64, erase: &Erase) {
+    pub(super) fn erase(&mut self, index: u64, position: u64, erase: &Erase) {
+        self.erased_at = position;
         for range in &erase.ranges {
             self.erased.insert(range.first_offset..range.end_offset);
             self.unrecorded_erased.remove(range.first_offset..range.end_offset);
@@ -90,6 +94,11 @@ impl RemovalState {
         self.tenants.get(&tenant_id).copied().unwrap_or_default()
     }
 
+    /// No event of the stream was erased after this position.
+    pub(crate) fn last_erasure_of(&self, stream_id: u64) -> u64 {
+        self.streams.get(&stream_id).map_or(0, |removed| lock(removed).erased_at)
+    }
+
     pub(super) fn note_record(&mut self, tenant_id: u64, position: u64, is_expiry: bool) {
         let last = self.tenants.entry(tenant_id).or_default();
         *last =
@@ -135,6 +144,7 @@ impl Field for RemovedEvents {
             erased: Field::take(reader)?,
             unrecorded_erased: Field::take(reader)?,
             unrecorded_expired: Field::take(reader)?,
+            erased_at: 0,
             shared: BTreeMap::new(),
         };
         for _ in 0..u64::take(reader)? {
@@ -167,7 +177,8 @@ impl Field for RemovalState {
         }
         for _ in 0..u64::take(reader)? {
             let (stream_id, saved) = (u64::take(reader)?, RemovedEvents::take(reader)?);
-            state.change(stream_id, |removed| *removed = saved);
+            let erased_at = if saved.erased.is_empty() { 0 } else { state.last_position };
+            state.change(stream_id, |removed| *removed = RemovedEvents { erased_at, ..saved });
         }
         Ok(state)
     }

@@ -29,7 +29,7 @@ pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
 }
 
 pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome<KmbAppendOptions> {
-    let [idempotent, create_stream, traceparent] = options.unpack()?;
+    let [idempotent, create_stream, traceparent, read_position] = options.unpack()?;
     let mut raw = KmbAppendOptions::from_packed(0, []);
     if idempotent.to_bool()? {
         raw.flags |= KMB_APPEND_IDEMPOTENT;
@@ -41,5 +41,6 @@ pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome
     if let Some(text) = traceparent.optional() {
         (raw.traceparent, raw.traceparent_len) = strings.add(text)?;
     }
+    raw.read_position = read_position.to_u64()?;
     Ok(raw)
 }

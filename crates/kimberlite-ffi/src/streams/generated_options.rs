@@ -62,6 +62,10 @@ pub struct KmbAppendOptions {
     pub traceparent: *const c_char,
     /// The length of traceparent in bytes.
     pub traceparent_len: usize,
+    /// Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
+    /// position. Pass that of the first page from which the new events are derived. Servers before
+    /// protocol version 4 do not check it.
+    pub read_position: u64,
 }
 
 pub(super) const APPEND_FLAGS: u32 = KMB_APPEND_IDEMPOTENT | KMB_APPEND_CREATE_STREAM;
@@ -78,6 +82,7 @@ impl KmbAppendOptions {
             size: size_of::<Self>() as u32,
             flags,
             create_stream: numbers.next().unwrap_or(0),
+            read_position: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -107,6 +112,7 @@ impl KmbAppendOptions {
         let traceparent =
             unsafe { text("options.traceparent", self.traceparent, self.traceparent_len)? };
         options.traceparent = (!traceparent.is_empty()).then(|| traceparent.to_owned());
+        options.read_position = self.read_position;
         Ok(options)
     }
 }

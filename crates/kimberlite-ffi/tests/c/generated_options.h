@@ -7,7 +7,7 @@
 
 #include "scenario_state.h"
 
-#define APPEND_OPTION_KEYS "idempotent create_stream traceparent "
+#define APPEND_OPTION_KEYS "idempotent create_stream traceparent read_position "
 
 static void add_append_options(const cJSON *a, KmbAppendOptions *options) {
   options->flags |= flag(a, "idempotent", KMB_APPEND_IDEMPOTENT);
@@ -15,6 +15,7 @@ static void add_append_options(const cJSON *a, KmbAppendOptions *options) {
   if (argument(a, "create_stream") != NULL) options->create_stream = class_of(argument(a, "create_stream"));
   options->traceparent = text(a, "traceparent", "");
   options->traceparent_len = strlen(options->traceparent);
+  options->read_position = number(a, "read_position", 0);
 }
 
 #define READ_OPTION_KEYS "backwards before_offset skip_expired "

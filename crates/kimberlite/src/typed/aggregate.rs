@@ -96,11 +96,15 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
             let Err(error) = self.append(client, &mut snapshot, decision).await else {
                 return Ok(snapshot);
             };
-            if error.code != ErrorCode::OffsetMismatch || attempts == self.max_attempts {
+            let is_conflict = matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Removed);
+            if !is_conflict || attempts == self.max_attempts {
                 return Err(error.into());
             }
             if let pause_ms @ 1.. = backoff_ms(attempts) {
                 sleep(Duration::from_millis(pause_ms)).await?;
+            }
+            if error.code == ErrorCode::Removed {
+                snapshot = self.empty(snapshot.stream, snapshot.subject);
             }
             attempts += 1;
             self.catch_up(client, &mut snapshot).await?;
@@ -245,7 +249,8 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
             values.push(decoded);
             count = count.saturating_add(1);
         }
-        let (mut options, seen) = (AppendOptions::default(), snapshot.resume_offset);
+        let seen = snapshot.resume_offset;
+        let mut options = AppendOptions::default().read_position(snapshot.position);
         if let Some(class) = self.class_to_create(&snapshot.stream) {
             options = options.create_stream(class);
         }

@@ -149,6 +149,21 @@ fn an_erasure_invalidates_snapshots_and_fails_loads() {
 }
 
 #[test]
+fn an_erasure_during_a_command_discards_its_decision() {
+    let aggregate = amounts().skip_removed().max_attempts(2).unwrap();
+    for (client, id, source) in databases() {
+        aggregate.execute_blocking(&client, source.clone(), |_| deposits([5])).unwrap();
+        let done = aggregate.execute_blocking(&client, source, |state| {
+            if !state.is_empty() {
+                client.erase("r", &EraseOptions::default().stream(id)).unwrap();
+            }
+            deposits([state.iter().sum::<i64>() + 1])
+        });
+        assert_eq!(done.unwrap().state, [1]);
+    }
+}
+
+#[test]
 fn expiry_invalidates_snapshots_and_fails_loads() {
     for (client, id, source) in databases() {
         let saved = amounts().execute_blocking(&client, source.clone(), |_| deposits([1])).unwrap();

@@ -23,6 +23,7 @@ KmbAppendOptions pack_append(const Options &options) noexcept {
   raw.create_stream = options.create_stream ? static_cast<std::uint64_t>(*options.create_stream) : 0U;
   raw.traceparent = options.traceparent.data();
   raw.traceparent_len = options.traceparent.size();
+  raw.read_position = options.read_position;
   return raw;
 }
 

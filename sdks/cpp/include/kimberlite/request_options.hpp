@@ -57,6 +57,10 @@ struct WriteOptions {
   std::optional<DataClass> create_stream = std::nullopt;
   /// Adds this W3C trace context to the metadata of each event that has none.
   std::string traceparent{};
+  /// Fails the append with `REMOVED` if any of the stream's events were erased after this position.
+  /// Pass that of the first page from which the new events are derived. Servers before protocol
+  /// version 4 do not check it.
+  std::uint64_t read_position = 0;
   // /generated
 };
 

@@ -88,13 +88,7 @@ namespace Kimberlite.Client
             _ = client ?? throw new InvalidArgumentException("client is null");
             Snapshot<TState> current =
                 await ResumeAsync(client, id, saved, cancellationToken).ConfigureAwait(false)
-                ?? new()
-                {
-                    State = initial(),
-                    Stream = id.Stream,
-                    StreamName = id.StreamName,
-                    Subject = id.Subject,
-                };
+                ?? Empty(id);
             for (int attempt = 1; ; attempt++)
             {
                 await CatchUpAsync(client, current, cancellationToken).ConfigureAwait(false);
@@ -115,8 +109,10 @@ namespace Kimberlite.Client
                     current.LastOffset = current.ResumeOffset - 1;
                     current.LastTimestampNs = result.TimestampNs;
                 }
-                catch (OffsetMismatchException) when (attempt < maxAttempts)
+                catch (Exception e) when (
+                    e is OffsetMismatchException or RemovedException && attempt < maxAttempts)
                 {
+                    current = e is RemovedException ? Empty(id) : current;
                     await Task.Delay(AggregateRules.BackoffMs(attempt), cancellationToken)
                         .ConfigureAwait(false);
                     continue;
@@ -126,13 +122,21 @@ namespace Kimberlite.Client
             }
         }
 
+        private Snapshot<TState> Empty(AggregateId id) => new()
+        {
+            State = initial(),
+            Stream = id.Stream,
+            StreamName = id.StreamName,
+            Subject = id.Subject,
+        };
+
         private Task<AppendResult> AppendAsync(
             KimberliteClient client,
             Snapshot<TState> seen,
             NewEvent[] events,
             CancellationToken token)
         {
-            var options = new AppendOptions();
+            var options = new AppendOptions { ReadPosition = seen.Position };
             if (seen.Subject is string subject)
             {
                 options.Conditions = new[] { new SubjectCondition(subject, seen.ResumeOffset) };

@@ -401,7 +401,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbAppendOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 96;
+        internal const int LayoutBytes = 104;
 
         internal uint Size;
         internal uint Flags;
@@ -417,6 +417,7 @@ namespace Kimberlite.Client
         internal ulong CreateStream;
         internal byte* Traceparent;
         internal UIntPtr TraceparentLen;
+        internal ulong ReadPosition;
     }
 
     /// <summary>The result of an append.</summary>

@@ -19,11 +19,17 @@ namespace Kimberlite.Client
         /// none.</summary>
         public string? Traceparent { get; set; }
 
+        /// <summary>Fails the append with <c>RemovedException</c> if any of the stream's events
+        /// were erased after this position. Pass that of the first page from which the new events
+        /// are derived. Servers before protocol version 4 do not check it.</summary>
+        public long ReadPosition { get; set; }
+
         private void Pack(ref KmbAppendOptions options)
         {
             options.Flags |= Idempotent ? Abi.AppendIdempotent : 0;
             options.Flags |= CreateStream.HasValue ? Abi.AppendCreateStream : 0;
             options.CreateStream = (ulong)CreateStream.GetValueOrDefault();
+            options.ReadPosition = Times.Count(ReadPosition, "readPosition");
         }
 
         private unsafe uint LendStrings(KmbAppendOptions options, Borrower borrower)

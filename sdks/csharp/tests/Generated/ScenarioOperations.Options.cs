@@ -10,6 +10,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             options.Idempotent = given.Take("idempotent") is true;
             options.CreateStream = given.Take("create_stream") is string createStream ? Classes[createStream] : (DataClass?)null;
             options.Traceparent = (string?)given.Take("traceparent");
+            options.ReadPosition = given.Number("read_position", 0);
             return options;
         }
 

@@ -281,6 +281,7 @@ type AppendOptions struct {
 	CreateStream   uint64
 	Traceparent    uintptr
 	TraceparentLen uintptr
+	ReadPosition   uint64
 }
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.

@@ -8,7 +8,7 @@ import (
 	kimberlite "github.com/kimberlitedb/kimberlite-go"
 )
 
-const appendOptionKeys = " idempotent create_stream traceparent "
+const appendOptionKeys = " idempotent create_stream traceparent read_position "
 
 func (a arguments) appendOptions() (options []kimberlite.AppendOption, err error) {
 	if a["idempotent"] == true {
@@ -23,6 +23,9 @@ func (a arguments) appendOptions() (options []kimberlite.AppendOption, err error
 	}
 	if a["traceparent"] != nil {
 		options = append(options, kimberlite.Traceparent(a.text("traceparent", "")))
+	}
+	if a["read_position"] != nil {
+		options = append(options, kimberlite.ReadPosition(a.number("read_position", 0)))
 	}
 	return options, nil
 }

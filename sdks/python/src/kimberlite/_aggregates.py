@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Iterable
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
 
 from kimberlite._appends import SubjectCondition
@@ -135,8 +136,8 @@ class Aggregate(Generic[S, E]):
                 return command.current
             try:
                 appended = command.append()
-            except OffsetMismatchError:
-                if command.attempts >= self.max_attempts:
+            except (OffsetMismatchError, RemovedError) as conflict:
+                if not command.prepare_retry(conflict):
                     raise
                 time.sleep(backoff_ms(command.attempts) / 1000)
             else:
@@ -186,8 +187,8 @@ class Aggregate(Generic[S, E]):
                 return command.current
             try:
                 appended = await command.append()
-            except OffsetMismatchError:
-                if command.attempts >= self.max_attempts:
+            except (OffsetMismatchError, RemovedError) as conflict:
+                if not command.prepare_retry(conflict):
                     raise
                 await _pause(command.attempts)
             else:
@@ -270,6 +271,7 @@ class _Command(Generic[S, E]):
 
     def encode(self, decision: Iterable[E]) -> bool:
         """Prepares the append, and returns whether it has events."""
+        _check_decision(decision)
         subject = self.current.subject
         self._events, self._values = [], []
         for sequence, value in enumerate(decision, self.current.event_count):
@@ -288,8 +290,16 @@ class _Command(Generic[S, E]):
             expected_offset=None if subject else seen,
             conditions=[SubjectCondition(subject, seen)] if subject else (),
             create_stream=self._create_stream,
+            read_position=self.current.position,
             timeout_ms=self._timeout_ms,
         )
+
+    def prepare_retry(self, conflict: Exception) -> bool:
+        """Discards a state that may include removed events; returns whether attempts remain."""
+        if isinstance(conflict, RemovedError):
+            stream, subject = self.current.stream, self.current.subject
+            self.current = Snapshot(self._aggregate.initial(), stream, subject, 0, 0, 0, 0, 0)
+        return self.attempts < self._aggregate.max_attempts
 
     def committed(self, appended: AppendResult) -> Snapshot[S]:
         current = self.current
@@ -300,6 +310,16 @@ class _Command(Generic[S, E]):
         current.last_timestamp_ns = appended.timestamp_ns
         current.event_count += len(self._values)
         return current
+
+
+def _check_decision(decision: object) -> None:
+    if isinstance(decision, CoroutineType):
+        decision.close()
+        raise TypeError("decide returned a coroutine; use execute_async, and await every call")
+    # A Pydantic model iterates over its fields.
+    if not hasattr(decision, "__iter__") or hasattr(decision, "model_dump"):
+        kind = type(decision).__name__
+        raise TypeError(f"decide must return a list of events, or [] for none, not {kind}")
 
 
 async def _pause(conflicts: int) -> None:

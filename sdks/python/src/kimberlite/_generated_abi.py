@@ -92,8 +92,8 @@ APPEND_IDEMPOTENT: Final = 2
 """KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT."""
 APPEND_CREATE_STREAM: Final = 16
 """KmbAppendOptions flag: create_stream is set."""
-APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQ")
-"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQ")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")

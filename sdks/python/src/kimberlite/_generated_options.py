@@ -15,6 +15,7 @@ APPEND_DEFAULTS: Final[Options] = (
     False,
     None,
     None,
+    0,
 )
 READ_DEFAULTS: Final[Options] = (
     False,
@@ -33,7 +34,8 @@ def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
         flags |= abi.APPEND_CREATE_STREAM
         create_stream = data_class_number(options[1], "create_stream")
     traceparent = string_fields(options[2], "traceparent", keep)
-    return flags, create_stream, *traceparent
+    read_position = u64(options[3], "read_position")
+    return flags, create_stream, *traceparent, read_position
 
 
 def pack_read(options: Options) -> tuple[int, ...]:

@@ -138,6 +138,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         idempotent: bool = False,
         create_stream: DataClass | None = None,
         traceparent: str | None = None,
+        read_position: int = 0,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -160,12 +161,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
               name.
             - ``traceparent``: Adds this W3C trace context to the metadata of each event that has
               none.
+            - ``read_position``: Fails the append with ``RemovedError`` if any of the stream's
+              events were erased after this position. Pass that of the first page from which the new
+              events are derived. Servers before protocol version 4 do not check it.
 
         After a timeout, a cancellation or a close, the append may have committed. An idempotent
         append can be repeated as it is; retry any other with ``key=append_key_of(error)``.
         """
         # generated: python_tuple(append_options)
-        options = idempotent, create_stream, traceparent
+        options = idempotent, create_stream, traceparent, read_position
         # /generated
         given = expected_offset, key, conditions, options
         write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, _first_offset)
@@ -182,6 +186,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         idempotent: bool = False,
         create_stream: DataClass | None = None,
         traceparent: str | None = None,
+        read_position: int = 0,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -190,7 +195,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         from kimberlite._results import append_result
 
         # generated: python_tuple(append_options)
-        options = idempotent, create_stream, traceparent
+        options = idempotent, create_stream, traceparent, read_position
         # /generated
         given = expected_offset, key, conditions, options
         write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, append_result)
@@ -227,7 +232,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
 
         # generated: python_tuple(append_options, transaction=true)
         create_stream = None
-        options = idempotent, create_stream, traceparent
+        read_position = 0
+        options = idempotent, create_stream, traceparent, read_position
         # /generated
         given = None, key, conditions, options
         write = Transaction(self._handle, appends, unchanged, given, timeout_ms, transact_result)

@@ -5,7 +5,7 @@ import type { Operation } from './operations.mjs';
 
 type Given = Parameters<Operation['run']>[0];
 
-export const APPEND_OPTION_KEYS = ["idempotent", "create_stream", "traceparent"];
+export const APPEND_OPTION_KEYS = ["idempotent", "create_stream", "traceparent", "read_position"];
 
 /** The generated options of a step, and its deadline. */
 export function appendOptions(given: Given): AppendOptions {
@@ -14,6 +14,7 @@ export function appendOptions(given: Given): AppendOptions {
     idempotent: given.json('idempotent') === true,
     createStream: given.dataClass('create_stream'),
     traceparent: given.has('traceparent') ? given.text('traceparent', '') : undefined,
+    readPosition: given.number('read_position'),
   };
 }
 

@@ -13,6 +13,7 @@ pub fn append(a: &mut Arguments, mut options: AppendOptions) -> Result<AppendOpt
     options.create_stream =
         (flags & constant::APPEND_CREATE_STREAM != 0).then_some(a.data_class()?);
     options.traceparent = Some(a.text()?).filter(|text| !text.is_empty());
+    options.read_position = a.number();
     Ok(options)
 }
 

@@ -6,9 +6,12 @@ use super::Kind::{self, Bool, DataClass, Number, Text};
 
 pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
     match operation {
-        "append" | "append_with_key" | "transact" => {
-            &[("idempotent", Bool), ("create_stream", DataClass), ("traceparent", Text)]
-        }
+        "append" | "append_with_key" | "transact" => &[
+            ("idempotent", Bool),
+            ("create_stream", DataClass),
+            ("traceparent", Text),
+            ("read_position", Number),
+        ],
         "read" | "read_all" | "read_filtered" => {
             &[("backwards", Bool), ("before_offset", Number), ("skip_expired", Bool)]
         }

@@ -114,3 +114,32 @@ fn outdated_conditions_still_fail() {
         assert_eq!(send(&site, "b", 1).is_ok(), !is_by_offset);
     }
 }
+
+/// Only a read position distinguishes a read before an erasure from one after it.
+#[test]
+fn read_position_detects_erasures() {
+    let site = Site::new(1);
+    let (erased, other) = (site.stream("s"), site.stream("t"));
+    let send = |site: &Site, stream_id: u64, position: u64| {
+        let batch = EventBatch::from_events(&[message("b")][..]).unwrap();
+        let request = AppendIfRequest {
+            appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
+            unchanged: vec![StreamOffset { stream_id: 0, offset: position }],
+            count: 1,
+            payload_crc: batch.crc(),
+            ..Default::default()
+        };
+        let response = block_on(site.start(Request::AppendIf(request), batch.payload().clone()));
+        response.map(drop).map_err(|error| error.code)
+    };
+    site.visit(erased, "a");
+    let before = site.engine.position();
+    site.erase(of_subject("a")).unwrap();
+    let after = site.engine.position();
+    let check = |site: &Site| {
+        assert_eq!(send(site, erased, before), Err(ErrorCode::Removed));
+        assert_eq!([send(site, erased, after), send(site, other, before)], [Ok(()); 2]);
+    };
+    check(&site);
+    reopened(&site).iter().for_each(check);
+}

@@ -130,6 +130,9 @@ fn append_options(t: &mut Table) {
     let core = blocking::Client::connect("memory:").expect("connects").to_core();
     let (client, s, stop) = (core.to_async(), StreamId(2), Stop::default());
     let (new, batch) = (AppendOptions::default, || EventBatch::from_events(["x"]).expect("fits"));
+    t.refused("AppendOptions::read_position", "a transaction", INVALID, &["read_position"], || {
+        core.transact_with(Transaction::new().append(s, ["x"]), &new().read_position(1), &NONE)
+    });
     for (name, options, words) in [
         ("expected_offset", new().expected_offset(u64::MAX), "expected_offset"),
         ("key", new().key(AppendKey { producer_id: 0, sequence: 1 }), "producer_id is 0"),

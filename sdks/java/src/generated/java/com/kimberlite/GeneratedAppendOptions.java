@@ -6,7 +6,7 @@ import java.util.Objects;
 
 /** The generated part of {@link AppendOptions}. */
 abstract class GeneratedAppendOptions {
-    static final long[] UNSET = new long[2];
+    static final long[] UNSET = new long[3];
 
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
@@ -63,5 +63,22 @@ abstract class GeneratedAppendOptions {
         byte[][] changed = strings.clone();
         changed[0] = Text.utf8(traceparent, "traceparent");
         return withStrings(changed);
+    }
+
+    /**
+     * Fails the append with {@link RemovedException} if any of the stream's events were erased
+     * after this position. Pass that of the first page from which the new events are derived.
+     * Servers before protocol version 4 do not check it.
+     *
+     * @param readPosition 0 or more
+     * @return a copy with this option
+     */
+    public AppendOptions withReadPosition(long readPosition) {
+        long[] changed = packed.clone();
+        if (readPosition < 0) {
+            throw new InvalidArgumentException("readPosition is " + readPosition + "; it must be 0 or more");
+        }
+        changed[2] = readPosition;
+        return withPacked(changed);
     }
 }

@@ -215,20 +215,22 @@ public final class Aggregate<S, E> {
             Function<S, List<? extends E>> decide) {
         Snapshot<S> current = load(client, id, saved);
         for (int attempt = 1; ; attempt++) {
-            List<Encoded<E>> decision =
-                    decide.apply(current.state()).stream().map(codec::roundTrip).toList();
+            List<? extends E> values = decide.apply(current.state());
+            Objects.requireNonNull(values, "decide must return a list of events");
+            List<Encoded<E>> decision = values.stream().map(codec::roundTrip).toList();
             if (decision.isEmpty()) {
                 return current;
             }
             AppendResult result;
             try {
                 result = append(client, current, decision);
-            } catch (OffsetMismatchException e) {
+            } catch (OffsetMismatchException | RemovedException e) {
                 if (attempt == maxAttempts) {
                     throw e;
                 }
                 pause(attempt);
-                current = catchUp(client, current);
+                boolean isRemoved = e instanceof RemovedException;
+                current = isRemoved ? load(client, id) : catchUp(client, current);
                 continue;
             }
             for (int i = 0; i < decision.size(); i++) {
@@ -246,7 +248,7 @@ public final class Aggregate<S, E> {
 
     private AppendResult append(KimberliteClient client, Snapshot<S> seen, List<Encoded<E>> all) {
         List<NewEvent> events = new ArrayList<>(all.stream().map(Encoded::event).toList());
-        AppendOptions options = AppendOptions.DEFAULT;
+        AppendOptions options = AppendOptions.DEFAULT.withReadPosition(seen.position());
         if (seen.subject() == null) {
             options = options.withExpectedOffset(seen.resumeOffset());
         } else {

@@ -172,4 +172,21 @@ class AggregateTest {
         assertEquals(1, evolved.get());
         assertEquals(DataClass.PHI, client.stream("new").dataClass());
     }
+
+    /** An erasure between the load and the append discards the decision. */
+    @Test
+    void decidesAgainAfterAnErasure() {
+        account = account.withSkipRemoved(true);
+        deposit(1);
+        account.execute(
+                client,
+                id,
+                state -> {
+                    if (state[0] > 0) {
+                        client.eraseOffsets("request", stream, List.of(0L));
+                    }
+                    return List.of(new Deposited(state[0] + 1));
+                });
+        expectBalance(null, 1, 1);
+    }
 }

@@ -17,6 +17,9 @@ final class ScenarioGeneratedOptions {
         if (given.has("traceparent")) {
             options = options.withTraceparent(given.text("traceparent"));
         }
+        if (given.has("read_position")) {
+            options = options.withReadPosition(given.number("read_position"));
+        }
         return options;
     }
 
