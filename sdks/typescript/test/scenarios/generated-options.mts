@@ -12,9 +12,9 @@ export function appendOptions(given: Given): AppendOptions {
   return {
     ...given.call,
     idempotent: given.json('idempotent') === true,
-    createStream: given.dataClass('create_stream'),
+    ...(given.has('create_stream') ? { createStream: given.dataClass('create_stream') } : {}),
     traceparent: given.has('traceparent') ? given.text('traceparent', '') : undefined,
-    readPosition: given.number('read_position'),
+    ...(given.has('read_position') ? { readPosition: given.number('read_position') } : {}),
   };
 }
 
