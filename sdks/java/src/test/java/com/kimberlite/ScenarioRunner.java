@@ -153,12 +153,20 @@ final class ScenarioRunner {
                     "error_detail",
                     e.detail(),
                     "error_reason",
-                    ScenarioValues.unsigned(e.reason().ordinal()),
+                    ScenarioValues.unsigned(numberOf(e.reason())),
                     "error_stream_id",
                     ScenarioValues.unsigned(e.streamId().map(StreamId::value).orElse(0L)),
                     "error_retryable",
                     e.retryable());
         }
+    }
+
+    private static int numberOf(ErrorReason reason) {
+        int number = 0;
+        while (ErrorReason.of(number) != reason) {
+            number++;
+        }
+        return number;
     }
 
     private static void compare(String field, Object expected, Map<String, Object> result) {
