@@ -371,4 +371,18 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
             At at, String sql, Map<String, ?> params, Class<R> rowType) {
         return queryAt(at, sql, Params.named(params), rowType);
     }
+
+    /**
+     * Like {@link KimberliteClient#consume}, on a new thread. Cancelling the future interrupts that
+     * thread, which then commits and leaves. To wait for this, use the blocking call instead.
+     *
+     * @param group the group's name
+     * @param options the options
+     * @param handler the handler, which may block
+     * @return a future that fails if the worker does
+     */
+    public CompletableFuture<Void> consume(
+            String group, ConsumeOptions options, Handler<? super Event> handler) {
+        return Worker.start(() -> Worker.consume(operations, group, handler, options), executor());
+    }
 }

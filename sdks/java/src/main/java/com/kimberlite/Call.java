@@ -149,7 +149,7 @@ final class Call<T> extends CompletableFuture<T> implements Completions.Receiver
      * A dependent stage, such as one from {@code thenApplyAsync}. It uses the same executor,
      * because with two processors the common pool would start a thread for each stage.
      */
-    private static final class Dependent<T> extends CompletableFuture<T> {
+    static final class Dependent<T> extends CompletableFuture<T> {
         private final Executor executor;
 
         Dependent(Executor executor) {

@@ -2,6 +2,8 @@ package com.kimberlite;
 
 import java.nio.charset.StandardCharsets;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 
 /** Runs a handler as a member of a worker group. The library decides what it receives, and when. */
 final class Worker implements AutoCloseable {
@@ -23,6 +25,22 @@ final class Worker implements AutoCloseable {
         } catch (CallCancelledException e) {
             rethrowUnlessStopped(e);
         }
+    }
+
+    /** Runs a worker on its own thread, so that it does not occupy one of the executor. */
+    static CompletableFuture<Void> start(Runnable worker, Executor executor) {
+        CompletableFuture<Void> ended = new Call.Dependent<>(executor);
+        Runnable work =
+                () -> {
+                    worker.run();
+                    Executors.dispatch(executor, () -> ended.complete(null));
+                };
+        Thread thread = new Thread(work, "kimberlite-worker");
+        thread.setUncaughtExceptionHandler(
+                (failed, e) -> Executors.dispatch(executor, () -> ended.completeExceptionally(e)));
+        thread.start();
+        var unused = ended.whenComplete((value, error) -> thread.interrupt());
+        return ended;
     }
 
     private static boolean stopped() {

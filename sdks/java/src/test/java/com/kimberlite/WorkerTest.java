@@ -13,6 +13,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 
 /** How {@code consume} stops, and what it does with a handler's errors. */
 class WorkerTest {
@@ -106,5 +107,19 @@ class WorkerTest {
         assertThrows(NullPointerException.class, () -> client.consume("g", PARK, null));
         assertThrows(InvalidArgumentException.class, () -> PARK.withPartitions(-1));
         assertThrows(InvalidArgumentException.class, () -> PARK.withBackoff(Duration.ofNanos(-1)));
+    }
+
+    /** An asynchronous worker leaves when its future is cancelled, and reports its failure. */
+    @Test
+    void runsAsynchronously() throws InterruptedException {
+        var thread = new CompletableFuture<Thread>();
+        var ended = client.async().consume("g", PARK, e -> thread.complete(Thread.currentThread()));
+        Thread worker = thread.join();
+        ended.cancel(true);
+        worker.join();
+        assertEquals(0, client.groupStatus("g").workers());
+        client.close();
+        var closed = client.async().consume("g", PARK, event -> {});
+        assertEquals(ClosedException.class, closed.handle((value, e) -> e).join().getClass());
     }
 }
