@@ -16,7 +16,8 @@ namespace Kimberlite.Client
         public Func<RemovalNotice, CancellationToken, Task>? OnRemoval { get; set; }
 
         /// <summary>Receives each failure of a handler. If it throws an exception, the worker ends,
-        /// and the attempt does not count.</summary>
+        /// and the attempt does not count. Without this or a listener for
+        /// <see cref="KimberliteLog"/>, failures are written to standard error.</summary>
         public Action<Exception, Event>? OnError { get; set; }
 
         /// <summary>Called when the worker catches up, falls behind or is disconnected.</summary>

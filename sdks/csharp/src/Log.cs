@@ -73,6 +73,9 @@ namespace Kimberlite.Client
         private static LogLevel callbackLevel;
         private static LogLevel requested;
 
+        /// <summary>Whether the program has a callback or a listener for the log.</summary>
+        internal static bool HasListener => callback != null || LogEvents.Source.Level != 0;
+
         internal static void SetCallback(Action<LogLine>? newCallback, LogLevel level)
         {
             callbackLevel = newCallback == null ? 0 : level;

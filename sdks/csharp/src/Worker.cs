@@ -32,7 +32,7 @@ namespace Kimberlite.Client
                     catch (Exception e) when (e is not OutOfMemoryException)
                     {
                         stop.ThrowIfCancellationRequested();
-                        options.OnError?.Invoke(e, one);
+                        Report(e, one);
                         failure = e;
                     }
                     Settle(failure);
@@ -56,6 +56,21 @@ namespace Kimberlite.Client
                 ? options.OnRemoval(
                     Notices.ParseRemovalNotice(Encoding.UTF8.GetString(one.Data.Span)), stop)
                 : handler(one, stop);
+
+        private void Report(Exception failure, Event one)
+        {
+            if (options.OnError != null)
+            {
+                options.OnError(failure, one);
+            }
+            else if (!Log.HasListener)
+            {
+                // The exception's message could contain personal data.
+                Console.Error.WriteLine(
+                    $"kimberlite: a handler failed with {failure.GetType().Name} at offset "
+                    + $"{one.Offset} of stream {one.StreamId}; set OnError for details");
+            }
+        }
 
         private unsafe void Settle(Exception? failure)
         {

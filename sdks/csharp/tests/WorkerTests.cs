@@ -1,5 +1,6 @@
 using System;
 using System.Collections.Generic;
+using System.IO;
 using System.Linq;
 using System.Threading;
 using System.Threading.Tasks;
@@ -77,7 +78,8 @@ namespace Kimberlite.Client.Tests
             Check.Equal(1, await NextAsync(client));
         }
 
-        /// <summary>A handler's own timeout and an undecodable event are failures.</summary>
+        /// <summary>A handler's own timeout and an undecodable event are failures. By default,
+        /// their types are written to standard error.</summary>
         [Test]
         public async Task ParksFailures()
         {
@@ -93,7 +95,19 @@ namespace Kimberlite.Client.Tests
                 }
                 throw new TaskCanceledException("personal data");
             }
-            await client.ConsumeAsync("g", codec.Handler(Handle), Park, stop.Token);
+            using var output = new StringWriter();
+            TextWriter original = Console.Error;
+            Console.SetError(output);
+            try
+            {
+                await client.ConsumeAsync("g", codec.Handler(Handle), Park, stop.Token);
+            }
+            finally
+            {
+                Console.SetError(original);
+            }
+            Check.Equal(true, output.ToString().Contains("TaskCanceledException at offset 0"));
+            Check.Equal(false, output.ToString().Contains("personal"));
             Check.Same(
                 new[] { "TaskCanceledException", "EventDecodeException" },
                 (await client.GroupStatusAsync("g")).Parked.Select(one => one.ErrorType));
