@@ -1,5 +1,5 @@
 import './dispose.js';
-import { AdminMethods } from './generated-admin.js';
+import { WorkerMethods } from './worker-methods.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
@@ -15,8 +15,6 @@ import {
 } from './arguments.js';
 import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './generated-abi.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
-import type { ConsumeOptions, TypedConsumeOptions } from './consume-options.js';
-import { consume } from './consume.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
 import { eventFilterOf, startPlaceOf, startPositionOf, streamFilterOf } from './filters.js';
@@ -143,7 +141,7 @@ function momentOf(moment: Moment): [number, U64] {
  * idle client does not, except with `@kimberlite/wasm`. {@link Client.disconnect} closes the
  * client, and so does the end of an `await using`.
  */
-export class Client extends AdminMethods implements AsyncDisposable {
+export class Client extends WorkerMethods implements AsyncDisposable {
   /** The tenant whose data this client accesses. */
   readonly tenantId: number | bigint;
   readonly #caller: Caller;
@@ -151,7 +149,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   readonly #connected: Client;
 
   private constructor(caller: Caller, tenantId: number | bigint, connected?: Client) {
-    super();
+    super(caller);
     if (!(caller instanceof Caller)) {
       throw new TypeError('create a client with: await Client.connect(options)');
     }
@@ -466,27 +464,6 @@ export class Client extends AdminMethods implements AsyncDisposable {
       await openFeed('open_reader', undefined, this.#caller, request, options),
       options.signal,
     );
-  }
-
-  /**
-   * Joins a worker group, and calls the handler for its share of the events, one at a time, until
-   * the `signal` is aborted. Each event goes to one of the group's workers, at least once and in
-   * order per subject. If the handler throws or rejects, the event is retried, and parked after
-   * `maxAttempts`. Disconnecting throws {@link ClosedError}. Not available in `@kimberlite/wasm`.
-   */
-  consume<E>(
-    group: string,
-    handler: (value: E, event: FollowedEvent) => unknown,
-    options: TypedConsumeOptions<E>,
-  ): Promise<void>;
-  /** Consumes events without decoding them. */
-  consume(
-    group: string,
-    handler: (event: FollowedEvent) => unknown,
-    options?: ConsumeOptions,
-  ): Promise<void>;
-  consume(group: string, handler: unknown, options: ConsumeOptions = {}): Promise<void> {
-    return consume(this.#caller, group, handler, options);
   }
 
   /**

@@ -7,6 +7,7 @@ export { Client, type ConnectOptions } from './client.js';
 export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
 export type { CompatibilityMethods } from './compatibility.js';
 export type * from './consume-options.js';
+export type { WorkerMethods } from './worker-methods.js';
 export { type AppendKey, type ErrorFacts, type ErrorKind, KimberliteError } from './error-base.js';
 export * from './generated.js';
 export { ErrorReason } from './generated-reasons.js';
