@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -294,3 +295,17 @@ def test_a_token_with_grants_notices_erasures_after_a_snapshot(server: Server) -
         saved = visits.execute(writer, "visits", lambda _: [Visited(), Visited()])
         admin.erase("request", stream=stream, offsets=[0])
         assert (saved.state, visits.load(writer, "visits", snapshot=saved).state) == (2, 1)
+
+
+def test_a_worker_stops_while_joining_an_unreachable_server(server: Server) -> None:
+    def stop_soon() -> Mock:
+        return Mock(is_set=Mock(side_effect=[False, True]))
+
+    async def main() -> None:
+        async with await AsyncClient.connect([server.listen], 1, TOKEN) as client:
+            server.kill()
+            await client.consume("g", id, stop=stop_soon())
+
+    with server.connect() as blocking:
+        asyncio.run(main())
+        blocking.consume("g", id, stop=stop_soon(), timeout_ms=30_000)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
@@ -103,12 +104,22 @@ def test_failures_are_parked_with_their_type(client: Client, stream: StreamId) -
     assert parked == [(1, "StopIteration"), (3, "EventDecodeError")]
 
 
+def generator(_: object) -> Iterator[None]:
+    yield
+
+
+async def async_generator(_: object) -> AsyncIterator[None]:
+    yield
+
+
 @pytest.mark.parametrize(
     ("handler", "options", "message"),
     [
         (None, {}, "handler"),
         (id, {"codec": EventCodec({"paid": Paid})}, "value, event"),
         (asyncio.sleep, {}, "AsyncClient"),
+        (generator, {}, "generator"),
+        (async_generator, {}, "generator"),
         (id, {"stop": True}, "stop"),
         (id, {"on_removal": True}, "on_removal"),
         (id, {"attempts": 1}, "attempts"),
@@ -142,5 +153,28 @@ def test_asyncio_cancels_the_handler_and_delivers_its_event_again() -> None:
             await seen.get()
         with pytest.raises(ClosedError):
             await task
+
+    asyncio.run(main())
+
+
+def test_asyncio_commits_only_callbacks_that_ran() -> None:
+    async def main() -> None:
+        stop, seen = asyncio.Event(), asyncio.Queue[int]()
+
+        async def forgets_await(event: Event) -> object:
+            stop.set()
+            return seen.put(event.offset)
+
+        async with await AsyncClient.connect(["memory:?allow_removal=true"], 1) as client:
+            stream = await client.create_stream("s", DataClass.PHI)
+            await client.append(stream, [b"a", b"b"])
+            await client.erase("request", stream=stream, offsets=[1])
+            for lazy in generator, async_generator:
+                with pytest.raises(TypeError, match="generator"):
+                    await client.consume("g", lazy, max_attempts=1)
+                with pytest.raises(TypeError, match="generator"):
+                    await client.consume("notices", id, on_removal=lazy)
+            await client.consume("g", forgets_await, stop=stop)
+        assert seen.get_nowait() == 0
 
     asyncio.run(main())

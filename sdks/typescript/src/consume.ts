@@ -59,6 +59,14 @@ function typeOf(error: unknown): string {
   return typeof prototype?.constructor === 'function' ? prototype.constructor.name : 'Object';
 }
 
+/** Calling a generator function does not run its body, so its event must not be committed. */
+function rejectGenerator(result: unknown): void {
+  const tag = (result as { [Symbol.toStringTag]?: unknown } | undefined)?.[Symbol.toStringTag];
+  if (tag === 'Generator' || tag === 'AsyncGenerator') {
+    throw new TypeError('a callback returned a generator, which never runs; use a plain function');
+  }
+}
+
 async function work(
   feed: SubscriptionFeed<FollowedEvent>,
   handle: Handle,
@@ -70,15 +78,17 @@ async function work(
       return;
     }
     let errorType: string | undefined;
+    let result: unknown;
     try {
-      await handle(event);
+      result = await handle(event);
     } catch (error) {
       if (isStopped()) {
         return;
       }
-      await onError?.(error, event);
+      result = await onError?.(error, event);
       errorType = typeOf(error);
     }
+    rejectGenerator(result);
     const failure = (queue as WorkerQueue).settle(feed.handle, errorType);
     if (failure !== null) {
       throw errorOf(failure);

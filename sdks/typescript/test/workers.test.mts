@@ -84,3 +84,17 @@ test('invalid arguments are named', async () => {
     await assert.rejects(client.consume('g', ignore, { [name]: 'x' }), new RegExp(name));
   }
 });
+
+test('a generator consumes nothing', async () => {
+  await using client = await open();
+  function* generator(): Generator {
+    yield;
+  }
+  async function* asyncGenerator(): AsyncGenerator {
+    yield await setImmediate(1);
+  }
+  for (const handler of [generator, asyncGenerator]) {
+    await assert.rejects(client.consume('g', handler, { maxAttempts: 1 }), /generator/);
+  }
+  assert.deepEqual(await next(client), [0]);
+});

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Iterator
-from types import AsyncGeneratorType
-from typing import TYPE_CHECKING, Any, Callable
+from types import AsyncGeneratorType, CoroutineType
+from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
+from kimberlite._callback_results import reject_generator
 from kimberlite._chunks import NOTHING
 from kimberlite._handles import AnyClient
 from kimberlite._loops import LoopQueue, loop_queue
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+    from kimberlite._completions import Operation
+
+T = TypeVar("T")
 
 AsyncQueue = LoopQueue
 
@@ -95,7 +101,24 @@ async def complete(function: Callable[..., Any], *arguments: object) -> Exceptio
     """Runs a function of the user to its end; returns its exception, if any."""
     try:
         if hasattr(result := function(*arguments), "__await__"):
-            await result
+            result = await result
+        # A coroutine may return its last call without awaiting it.
+        while isinstance(result, CoroutineType) or asyncio.isfuture(result):
+            result = await cast("Awaitable[Any]", result)
     except Exception as error:
         return error
+    reject_generator(result)
     return None
+
+
+async def run_until(
+    queue: LoopQueue, operation: Operation[T], stopped: Callable[[], bool]
+) -> T | None:
+    """Runs an operation; cancels it and returns None if ``stopped`` becomes true first."""
+    task = asyncio.create_task(queue.run(operation))
+    try:
+        while not (task.done() or stopped()):
+            await asyncio.wait([task], timeout=0.1)
+        return task.result() if task.done() else None
+    finally:
+        task.cancel()

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast, overload
 
 from kimberlite import _following as following
-from kimberlite._async_runtime import complete
+from kimberlite._async_runtime import complete, run_until
 from kimberlite._async_subscriptions import AsyncSubscription, OnState
 from kimberlite._error_base import KimberliteError
 from kimberlite._filters import Classes, Texts, packed_filter
@@ -174,7 +174,11 @@ class AsyncWorkerMethods:
         packed = pack_worker(options, on_removal is not None)
         opened = self._opener(_Worker, True, on_state)
         joining = following.join(self._handle, group, wanted, packed, timeout_ms, opened)
-        async with await self._queue.run(joining) as worker:
+        if stop is None:
+            worker = await self._queue.run(joining)
+        elif (worker := await run_until(self._queue, joining, stop.is_set)) is None:
+            return
+        async with worker:
             try:
                 await worker.run(handle, on_error, stop)
             except BaseException as error:

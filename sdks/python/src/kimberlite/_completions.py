@@ -63,7 +63,10 @@ class Operation(Generic[T]):
     optimizes attribute access only in code that sees a single class.
     """
 
-    __slots__ = ("arguments", "decode", "function", "keep", "known", "target")
+    __slots__ = ("arguments", "decode", "function", "keep", "known", "stopped", "target")
+
+    stopped: Callable[[], bool]
+    """Usually unset. A blocking wait cancels the operation once this returns true."""
 
     is_write: ClassVar[bool] = False
     """Whether a cancelled caller needs the completion, to learn how to retry."""

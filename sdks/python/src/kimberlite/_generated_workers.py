@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast, overload
 
 from kimberlite import _following as following
-from kimberlite._runtime import complete
+from kimberlite._runtime import complete, run_until
 from kimberlite._generated_subscriptions import Subscription, OnState
 from kimberlite._error_base import KimberliteError
 from kimberlite._filters import Classes, Texts, packed_filter
@@ -176,7 +176,11 @@ class WorkerMethods:
         packed = pack_worker(options, on_removal is not None)
         opened = self._opener(_Worker, True, on_state)
         joining = following.join(self._handle, group, wanted, packed, timeout_ms, opened)
-        with self._queue.run(joining) as worker:
+        if stop is None:
+            worker = self._queue.run(joining)
+        elif (worker := run_until(self._queue, joining, stop.is_set)) is None:
+            return
+        with worker:
             try:
                 worker.run(handle, on_error, stop)
             except BaseException as error:

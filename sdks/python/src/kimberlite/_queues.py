@@ -36,6 +36,10 @@ def _greenlets_wait() -> Callable[..., Any] | None:
     return replaced
 
 
+class StoppedError(Exception):
+    """An operation was cancelled by its ``stopped`` function."""
+
+
 class _Slot:
     """A queue for one operation at a time, with the memory that the library writes to.
 
@@ -151,7 +155,8 @@ def run(operation: Operation[T]) -> T:
         try:
             slot.submit(operation)
             while not slot.wait():
-                pass
+                if hasattr(operation, "stopped") and operation.stopped():
+                    raise StoppedError
             value = operation.finish(slot.completion)
         except BaseException:
             if slot.settle(operation):

@@ -8,13 +8,16 @@ from types import CoroutineType, GeneratorType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
+from kimberlite._callback_results import reject_generator
 from kimberlite._chunks import chunks
 from kimberlite._handles import AnyClient
-from kimberlite._queues import Fetcher, run
+from kimberlite._queues import Fetcher, StoppedError, run
 from kimberlite._steps import finish, step_here
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+    from kimberlite._completions import Operation
 
 T = TypeVar("T")
 
@@ -115,4 +118,14 @@ def complete(function: Callable[..., object], *arguments: object) -> Exception |
         if isinstance(result, CoroutineType):
             result.close()
         raise TypeError("a callback returned an awaitable; use an AsyncClient")
+    reject_generator(result)
     return None
+
+
+def run_until(queue: Queue, operation: Operation[T], stopped: Callable[[], bool]) -> T | None:
+    """Runs an operation; cancels it and returns None if ``stopped`` becomes true first."""
+    operation.stopped = stopped
+    try:
+        return queue.run(operation)
+    except StoppedError:
+        return None
