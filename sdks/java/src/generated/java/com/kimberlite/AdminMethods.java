@@ -16,8 +16,14 @@ abstract class AdminMethods extends LegacyClient {
     public SetPolicyResult setPolicy(SetPolicyOptions options) {
         Invocation call = new Invocation(6);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, SetPolicyResult>() {
+            @Override
+            public SetPolicyResult apply(Invocation.Reader r) {
+                return SetPolicyResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("set_policy", 0, operations(), SetPolicyResult::read));
+                call.operation("set_policy", 0, operations(), read));
     }
 
     /**
@@ -32,8 +38,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(7);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, PlaceHoldResult>() {
+            @Override
+            public PlaceHoldResult apply(Invocation.Reader r) {
+                return PlaceHoldResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("place_hold", 0, operations(), PlaceHoldResult::read));
+                call.operation("place_hold", 0, operations(), read));
     }
 
     /**
@@ -45,8 +57,14 @@ abstract class AdminMethods extends LegacyClient {
     public ReleaseHoldResult releaseHold(String name) {
         Invocation call = new Invocation(8);
         call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, ReleaseHoldResult>() {
+            @Override
+            public ReleaseHoldResult apply(Invocation.Reader r) {
+                return ReleaseHoldResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("release_hold", 0, operations(), ReleaseHoldResult::read));
+                call.operation("release_hold", 0, operations(), read));
     }
 
     /**
@@ -67,8 +85,14 @@ abstract class AdminMethods extends LegacyClient {
     public String signedCheckpoint(SignedCheckpointOptions options) {
         Invocation call = new Invocation(1);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, String>() {
+            @Override
+            public String apply(Invocation.Reader r) {
+                return r.text();
+            }
+        };
         return Waiting.run(
-                call.operation("signed_checkpoint", 0, operations(), Invocation.Reader::text));
+                call.operation("signed_checkpoint", 0, operations(), read));
     }
 
     /**
@@ -83,8 +107,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, String>() {
+            @Override
+            public String apply(Invocation.Reader r) {
+                return r.text();
+            }
+        };
         return Waiting.run(
-                call.operation("prove", 0, operations(), Invocation.Reader::text));
+                call.operation("prove", 0, operations(), read));
     }
 
     /**
@@ -111,8 +141,14 @@ abstract class AdminMethods extends LegacyClient {
         call.add("stream", stream);
         call.add("offset", offset);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
+            @Override
+            public IssuedProof apply(Invocation.Reader r) {
+                return IssuedProof.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("issue_proof", 0, operations(), IssuedProof::read));
+                call.operation("issue_proof", 0, operations(), read));
     }
 
     /**
@@ -128,8 +164,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
+        var read = new java.util.function.Function<Invocation.Reader, HistoryReport>() {
+            @Override
+            public HistoryReport apply(Invocation.Reader r) {
+                return HistoryReport.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("verify_history", 0, operations(), HistoryReport::read));
+                call.operation("verify_history", 0, operations(), read));
     }
 
     /**
@@ -146,8 +188,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(9);
         call.add("reference", reference);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("erase", 0, operations(), ErasureReceipt::read));
+                call.operation("erase", 0, operations(), read));
     }
 
     /**
@@ -165,8 +213,14 @@ abstract class AdminMethods extends LegacyClient {
         call.add("reference", reference);
         call.add("subject", subject);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("erase_subject", 0, operations(), ErasureReceipt::read));
+                call.operation("erase_subject", 0, operations(), read));
     }
 
     /**
@@ -200,8 +254,14 @@ abstract class AdminMethods extends LegacyClient {
         call.add("stream", stream);
         call.add("offsets", offsets);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("erase_offsets", 0, operations(), ErasureReceipt::read));
+                call.operation("erase_offsets", 0, operations(), read));
     }
 
     /**
@@ -232,8 +292,14 @@ abstract class AdminMethods extends LegacyClient {
         call.add("reference", reference);
         call.add("stream", stream);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("erase_stream", 0, operations(), ErasureReceipt::read));
+                call.operation("erase_stream", 0, operations(), read));
     }
 
     /**
@@ -246,8 +312,14 @@ abstract class AdminMethods extends LegacyClient {
     public ExpireResult expire(ExpireOptions options) {
         Invocation call = new Invocation(10);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ExpireResult>() {
+            @Override
+            public ExpireResult apply(Invocation.Reader r) {
+                return ExpireResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("expire", 0, operations(), ExpireResult::read));
+                call.operation("expire", 0, operations(), read));
     }
 
     /**
@@ -268,8 +340,14 @@ abstract class AdminMethods extends LegacyClient {
     public RemovalStatus removalStatus(RemovalStatusOptions options) {
         Invocation call = new Invocation(11);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, RemovalStatus>() {
+            @Override
+            public RemovalStatus apply(Invocation.Reader r) {
+                return RemovalStatus.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("removal_status", 0, operations(), RemovalStatus::read));
+                call.operation("removal_status", 0, operations(), read));
     }
 
     /**
@@ -285,8 +363,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(19);
         call.add("reference", reference);
         call.add("reason", reason);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureSettlement>() {
+            @Override
+            public ErasureSettlement apply(Invocation.Reader r) {
+                return ErasureSettlement.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("settle_erasure", 0, operations(), ErasureSettlement::read));
+                call.operation("settle_erasure", 0, operations(), read));
     }
 
     /**
@@ -299,8 +383,14 @@ abstract class AdminMethods extends LegacyClient {
     public ErasureReaders pendingReaders(String reference) {
         Invocation call = new Invocation(41);
         call.add("reference", reference);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReaders>() {
+            @Override
+            public ErasureReaders apply(Invocation.Reader r) {
+                return ErasureReaders.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("pending_readers", 0, operations(), ErasureReaders::read));
+                call.operation("pending_readers", 0, operations(), read));
     }
 
     /**
@@ -313,8 +403,14 @@ abstract class AdminMethods extends LegacyClient {
     public TokenIdentity setToken(String token) {
         Invocation call = new Invocation(12);
         call.add("token", token);
+        var read = new java.util.function.Function<Invocation.Reader, TokenIdentity>() {
+            @Override
+            public TokenIdentity apply(Invocation.Reader r) {
+                return TokenIdentity.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("set_token", 0, operations(), TokenIdentity::read));
+                call.operation("set_token", 0, operations(), read));
     }
 
     /**
@@ -324,8 +420,14 @@ abstract class AdminMethods extends LegacyClient {
      */
     public ClockStatus clockStatus() {
         Invocation call = new Invocation(13);
+        var read = new java.util.function.Function<Invocation.Reader, ClockStatus>() {
+            @Override
+            public ClockStatus apply(Invocation.Reader r) {
+                return ClockStatus.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("clock_status", 0, operations(), ClockStatus::read));
+                call.operation("clock_status", 0, operations(), read));
     }
 
     /**
@@ -338,8 +440,14 @@ abstract class AdminMethods extends LegacyClient {
     public ClockConfirmation confirmClock(String date) {
         Invocation call = new Invocation(14);
         call.add("date", date);
+        var read = new java.util.function.Function<Invocation.Reader, ClockConfirmation>() {
+            @Override
+            public ClockConfirmation apply(Invocation.Reader r) {
+                return ClockConfirmation.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("confirm_clock", 0, operations(), ClockConfirmation::read));
+                call.operation("confirm_clock", 0, operations(), read));
     }
 
     /**
@@ -352,8 +460,14 @@ abstract class AdminMethods extends LegacyClient {
     public GroupStatus groupStatus(String name) {
         Invocation call = new Invocation(32);
         call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, GroupStatus>() {
+            @Override
+            public GroupStatus apply(Invocation.Reader r) {
+                return GroupStatus.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("group_status", 0, operations(), GroupStatus::read));
+                call.operation("group_status", 0, operations(), read));
     }
 
     /**
@@ -368,8 +482,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(33);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("replay_parked", 0, operations(), ParkedResult::read));
+                call.operation("replay_parked", 0, operations(), read));
     }
 
     /**
@@ -384,8 +504,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(34);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("discard_parked", 0, operations(), ParkedResult::read));
+                call.operation("discard_parked", 0, operations(), read));
     }
 
     /**
@@ -400,8 +526,14 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(35);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, RewindResult>() {
+            @Override
+            public RewindResult apply(Invocation.Reader r) {
+                return RewindResult.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("rewind_reader", 0, operations(), RewindResult::read));
+                call.operation("rewind_reader", 0, operations(), read));
     }
 
     /**
@@ -413,8 +545,14 @@ abstract class AdminMethods extends LegacyClient {
     public boolean createTenant(long tenantId) {
         Invocation call = new Invocation(50);
         call.add("tenant_id", tenantId);
+        var read = new java.util.function.Function<Invocation.Reader, Boolean>() {
+            @Override
+            public Boolean apply(Invocation.Reader r) {
+                return r.number() != 0;
+            }
+        };
         return Waiting.run(
-                call.operation("create_tenant", 0, operations(), r -> r.number() != 0));
+                call.operation("create_tenant", 0, operations(), read));
     }
 
     /**
@@ -426,8 +564,14 @@ abstract class AdminMethods extends LegacyClient {
     public void deleteTenant(long tenantId) {
         Invocation call = new Invocation(51);
         call.add("tenant_id", tenantId);
+        var read = new java.util.function.Function<Invocation.Reader, Void>() {
+            @Override
+            public Void apply(Invocation.Reader r) {
+                return null;
+            }
+        };
         Waiting.run(
-                call.operation("delete_tenant", 0, operations(), r -> null));
+                call.operation("delete_tenant", 0, operations(), read));
     }
 
     /**
@@ -437,8 +581,14 @@ abstract class AdminMethods extends LegacyClient {
      */
     public java.util.List<Long> tenants() {
         Invocation call = new Invocation(52);
+        var read = new java.util.function.Function<Invocation.Reader, Long>() {
+            @Override
+            public Long apply(Invocation.Reader r) {
+                return r.number();
+            }
+        };
         return Waiting.run(
-                call.operation("list_tenants", 0, operations(), r -> r.elements(Invocation.Reader::number)));
+                call.operation("list_tenants", 0, operations(), Invocation.listOf(read)));
     }
 
     /**
@@ -448,8 +598,14 @@ abstract class AdminMethods extends LegacyClient {
      */
     public java.util.List<StreamInfo> streams() {
         Invocation call = new Invocation(53);
+        var read = new java.util.function.Function<Invocation.Reader, StreamInfo>() {
+            @Override
+            public StreamInfo apply(Invocation.Reader r) {
+                return StreamInfo.read(r.nested());
+            }
+        };
         return Waiting.run(
-                call.operation("list_streams", 0, operations(), r -> r.elements(e -> StreamInfo.read(e.nested()))));
+                call.operation("list_streams", 0, operations(), Invocation.listOf(read)));
     }
 
     /**
@@ -459,8 +615,14 @@ abstract class AdminMethods extends LegacyClient {
      */
     public java.util.List<ReaderInfo> readers() {
         Invocation call = new Invocation(54);
+        var read = new java.util.function.Function<Invocation.Reader, ReaderInfo>() {
+            @Override
+            public ReaderInfo apply(Invocation.Reader r) {
+                return ReaderInfo.read(r.nested());
+            }
+        };
         return Waiting.run(
-                call.operation("list_readers", 0, operations(), r -> r.elements(e -> ReaderInfo.read(e.nested()))));
+                call.operation("list_readers", 0, operations(), Invocation.listOf(read)));
     }
 
     /**
@@ -471,8 +633,14 @@ abstract class AdminMethods extends LegacyClient {
     public void deleteReader(String name) {
         Invocation call = new Invocation(55);
         call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, Void>() {
+            @Override
+            public Void apply(Invocation.Reader r) {
+                return null;
+            }
+        };
         Waiting.run(
-                call.operation("delete_reader", 0, operations(), r -> null));
+                call.operation("delete_reader", 0, operations(), read));
     }
 
     /**
@@ -484,8 +652,14 @@ abstract class AdminMethods extends LegacyClient {
     public Verification verify(StreamId stream) {
         Invocation call = new Invocation(56);
         call.add("stream_id", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("verify", stream.value(), operations(), Verification::read));
+                call.operation("verify", stream.value(), operations(), read));
     }
 
     /**
@@ -499,8 +673,14 @@ abstract class AdminMethods extends LegacyClient {
     public Verification verifyLocally(StreamId stream) {
         Invocation call = new Invocation(57);
         call.add("stream_id", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
         return Waiting.run(
-                call.operation("verify_locally", stream.value(), operations(), Verification::read));
+                call.operation("verify_locally", stream.value(), operations(), read));
     }
 
     /**
@@ -512,7 +692,13 @@ abstract class AdminMethods extends LegacyClient {
      */
     public long openProducer() {
         Invocation call = new Invocation(58);
+        var read = new java.util.function.Function<Invocation.Reader, Long>() {
+            @Override
+            public Long apply(Invocation.Reader r) {
+                return r.number();
+            }
+        };
         return Waiting.run(
-                call.operation("open_producer", 0, operations(), Invocation.Reader::number));
+                call.operation("open_producer", 0, operations(), read));
     }
 }

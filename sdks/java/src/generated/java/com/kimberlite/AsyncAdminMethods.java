@@ -18,8 +18,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<SetPolicyResult> setPolicy(SetPolicyOptions options) {
         Invocation call = new Invocation(6);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, SetPolicyResult>() {
+            @Override
+            public SetPolicyResult apply(Invocation.Reader r) {
+                return SetPolicyResult.read(r);
+            }
+        };
         return start(
-                call.operation("set_policy", 0, operations(), SetPolicyResult::read));
+                call.operation("set_policy", 0, operations(), read));
     }
 
     /**
@@ -34,8 +40,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(7);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, PlaceHoldResult>() {
+            @Override
+            public PlaceHoldResult apply(Invocation.Reader r) {
+                return PlaceHoldResult.read(r);
+            }
+        };
         return start(
-                call.operation("place_hold", 0, operations(), PlaceHoldResult::read));
+                call.operation("place_hold", 0, operations(), read));
     }
 
     /**
@@ -47,8 +59,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ReleaseHoldResult> releaseHold(String name) {
         Invocation call = new Invocation(8);
         call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, ReleaseHoldResult>() {
+            @Override
+            public ReleaseHoldResult apply(Invocation.Reader r) {
+                return ReleaseHoldResult.read(r);
+            }
+        };
         return start(
-                call.operation("release_hold", 0, operations(), ReleaseHoldResult::read));
+                call.operation("release_hold", 0, operations(), read));
     }
 
     /**
@@ -69,8 +87,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<String> signedCheckpoint(SignedCheckpointOptions options) {
         Invocation call = new Invocation(1);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, String>() {
+            @Override
+            public String apply(Invocation.Reader r) {
+                return r.text();
+            }
+        };
         return start(
-                call.operation("signed_checkpoint", 0, operations(), Invocation.Reader::text));
+                call.operation("signed_checkpoint", 0, operations(), read));
     }
 
     /**
@@ -85,8 +109,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, String>() {
+            @Override
+            public String apply(Invocation.Reader r) {
+                return r.text();
+            }
+        };
         return start(
-                call.operation("prove", 0, operations(), Invocation.Reader::text));
+                call.operation("prove", 0, operations(), read));
     }
 
     /**
@@ -113,8 +143,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("stream", stream);
         call.add("offset", offset);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
+            @Override
+            public IssuedProof apply(Invocation.Reader r) {
+                return IssuedProof.read(r);
+            }
+        };
         return start(
-                call.operation("issue_proof", 0, operations(), IssuedProof::read));
+                call.operation("issue_proof", 0, operations(), read));
     }
 
     /**
@@ -130,8 +166,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
+        var read = new java.util.function.Function<Invocation.Reader, HistoryReport>() {
+            @Override
+            public HistoryReport apply(Invocation.Reader r) {
+                return HistoryReport.read(r);
+            }
+        };
         return start(
-                call.operation("verify_history", 0, operations(), HistoryReport::read));
+                call.operation("verify_history", 0, operations(), read));
     }
 
     /**
@@ -148,8 +190,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(9);
         call.add("reference", reference);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return start(
-                call.operation("erase", 0, operations(), ErasureReceipt::read));
+                call.operation("erase", 0, operations(), read));
     }
 
     /**
@@ -167,8 +215,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("reference", reference);
         call.add("subject", subject);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return start(
-                call.operation("erase_subject", 0, operations(), ErasureReceipt::read));
+                call.operation("erase_subject", 0, operations(), read));
     }
 
     /**
@@ -202,8 +256,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("stream", stream);
         call.add("offsets", offsets);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return start(
-                call.operation("erase_offsets", 0, operations(), ErasureReceipt::read));
+                call.operation("erase_offsets", 0, operations(), read));
     }
 
     /**
@@ -234,8 +294,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("reference", reference);
         call.add("stream", stream);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
         return start(
-                call.operation("erase_stream", 0, operations(), ErasureReceipt::read));
+                call.operation("erase_stream", 0, operations(), read));
     }
 
     /**
@@ -248,8 +314,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ExpireResult> expire(ExpireOptions options) {
         Invocation call = new Invocation(10);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ExpireResult>() {
+            @Override
+            public ExpireResult apply(Invocation.Reader r) {
+                return ExpireResult.read(r);
+            }
+        };
         return start(
-                call.operation("expire", 0, operations(), ExpireResult::read));
+                call.operation("expire", 0, operations(), read));
     }
 
     /**
@@ -270,8 +342,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<RemovalStatus> removalStatus(RemovalStatusOptions options) {
         Invocation call = new Invocation(11);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, RemovalStatus>() {
+            @Override
+            public RemovalStatus apply(Invocation.Reader r) {
+                return RemovalStatus.read(r);
+            }
+        };
         return start(
-                call.operation("removal_status", 0, operations(), RemovalStatus::read));
+                call.operation("removal_status", 0, operations(), read));
     }
 
     /**
@@ -287,8 +365,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(19);
         call.add("reference", reference);
         call.add("reason", reason);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureSettlement>() {
+            @Override
+            public ErasureSettlement apply(Invocation.Reader r) {
+                return ErasureSettlement.read(r);
+            }
+        };
         return start(
-                call.operation("settle_erasure", 0, operations(), ErasureSettlement::read));
+                call.operation("settle_erasure", 0, operations(), read));
     }
 
     /**
@@ -301,8 +385,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ErasureReaders> pendingReaders(String reference) {
         Invocation call = new Invocation(41);
         call.add("reference", reference);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReaders>() {
+            @Override
+            public ErasureReaders apply(Invocation.Reader r) {
+                return ErasureReaders.read(r);
+            }
+        };
         return start(
-                call.operation("pending_readers", 0, operations(), ErasureReaders::read));
+                call.operation("pending_readers", 0, operations(), read));
     }
 
     /**
@@ -315,8 +405,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<TokenIdentity> setToken(String token) {
         Invocation call = new Invocation(12);
         call.add("token", token);
+        var read = new java.util.function.Function<Invocation.Reader, TokenIdentity>() {
+            @Override
+            public TokenIdentity apply(Invocation.Reader r) {
+                return TokenIdentity.read(r);
+            }
+        };
         return start(
-                call.operation("set_token", 0, operations(), TokenIdentity::read));
+                call.operation("set_token", 0, operations(), read));
     }
 
     /**
@@ -326,8 +422,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      */
     public CompletableFuture<ClockStatus> clockStatus() {
         Invocation call = new Invocation(13);
+        var read = new java.util.function.Function<Invocation.Reader, ClockStatus>() {
+            @Override
+            public ClockStatus apply(Invocation.Reader r) {
+                return ClockStatus.read(r);
+            }
+        };
         return start(
-                call.operation("clock_status", 0, operations(), ClockStatus::read));
+                call.operation("clock_status", 0, operations(), read));
     }
 
     /**
@@ -340,8 +442,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ClockConfirmation> confirmClock(String date) {
         Invocation call = new Invocation(14);
         call.add("date", date);
+        var read = new java.util.function.Function<Invocation.Reader, ClockConfirmation>() {
+            @Override
+            public ClockConfirmation apply(Invocation.Reader r) {
+                return ClockConfirmation.read(r);
+            }
+        };
         return start(
-                call.operation("confirm_clock", 0, operations(), ClockConfirmation::read));
+                call.operation("confirm_clock", 0, operations(), read));
     }
 
     /**
@@ -354,8 +462,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<GroupStatus> groupStatus(String name) {
         Invocation call = new Invocation(32);
         call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, GroupStatus>() {
+            @Override
+            public GroupStatus apply(Invocation.Reader r) {
+                return GroupStatus.read(r);
+            }
+        };
         return start(
-                call.operation("group_status", 0, operations(), GroupStatus::read));
+                call.operation("group_status", 0, operations(), read));
     }
 
     /**
@@ -370,8 +484,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(33);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
         return start(
-                call.operation("replay_parked", 0, operations(), ParkedResult::read));
+                call.operation("replay_parked", 0, operations(), read));
     }
 
     /**
@@ -386,8 +506,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(34);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
         return start(
-                call.operation("discard_parked", 0, operations(), ParkedResult::read));
+                call.operation("discard_parked", 0, operations(), read));
     }
 
     /**
@@ -402,8 +528,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(35);
         call.add("name", name);
         options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, RewindResult>() {
+            @Override
+            public RewindResult apply(Invocation.Reader r) {
+                return RewindResult.read(r);
+            }
+        };
         return start(
-                call.operation("rewind_reader", 0, operations(), RewindResult::read));
+                call.operation("rewind_reader", 0, operations(), read));
     }
 
     /**
@@ -415,8 +547,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<Boolean> createTenant(long tenantId) {
         Invocation call = new Invocation(50);
         call.add("tenant_id", tenantId);
+        var read = new java.util.function.Function<Invocation.Reader, Boolean>() {
+            @Override
+            public Boolean apply(Invocation.Reader r) {
+                return r.number() != 0;
+            }
+        };
         return start(
-                call.operation("create_tenant", 0, operations(), r -> r.number() != 0));
+                call.operation("create_tenant", 0, operations(), read));
     }
 
     /**
@@ -429,8 +567,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<Void> deleteTenant(long tenantId) {
         Invocation call = new Invocation(51);
         call.add("tenant_id", tenantId);
+        var read = new java.util.function.Function<Invocation.Reader, Void>() {
+            @Override
+            public Void apply(Invocation.Reader r) {
+                return null;
+            }
+        };
         return start(
-                call.operation("delete_tenant", 0, operations(), r -> null));
+                call.operation("delete_tenant", 0, operations(), read));
     }
 
     /**
@@ -440,8 +584,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      */
     public CompletableFuture<java.util.List<Long>> tenants() {
         Invocation call = new Invocation(52);
+        var read = new java.util.function.Function<Invocation.Reader, Long>() {
+            @Override
+            public Long apply(Invocation.Reader r) {
+                return r.number();
+            }
+        };
         return start(
-                call.operation("list_tenants", 0, operations(), r -> r.elements(Invocation.Reader::number)));
+                call.operation("list_tenants", 0, operations(), Invocation.listOf(read)));
     }
 
     /**
@@ -451,8 +601,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      */
     public CompletableFuture<java.util.List<StreamInfo>> streams() {
         Invocation call = new Invocation(53);
+        var read = new java.util.function.Function<Invocation.Reader, StreamInfo>() {
+            @Override
+            public StreamInfo apply(Invocation.Reader r) {
+                return StreamInfo.read(r.nested());
+            }
+        };
         return start(
-                call.operation("list_streams", 0, operations(), r -> r.elements(e -> StreamInfo.read(e.nested()))));
+                call.operation("list_streams", 0, operations(), Invocation.listOf(read)));
     }
 
     /**
@@ -462,8 +618,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      */
     public CompletableFuture<java.util.List<ReaderInfo>> readers() {
         Invocation call = new Invocation(54);
+        var read = new java.util.function.Function<Invocation.Reader, ReaderInfo>() {
+            @Override
+            public ReaderInfo apply(Invocation.Reader r) {
+                return ReaderInfo.read(r.nested());
+            }
+        };
         return start(
-                call.operation("list_readers", 0, operations(), r -> r.elements(e -> ReaderInfo.read(e.nested()))));
+                call.operation("list_readers", 0, operations(), Invocation.listOf(read)));
     }
 
     /**
@@ -475,8 +637,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<Void> deleteReader(String name) {
         Invocation call = new Invocation(55);
         call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, Void>() {
+            @Override
+            public Void apply(Invocation.Reader r) {
+                return null;
+            }
+        };
         return start(
-                call.operation("delete_reader", 0, operations(), r -> null));
+                call.operation("delete_reader", 0, operations(), read));
     }
 
     /**
@@ -488,8 +656,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<Verification> verify(StreamId stream) {
         Invocation call = new Invocation(56);
         call.add("stream_id", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
         return start(
-                call.operation("verify", stream.value(), operations(), Verification::read));
+                call.operation("verify", stream.value(), operations(), read));
     }
 
     /**
@@ -503,8 +677,14 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<Verification> verifyLocally(StreamId stream) {
         Invocation call = new Invocation(57);
         call.add("stream_id", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
         return start(
-                call.operation("verify_locally", stream.value(), operations(), Verification::read));
+                call.operation("verify_locally", stream.value(), operations(), read));
     }
 
     /**
@@ -516,7 +696,13 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      */
     public CompletableFuture<Long> openProducer() {
         Invocation call = new Invocation(58);
+        var read = new java.util.function.Function<Invocation.Reader, Long>() {
+            @Override
+            public Long apply(Invocation.Reader r) {
+                return r.number();
+            }
+        };
         return start(
-                call.operation("open_producer", 0, operations(), Invocation.Reader::number));
+                call.operation("open_producer", 0, operations(), read));
     }
 }

@@ -15,6 +15,12 @@ public final class Notices {
     public static RemovalNotice parseRemovalNotice(String json) {
         Invocation call = new Invocation(40);
         call.add("json", json);
-        return call.runOffline(RemovalNotice::read);
+        var read = new java.util.function.Function<Invocation.Reader, RemovalNotice>() {
+            @Override
+            public RemovalNotice apply(Invocation.Reader r) {
+                return RemovalNotice.read(r);
+            }
+        };
+        return call.runOffline(read);
     }
 }

@@ -20,7 +20,13 @@ public final class Proofs {
         call.add("proof", proof);
         call.add("public_key", publicKey);
         call.add("origin", origin);
-        return call.runOffline(ProvenEvent::read);
+        var read = new java.util.function.Function<Invocation.Reader, ProvenEvent>() {
+            @Override
+            public ProvenEvent apply(Invocation.Reader r) {
+                return ProvenEvent.read(r);
+            }
+        };
+        return call.runOffline(read);
     }
 
     /**
@@ -37,6 +43,12 @@ public final class Proofs {
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
         call.add("origin", origin);
-        return call.runOffline(VerifiedCheckpoint::read);
+        var read = new java.util.function.Function<Invocation.Reader, VerifiedCheckpoint>() {
+            @Override
+            public VerifiedCheckpoint apply(Invocation.Reader r) {
+                return VerifiedCheckpoint.read(r);
+            }
+        };
+        return call.runOffline(read);
     }
 }

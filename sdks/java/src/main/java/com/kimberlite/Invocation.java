@@ -81,6 +81,15 @@ final class Invocation {
         };
     }
 
+    static <T> Function<Reader, List<T>> listOf(Function<Reader, T> element) {
+        return new Function<>() {
+            @Override
+            public List<T> apply(Reader list) {
+                return list.elements(element);
+            }
+        };
+    }
+
     <T> T runOffline(Function<Reader, T> read) {
         NativeLibrary.load();
         long result = Failure.check(Native.invokeOffline(call, arguments.toByteArray()));
