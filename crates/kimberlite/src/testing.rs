@@ -17,5 +17,5 @@ use crate::blocking::Client;
 /// # Ok::<(), kimberlite::Error>(())
 /// ```
 pub fn database() -> Result<Client, Error> {
-    Client::connect("memory:?allow_removal")
+    Client::connect("memory:?allow_removal=lazy")
 }

@@ -10,7 +10,7 @@ import (
 // Open returns a client with an empty in-memory database, which is closed at the end of the test.
 func Open(t testing.TB) *kimberlite.Client {
 	t.Helper()
-	return Connect(t, kimberlite.Config{Addresses: []string{"memory:?allow_removal"}})
+	return Connect(t, kimberlite.Config{Addresses: []string{"memory:?allow_removal=lazy"}})
 }
 
 // Connect returns a client that is closed at the end of the test. Use the address

@@ -15,7 +15,7 @@ import { NS_IN_MS, millisecondsOf } from './times.js';
  * ```
  */
 export async function testClient(tenantId: number | bigint = 1): Promise<Client> {
-  return Client.connect({ addresses: ['memory:?allow_removal'], tenantId });
+  return Client.connect({ addresses: ['memory:?allow_removal=lazy'], tenantId });
 }
 
 /** Returns an event as a read would, to test a handler or a codec without a database. */

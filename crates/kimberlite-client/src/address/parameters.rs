@@ -15,6 +15,8 @@ pub(crate) struct EmbeddedParameters {
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) signing_key_file: Option<PathBuf>,
     pub(crate) allow_removal: bool,
+    /// Whether removal stays disabled until a call needs it.
+    pub(crate) is_removal_lazy: bool,
 }
 
 /// Splits a directory or name from its parameters. The error continues a sentence about the
@@ -36,6 +38,9 @@ pub(super) fn split<'a>(
         seen.push(name);
         match name {
             "read_only" => parameters.read_only = boolean(name, rest)?,
+            "allow_removal" if rest == "=lazy" => {
+                (parameters.allow_removal, parameters.is_removal_lazy) = (true, true);
+            }
             "allow_removal" => parameters.allow_removal = boolean(name, rest)?,
             "key_file" => parameters.key_file = Some(path(name, rest, home)?),
             "signing_key_file" => parameters.signing_key_file = Some(path(name, rest, home)?),
@@ -100,6 +105,7 @@ mod tests {
             key_file: Some("/home/ada/R&D/k%20=1".into()),
             signing_key_file: Some(r"\\?\C:\é".into()),
             allow_removal: true,
+            is_removal_lazy: false,
         };
         assert_eq!(split(text, Some(Path::new("/home/ada"))), Ok(Some(("a?b&c", expected))));
         assert_eq!(split("a?read_only/b?key_files", None), Ok(None));

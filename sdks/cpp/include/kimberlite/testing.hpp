@@ -11,7 +11,7 @@ namespace testing {
 /// Opens a client with its own in-memory database, for one test. The database lasts as long as the
 /// client, and allows erasure.
 inline auto open(Options options = {}) {
-  options.addresses = {"memory:?allow_removal"};
+  options.addresses = {"memory:?allow_removal=lazy"};
   return Client::connect(options);
 }
 

@@ -27,7 +27,7 @@ namespace Kimberlite.Client.Testing
         /// <returns>The database, which must be disposed.</returns>
         public static async Task<TestDatabase> OpenAsync()
         {
-            string address = $"memory:test-{Guid.NewGuid():N}?allow_removal";
+            string address = $"memory:test-{Guid.NewGuid():N}?allow_removal=lazy";
             var client = await KimberliteClient.ConnectAsync(address).ConfigureAwait(false);
             return new TestDatabase(address, client);
         }

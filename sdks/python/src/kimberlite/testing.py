@@ -18,7 +18,7 @@ from kimberlite.client import Client
 @contextlib.contextmanager
 def database(tenant_id: int = 1) -> Generator[Client]:
     """Opens a client with its own in-memory database; both are closed at the end of the block."""
-    with Client.connect(addresses=["memory:?allow_removal"], tenant_id=tenant_id) as client:
+    with Client.connect(addresses=["memory:?allow_removal=lazy"], tenant_id=tenant_id) as client:
         yield client
 
 

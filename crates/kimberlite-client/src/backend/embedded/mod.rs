@@ -50,6 +50,7 @@ pub(crate) struct EmbeddedBackend {
     pending: Arc<PendingCalls>,
     numbers: AppendNumbers,
     creations: CreationQueue,
+    is_removal_lazy: bool,
     /// `None` once the client is closed.
     lease: Mutex<Option<Lease>>,
 }
@@ -86,7 +87,7 @@ impl EmbeddedBackend {
             if let Some(keys) = signing_keys {
                 engine.set_signing_keys(keys);
             }
-            configure_removal(engine, parameters.allow_removal)?;
+            configure_removal(engine, parameters.allow_removal && !parameters.is_removal_lazy)?;
             if let Some(directory) = directory {
                 engine.record_embedded_options(&directory);
             }
@@ -102,6 +103,7 @@ impl EmbeddedBackend {
                 pending: Arc::new(PendingCalls::new(closed)),
                 numbers: AppendNumbers::default(),
                 creations: CreationQueue::default(),
+                is_removal_lazy: parameters.is_removal_lazy,
                 lease: Mutex::new(Some(lease)),
             }))
         })?;
@@ -210,6 +212,14 @@ impl EmbeddedBackend {
         timeout: Option<Duration>,
         deadline: &CallDeadline<'_>,
     ) -> Result<(Response, Option<Box<dyn PayloadStream>>), Error> {
+        if self.is_removal_lazy
+            && matches!(request, Request::Erase(_) | Request::Expire(_) | Request::SetPolicy(_))
+        {
+            let engine = &self.engine()?;
+            if !engine.is_removal_enabled() {
+                configure_removal(engine, true)?;
+            }
+        }
         let is_single = request.operation().has_events() && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
         let future = self.engine()?.handle_blocking(caller, request, payload, timeout, may_block);

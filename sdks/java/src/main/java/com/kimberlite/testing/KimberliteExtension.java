@@ -20,7 +20,7 @@ import org.junit.jupiter.api.extension.ParameterResolver;
  * }
  * }</pre>
  *
- * <p>Without JUnit, {@code KimberliteClient.connect("memory:?allow_removal")} does the same.
+ * <p>Without JUnit, {@code KimberliteClient.connect("memory:?allow_removal=lazy")} does the same.
  */
 // Users of this class have JUnit, but modular programs that do not use it must compile without it.
 @SuppressWarnings("exports")
@@ -44,7 +44,7 @@ public final class KimberliteExtension implements ParameterResolver {
         ExtensionContext.Store store = test.getStore(NAMESPACE);
         KimberliteClient client = store.get(key, KimberliteClient.class);
         if (client == null) {
-            client = KimberliteClient.connect("memory:?allow_removal");
+            client = KimberliteClient.connect("memory:?allow_removal=lazy");
             // JUnit closes the closeable objects in a store at the end of the test.
             store.put(key, client);
         }
