@@ -70,6 +70,7 @@ mod lineage;
 mod member;
 mod options;
 pub mod os;
+pub mod packed_bytes;
 mod read_only;
 mod reader;
 mod recovery;
