@@ -10,7 +10,7 @@ import tomllib
 from pathlib import Path
 
 from . import check, errors, navigation
-from .addresses import ERRORS, Links, address, error_address
+from .addresses import Links
 from .pages import Pages
 
 SITE = Path(__file__).resolve().parent.parent
@@ -35,16 +35,6 @@ _REDIRECT = """<!doctype html>
 <a href="{0}">Continue to the documentation</a>
 </html>
 """
-
-
-def _menu(sections: navigation.Sections, names: list[str]) -> list[object]:
-    menu: list[object] = []
-    for section, pages in sections.items():
-        entries = [{title: address(path)} for path, title in pages.items()]
-        if ERRORS in pages:
-            entries += [{name: error_address(name)} for name in names]
-        menu.append(entries[0] if len(entries) == 1 else {section: entries})
-    return menu
 
 
 def _generate(work: Path, menu: list[object], version: str, repository: str) -> Path:
@@ -96,7 +86,7 @@ def main() -> None:
     _refuse(links.dead)
 
     site = out / version
-    shutil.move(_generate(work, _menu(sections, names), version, repository), site)
+    shutil.move(_generate(work, navigation.menu(sections, names), version, repository), site)
     for name in ("live.js", "tabs.js", "verify.js"):
         shutil.copyfile(work / name, site / "assets" / name)
     for name, path in _BORROWED.items():

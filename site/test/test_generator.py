@@ -92,3 +92,16 @@ def test_a_new_page_finds_a_section(tmp_path: Path) -> None:
     sections = navigation.load(tmp_path)
     assert sections["Building"] == {"docs/guides/new.md": "New"}
     assert sections["Internals"] == {"docs/else/x.md": "X"}
+
+
+def test_a_group_is_nested_in_its_section() -> None:
+    sections = {
+        "Home": {"site/pages/index.md": "Home"},
+        "Reference": {"docs/reference/sql.md": "SQL"},
+        "Reference/Errors": {"docs/reference/errors.md": "All"},
+    }
+    group = {"Errors": [{"All": "errors/index.md"}, {"TIMEOUT": "errors/TIMEOUT.md"}]}
+    assert navigation.menu(sections, ["TIMEOUT"]) == [
+        {"Home": "index.md"},
+        {"Reference": [{"SQL": "reference/sql.md"}, group]},
+    ]
