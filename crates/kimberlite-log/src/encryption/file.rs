@@ -129,7 +129,7 @@ impl FileView {
         self.file.sync_data()
     }
 
-    fn stored_range(&self, range: Range<u64>) -> Range<u64> {
+    pub(super) fn stored_range(&self, range: Range<u64>) -> Range<u64> {
         match range.start {
             _ if self.is_plaintext() => range,
             0 => 0..stored_range(range).end,

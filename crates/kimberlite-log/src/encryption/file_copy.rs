@@ -11,6 +11,7 @@ use super::file::{CHUNK_BYTES, FileFormat, FileHandle, FileView, SharedFile, Wri
 use super::probe::Probe;
 use super::sectors::{PartialSector, ReadOutcome, stored_range};
 use crate::disk::DiskFile;
+use crate::disk::replacement::Replacement;
 use crate::format::file_names::CONVERSION;
 
 /// The most chunks that are copied while writes wait.
@@ -25,7 +26,9 @@ fn bytes_of(chunk: u64) -> Range<u64> {
 #[derive(Debug)]
 pub(super) struct FileCopy {
     source: FileHandle,
+    /// The content of `replacement`.
     target: FileView,
+    replacement: Replacement,
     /// The chunks of the first pass that remain. None of them makes writes wait.
     first_pass: Range<u64>,
     /// The bytes of the current chunk that remain.
@@ -34,7 +37,7 @@ pub(super) struct FileCopy {
     claim: Claim,
 }
 
-/// Deletes the unfinished copy and stops tracking changes when it is dropped.
+/// Stops tracking changes when it is dropped.
 #[derive(Debug)]
 struct Claim {
     directory: Arc<Directory>,
@@ -54,17 +57,18 @@ impl FileCopy {
     pub(super) fn begin(directory: &Arc<Directory>, name: &str) -> io::Result<FileCopy> {
         let mut names = lock(&directory.names);
         let source = directory.open(&mut names, name, false)?;
-        let file = directory.context.inner.create(CONVERSION)?;
+        let replacement = Replacement::create(directory.context.inner.clone(), CONVERSION)?;
         names.converting = Some(name.to_owned());
         drop(names);
         let shared = source.shared.clone();
         lock(&shared.writes).uncopied = Some(Default::default());
         let claim = Claim { directory: directory.clone(), shared, name: name.to_owned() };
-        let target =
-            FileView { file, format: FileFormat::for_new_file(&directory.context.keys())? };
+        let format = FileFormat::for_new_file(&directory.context.keys())?;
+        let target = FileView { file: replacement.file().clone(), format };
         let len = source.len()?;
         let (first_pass, stored_bytes) = (0..len.div_ceil(CHUNK_BYTES), stored_range(0..len).end);
-        let copy = FileCopy { source, target, first_pass, rest: 0..0, stored_bytes, claim };
+        let copy =
+            FileCopy { source, target, replacement, first_pass, rest: 0..0, stored_bytes, claim };
         copy.check_space()?;
         copy.target.store_header(0..2)?;
         Ok(copy)
@@ -105,16 +109,8 @@ impl FileCopy {
         Some(chunk)
     }
 
-    /// Leaves the log at least as much space as the copy takes.
     fn check_space(&self) -> io::Result<()> {
-        let needed = (2 * self.stored_bytes).saturating_sub(self.target.file.len()?);
-        match self.claim.directory.context.inner.free_bytes() {
-            Some(free) if free < needed => {
-                let why = format!("it needs {needed} bytes of free space, but the disk has {free}");
-                Err(io::Error::new(io::ErrorKind::StorageFull, why))
-            }
-            _ => Ok(()),
-        }
+        self.replacement.check_space(self.target.file.len()?, self.stored_bytes)
     }
 
     /// Invalid and unwritten sectors stay so: damage is neither hidden nor an obstacle to rotation.
@@ -141,19 +137,14 @@ impl FileCopy {
         for part in &original.invalid {
             target.invalidate(start + part.start as u64)?;
         }
-        self.target.file.sync_data()?;
-        // Where this is unsupported, the cached bytes are still worth comparing.
-        let _ = self.target.drop_cache(range);
         let mut stored = vec![0; content.len()];
-        if self.target.read(start, &mut stored)? != original || stored != content {
-            return Err(io::Error::other(
-                "the copy differs from the original when it is read back",
-            ));
-        }
+        self.replacement.verify(self.target.stored_range(range), &mut || {
+            Ok(self.target.read(start, &mut stored)? == original && stored == content)
+        })?;
         Ok(content.len() as u64)
     }
 
-    fn finish(self) -> io::Result<()> {
+    fn finish(mut self) -> io::Result<()> {
         let (directory, shared) = (self.claim.directory.clone(), self.claim.shared.clone());
         let mut names = lock(&directory.names);
         let mut writes = lock(&shared.writes);
@@ -188,13 +179,13 @@ impl FileCopy {
 
     /// Some file systems on Windows cannot replace an open file. Readers therefore use the
     /// identical copy during the rename, and return to the original if it fails.
-    fn close_and_rename(&self, writes: &mut WriteState) -> io::Result<()> {
-        let Claim { directory, shared, name } = &self.claim;
+    fn close_and_rename(&mut self, writes: &mut WriteState) -> io::Result<()> {
+        let shared = self.claim.shared.clone();
         let format = self.source.view().format;
         shared.switch_to(&self.target).into_iter().for_each(|original| original.unlock());
         let Err(error) = self.rename(writes) else { return Ok(()) };
         if !std::mem::replace(&mut writes.is_detached, true) {
-            let file = directory.context.inner.open(name)?;
+            let file = self.claim.directory.context.inner.open(&self.claim.name)?;
             writes.locked_by.map_or(Ok(()), |_| file.lock())?;
             // A commit that began earlier may have synced only the copy.
             file.sync_data()?;
@@ -205,9 +196,9 @@ impl FileCopy {
     }
 
     /// A rename that reports an error may have happened. Writes to the original would then be lost.
-    fn rename(&self, writes: &mut WriteState) -> io::Result<()> {
+    fn rename(&mut self, writes: &mut WriteState) -> io::Result<()> {
         let (disk, name) = (&self.claim.directory.context.inner, &self.claim.name);
-        let Err(error) = disk.rename(CONVERSION, name) else { return Ok(()) };
+        let Err(error) = self.replacement.rename(name) else { return Ok(()) };
         let found = disk.open_for_reading(name).and_then(|file| Probe::read(&*file));
         writes.is_detached |= found.is_err();
         if found?.layout == self.target.format.layout { Ok(()) } else { Err(error) }
