@@ -3,6 +3,7 @@
 //! rest. The trait has one folder and a few calls, so that a test can make each of them fail.
 
 pub(crate) mod atomic_write;
+mod chunk_decoder;
 #[cfg(any(test, feature = "test-disk"))]
 pub(crate) mod faulty;
 pub(crate) mod file_system;

@@ -6,28 +6,33 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use super::DiskFile;
-use crate::format::packed::{ChunkRef, HEADER_BYTES, PackedHeader, chunk, chunk_of};
+use super::chunk_decoder::ChunkDecoder;
+use crate::format::packed::table::{ChunkRef, ChunkTable};
+use crate::format::packed::{HEADER_BYTES, PackedHeader};
 use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderError};
 
 /// How much of the seal stands for the redundant parts.
 const SENTINEL_BYTES: u64 = 8;
+/// The most that is read from the file at a time in order to decode it.
+const MAX_STORED_BYTES: u64 = 128 << 10;
+/// Longer reads are parts of scans, whose chunks are not worth caching.
+const MAX_CACHED_READ_BYTES: usize = 32 << 10;
 
 #[derive(Debug)]
 pub(super) struct PackedReader {
     file: Arc<dyn DiskFile>,
     pub header: PackedHeader,
-    table: OnceLock<ChunkTable>,
-    /// The last chunk that was decoded, and its number.
-    decoded: Mutex<Option<(usize, Arc<Vec<u8>>)>>,
+    directory: OnceLock<Directory>,
+    decoder: Arc<ChunkDecoder>,
 }
 
 #[derive(Debug)]
-struct ChunkTable {
-    /// Empty if both copies are damaged.
-    chunks: Vec<ChunkRef>,
+struct Directory {
+    /// `None` if both copies are damaged.
+    table: Option<ChunkTable>,
     is_redundant: bool,
 }
 
@@ -56,8 +61,12 @@ pub(super) fn fill_invalid(bytes: &mut [u8]) {
 }
 
 impl PackedReader {
-    pub(super) fn new(file: Arc<dyn DiskFile>, header: PackedHeader) -> PackedReader {
-        PackedReader { file, header, table: OnceLock::new(), decoded: Mutex::default() }
+    pub(super) fn new(
+        file: Arc<dyn DiskFile>,
+        header: PackedHeader,
+        decoder: Arc<ChunkDecoder>,
+    ) -> PackedReader {
+        PackedReader { file, header, directory: OnceLock::new(), decoder }
     }
 
     /// The length of the segment, or of the part that a truncated file still has.
@@ -66,65 +75,78 @@ impl PackedReader {
         if stored_len >= self.header.stored_len {
             return Ok(self.header.len);
         }
-        let begun = self.table()?.chunks.partition_point(|chunk| chunk.at < stored_len);
-        Ok(self.header.range_of(begun).start.min(self.header.len - SENTINEL_BYTES))
+        let chunks = self.directory()?.table.iter().flat_map(|table| table.chunks_from(0));
+        let begun = chunks.take_while(|chunk| chunk.at < stored_len).last();
+        let end = begun.map_or(SEGMENT_HEADER_BYTES, |chunk| chunk.range.end);
+        Ok(end.min(self.header.len - SENTINEL_BYTES))
     }
 
     pub(super) fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.header.len.saturating_sub(position).min(buffer.len() as u64) as usize;
-        let mut done = 0;
+        let (mut done, caches) = (0, count <= MAX_CACHED_READ_BYTES);
         while done < count {
-            done += self.read_part(position + done as u64, &mut buffer[done..count])?;
+            done += self.read_part(position + done as u64, &mut buffer[done..count], caches)?;
         }
         let sentinel = (self.header.len - SENTINEL_BYTES).saturating_sub(position);
-        if sentinel < count as u64 && !self.table()?.is_redundant {
+        if sentinel < count as u64 && !self.directory()?.is_redundant {
             fill_invalid(&mut buffer[sentinel as usize..count]);
         }
         Ok(count)
     }
 
-    /// Reads up to the end of the header or of a chunk; returns the number of bytes.
-    fn read_part(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+    /// Reads the header, or what one read of the file yields; returns the number of bytes.
+    fn read_part(&self, position: u64, buffer: &mut [u8], caches: bool) -> io::Result<usize> {
         if position < SEGMENT_HEADER_BYTES {
             let header = self.header.segment.encode();
             return io::Read::read(&mut &header[position as usize..], buffer);
         }
-        let number = chunk_of(position);
-        let range = self.header.range_of(number);
-        let len = buffer.len().min((range.end - position) as usize);
-        let (buffer, within) = (&mut buffer[..len], position - range.start);
-        let valid = match self.table()?.chunks.get(number) {
-            Some(chunk) if chunk.len as u64 == range.end - range.start => {
-                self.file.read_at(chunk.at + within, buffer)?
-            }
-            Some(chunk) => self.decode(number, chunk)?.map_or(0, |bytes| {
-                buffer.copy_from_slice(&bytes[within as usize..][..len]);
-                len
-            }),
-            None => 0,
+        let chunks = self.chunks_of(position..position + buffer.len() as u64)?;
+        let (Some(first), Some(last)) = (chunks.first(), chunks.last()) else {
+            fill_invalid(buffer);
+            return Ok(buffer.len());
         };
-        fill_invalid(&mut buffer[valid..]);
+        let len = buffer.len().min((last.range.end - position) as usize);
+        if first.is_verbatim() {
+            let at = first.at + position - first.range.start;
+            let valid = self.file.read_at(at, &mut buffer[..len])?;
+            fill_invalid(&mut buffer[valid..len]);
+            return Ok(len);
+        }
+        let stored = self.read_stored(first.at, (last.stored_end() - first.at) as usize)?;
+        for chunk in &chunks {
+            let start = chunk.range.start.max(position);
+            let end = len.min((chunk.range.end - position) as usize);
+            let out = &mut buffer[(start - position) as usize..end];
+            let bytes = &stored[(chunk.at - first.at) as usize..][..chunk.len];
+            let (source, skip) =
+                ((self.header.segment.segment, chunk, bytes), start - chunk.range.start);
+            if !self.decoder.decode(source, (skip as usize, &mut *out), caches)? {
+                fill_invalid(out);
+            }
+        }
         Ok(len)
     }
 
-    fn decode(&self, number: usize, chunk: &ChunkRef) -> io::Result<Option<Arc<Vec<u8>>>> {
-        let last = || self.decoded.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, bytes)) = last().as_ref().filter(|(cached, _)| *cached == number) {
-            return Ok(Some(bytes.clone()));
+    /// The first chunks of a range that one read can fetch. All or none of them are verbatim.
+    fn chunks_of(&self, range: Range<u64>) -> io::Result<Vec<ChunkRef>> {
+        let mut chunks = Vec::<ChunkRef>::new();
+        for chunk in self.directory()?.table.iter().flat_map(|it| it.chunks_from(range.start)) {
+            let first = chunks.first().unwrap_or(&chunk);
+            let is_near = first.is_verbatim() || chunk.stored_end() - first.at <= MAX_STORED_BYTES;
+            if chunk.range.start >= range.end
+                || chunk.is_verbatim() != first.is_verbatim()
+                || !is_near
+            {
+                break;
+            }
+            chunks.push(chunk);
         }
-        let stored = self.read_stored(chunk.at, chunk.len)?;
-        if crc32c::crc32c(&stored) != chunk.crc {
-            return Ok(None);
-        }
-        let Range { start, end } = self.header.range_of(number);
-        let bytes = chunk::decode(&stored, start, (end - start) as usize).map(Arc::new);
-        *last() = bytes.clone().map(|bytes| (number, bytes));
-        Ok(bytes)
+        Ok(chunks)
     }
 
-    fn table(&self) -> io::Result<&ChunkTable> {
-        if let Some(table) = self.table.get() {
-            return Ok(table);
+    fn directory(&self) -> io::Result<&Directory> {
+        if let Some(directory) = self.directory.get() {
+            return Ok(directory);
         }
         let (len, header_len) = (self.header.directory_len(), HEADER_BYTES as usize);
         let first = self.read_stored(0, len as usize);
@@ -132,10 +154,12 @@ impl PackedReader {
         second.iter_mut().for_each(|bytes| bytes.rotate_right(header_len));
         let is_redundant = matches!((&first, &second), (Ok(a), Ok(b)) if a == b)
             && self.file.len()? >= self.header.stored_len;
-        let decode = |bytes: &Vec<u8>| self.header.decode_table(&bytes[header_len..]);
-        let found = first.iter().chain(&second).find_map(decode);
-        let chunks = found.map_or_else(|| first.and(second).map(|_| Vec::new()), Ok)?;
-        Ok(self.table.get_or_init(|| ChunkTable { chunks, is_redundant }))
+        let decode = |bytes: &Vec<u8>| ChunkTable::decode(self.header, &bytes[header_len..]);
+        let table = first.iter().chain(&second).find_map(decode);
+        if table.is_none() {
+            first.and(second)?;
+        }
+        Ok(self.directory.get_or_init(|| Directory { table, is_redundant }))
     }
 
     /// Bytes after the end of the file are zero.
@@ -146,14 +170,16 @@ impl PackedReader {
 
     /// The part of the file that holds a range of the segment.
     pub(super) fn stored_range(&self, range: Range<u64>) -> io::Result<Range<u64>> {
-        let chunks = &self.table()?.chunks;
-        let start_of = |number: usize| chunks.get(number).map_or(self.header.stored_len, |c| c.at);
-        let start = if range.start == 0 { 0 } else { start_of(chunk_of(range.start)) };
-        Ok(start..start_of(chunk_of(range.end.min(self.header.len)) + 1))
+        let (table, stored_len) = (self.directory()?.table.as_ref(), self.header.stored_len);
+        let chunk_at = |position| table?.chunk_at(position);
+        let start = chunk_at(range.start).map_or(stored_len, |chunk| chunk.at);
+        let last = chunk_at(range.end).filter(|chunk| chunk.range.end < self.header.len);
+        let end = last.map_or(stored_len, |chunk| chunk.stored_end());
+        Ok(if range.start == 0 { 0..end } else { start..end })
     }
 
     /// Whether the chunk table is in memory.
     pub(super) fn has_table(&self) -> bool {
-        self.table.get().is_some()
+        self.directory.get().is_some()
     }
 }

@@ -11,6 +11,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, Weak};
 
+use super::chunk_decoder::ChunkDecoder;
 use super::packed_reader::{PackedReader, fill_invalid, probe};
 use super::replacement::Replacement;
 use super::{Disk, DiskFile, DiskLock, Preallocation};
@@ -30,6 +31,7 @@ pub(crate) struct PackingDisk {
     /// Held while a name is resolved or changed.
     handles: Arc<Mutex<Handles>>,
     unpacking: Arc<Mutex<()>>,
+    pub decoder: Arc<ChunkDecoder>,
 }
 
 #[derive(Debug)]
@@ -45,6 +47,8 @@ struct FileHandle {
 #[derive(Debug)]
 struct StoredFile {
     file: Arc<dyn DiskFile>,
+    /// `None` unless the file is a segment.
+    decoder: Option<Arc<ChunkDecoder>>,
     /// Unset until the header has been read.
     packed: OnceLock<Option<PackedReader>>,
     /// False if a failed rename has left the handle with a file that has no name.
@@ -52,16 +56,18 @@ struct StoredFile {
 }
 
 impl StoredFile {
-    fn new(file: Arc<dyn DiskFile>, may_be_packed: bool, is_named: bool) -> StoredFile {
-        let packed = if may_be_packed { OnceLock::new() } else { OnceLock::from(None) };
-        StoredFile { file, packed, is_named }
+    fn new(disk: &PackingDisk, name: &str, file: Arc<dyn DiskFile>, is_named: bool) -> StoredFile {
+        let decoder = file_names::segment_number(name).map(|_| disk.decoder.clone());
+        StoredFile { file, decoder, packed: OnceLock::new(), is_named }
     }
 
     fn packed(&self) -> Option<&PackedReader> {
+        let decoder = self.decoder.as_ref()?;
         if self.packed.get().is_none() {
             // An unreadable header must not hide the rest of an ordinary segment.
             let header = probe(&*self.file).ok()?;
-            let _ = self.packed.set(header.map(|it| PackedReader::new(self.file.clone(), it)));
+            let reader = |header| PackedReader::new(self.file.clone(), header, decoder.clone());
+            let _ = self.packed.set(header.map(reader));
         }
         self.packed.get()?.as_ref()
     }
@@ -71,7 +77,8 @@ impl PackingDisk {
     /// Wraps a disk, unless it is wrapped already.
     pub(crate) fn new(inner: Arc<dyn Disk>) -> PackingDisk {
         let same = inner.as_any().and_then(|disk| disk.downcast_ref()).cloned();
-        same.unwrap_or(PackingDisk { inner, handles: Arc::default(), unpacking: Arc::default() })
+        let (handles, unpacking, decoder) = Default::default();
+        same.unwrap_or(PackingDisk { inner, handles, unpacking, decoder })
     }
 
     /// The header of a segment's file, if it is packed.
@@ -95,7 +102,7 @@ impl PackingDisk {
         let handle = Arc::new(FileHandle {
             disk: self.clone(),
             segment: segment.map(OnceLock::from).unwrap_or_default(),
-            stored: RwLock::new(StoredFile::new(open()?, segment.is_some(), true)),
+            stored: RwLock::new(StoredFile::new(self, name, open()?, true)),
             is_locked: AtomicBool::new(false),
         });
         let open = handles.entry(name.to_owned()).or_default();
@@ -160,6 +167,9 @@ impl Disk for PackingDisk {
         let mut handles = self.handles();
         let open = Vec::from_iter(handles.get(to).into_iter().flatten().filter_map(Weak::upgrade));
         if open.is_empty() { self.inner.rename(from, to) } else { self.replace(from, to, &open) }?;
+        if let Some(segment) = file_names::segment_number(to) {
+            self.decoder.forget(segment);
+        }
         if let Some(moved) = handles.remove(from) {
             handles.entry(to.to_owned()).or_default().extend(moved);
         }
@@ -199,10 +209,12 @@ impl FileHandle {
     }
 
     fn switch(&self, name: &str, file: Arc<dyn DiskFile>, is_named: bool) {
-        let segment = file_names::segment_number(name).map(|n| self.segment.get_or_init(|| n));
+        if let Some(segment) = file_names::segment_number(name) {
+            self.segment.get_or_init(|| segment);
+        }
         let mut stored = self.stored.write().unwrap_or_else(PoisonError::into_inner);
         let keeps_lock = !self.is_locked.load(Ordering::SeqCst) || file.lock().is_ok();
-        *stored = StoredFile::new(file, segment.is_some(), is_named && keeps_lock);
+        *stored = StoredFile::new(&self.disk, name, file, is_named && keeps_lock);
     }
 
     fn writable(&self) -> io::Result<RwLockReadGuard<'_, StoredFile>> {

@@ -24,7 +24,7 @@ fn originals(log: &RemovingLog) -> Vec<LogEntry> {
 }
 
 /// Repairs the first segment; returns whether it was damaged.
-fn repair(log: &RemovingLog, copies: &[LogEntry]) -> Result<bool, Error> {
+pub fn repair(log: &RemovingLog, copies: &[LogEntry]) -> Result<bool, Error> {
     let locate = |stream_id, offset| {
         let page = log.reader.index().page_of(stream_id, offset, None)?;
         Ok(page.and_then(|page| page.blocks().iter().find(|b| b.first_offset == offset).copied()))
@@ -163,7 +163,7 @@ fn packed_segments_can_be_salvaged() {
 fn unknown_flags_are_not_damage() {
     let (disk, _log) = compacted();
     let mut bytes = disk.content(&segment_file(1)).unwrap();
-    bytes[10] = 1;
+    bytes[10] = 2;
     let crc = crc32c::crc32c(&bytes[8..64]);
     bytes[4..8].copy_from_slice(&crc.to_le_bytes());
     disk.set_content(&segment_file(1), &bytes);

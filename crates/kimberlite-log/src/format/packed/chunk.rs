@@ -50,8 +50,7 @@ impl KindPredictor {
 /// Encodes the bytes at a position of a segment; `None` if they should be stored verbatim.
 pub(crate) fn encode(bytes: &[u8], position: u64) -> Option<Vec<u8>> {
     let records = split(bytes)?;
-    let empty = records.iter().filter(|(kind, _)| [ZEROES, EMPTY_BLOCK].contains(kind));
-    if empty.map(|(_, len)| len).sum::<usize>() * MIN_EMPTY_RATIO < bytes.len() {
+    if len_of(&records, &[ZEROES, EMPTY_BLOCK]) * MIN_EMPTY_RATIO < bytes.len() {
         return None;
     }
     let (mut model, mut kinds) = (Model::new(ColumnWriter::default()), KindPredictor::default());
@@ -74,6 +73,15 @@ pub(crate) fn encode(bytes: &[u8], position: u64) -> Option<Vec<u8>> {
     let mut out = [model.coder.finish(), literals].concat();
     out.resize(out.len().next_multiple_of(8), 0);
     (out.len() < bytes.len()).then_some(out)
+}
+
+/// How much of some bytes holds no event data: zeroes, and the records around events.
+pub(super) fn empty_len(bytes: &[u8]) -> usize {
+    split(bytes).map_or(0, |records| bytes.len() - len_of(&records, &[LITERAL]))
+}
+
+fn len_of(records: &[(u64, usize)], kinds: &[u64]) -> usize {
+    records.iter().filter(|(kind, _)| kinds.contains(kind)).map(|(_, len)| len).sum()
 }
 
 /// The kind and length of each record. `None` unless the length is a multiple of 8.

@@ -1,0 +1,94 @@
+//! Decodes the chunks of a log's packed segments, and caches those that small reads have needed.
+//!
+//! The cache only saves decoding. Every read still fetches and validates the stored bytes, so it
+//! cannot hide damage, or serve the content of a file that was replaced.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use crate::bounded_cache::BoundedCache;
+use crate::format::packed::chunk;
+use crate::format::packed::compressed::{Decompressor, checked_crc};
+use crate::format::packed::table::ChunkRef;
+use crate::index::segment_index::lock;
+
+/// Enough for the chunks at the ends of a few sequential reads.
+const MIN_CACHE_BYTES: usize = 1 << 20;
+/// Each takes about 100 KB.
+const MAX_IDLE_DECOMPRESSORS: usize = 8;
+
+/// By segment and position: the checksum of the stored chunk, and its content.
+type ChunkCache = BoundedCache<(u64, u64), (u32, Arc<Vec<u8>>)>;
+
+#[derive(Debug)]
+pub(crate) struct ChunkDecoder {
+    cache: Mutex<ChunkCache>,
+    idle: Mutex<Vec<Decompressor>>,
+}
+
+impl Default for ChunkDecoder {
+    fn default() -> ChunkDecoder {
+        ChunkDecoder { cache: Mutex::new(ChunkCache::new(MIN_CACHE_BYTES)), idle: Mutex::default() }
+    }
+}
+
+impl ChunkDecoder {
+    pub(crate) fn set_cache_bytes(&self, max_bytes: usize) {
+        *lock(&self.cache) = ChunkCache::new(max_bytes.max(MIN_CACHE_BYTES));
+    }
+
+    /// Drops the content of a segment that was replaced, which may include removed events.
+    pub(super) fn forget(&self, segment: u64) {
+        lock(&self.cache).retain(|(cached, _)| *cached != segment);
+    }
+
+    /// Fills `out` with a chunk's content from `skip` on. Returns `false` if the chunk is damaged.
+    /// A chunk that is needed whole is cached only if `caches` is set.
+    pub(super) fn decode(
+        &self,
+        (segment, chunk, stored): (u64, &ChunkRef, &[u8]),
+        (skip, out): (usize, &mut [u8]),
+        caches: bool,
+    ) -> io::Result<bool> {
+        let crc = match chunk.crc {
+            Some(crc) => Some(crc).filter(|crc| *crc == crc32c::crc32c(stored)),
+            None => checked_crc(stored),
+        };
+        let (Some(crc), key) = (crc, (segment, chunk.range.start)) else { return Ok(false) };
+        let cached = lock(&self.cache).get(&key).cloned();
+        let content = match cached {
+            Some((known, content)) if (known, content.len()) == (crc, chunk.original_len()) => {
+                content
+            }
+            _ if !caches && out.len() == chunk.original_len() => {
+                return self.decode_whole(chunk, stored, out);
+            }
+            _ => {
+                let mut content = vec![0; chunk.original_len()];
+                if !self.decode_whole(chunk, stored, &mut content)? {
+                    return Ok(false);
+                }
+                let content = Arc::new(content);
+                lock(&self.cache).insert(key, (crc, content.clone()), content.len());
+                content
+            }
+        };
+        out.copy_from_slice(&content[skip..][..out.len()]);
+        Ok(true)
+    }
+
+    fn decode_whole(&self, chunk: &ChunkRef, stored: &[u8], out: &mut [u8]) -> io::Result<bool> {
+        if chunk.crc.is_some() {
+            let content = chunk::decode(stored, chunk.range.start, out.len());
+            return Ok(content.map(|content| out.copy_from_slice(&content)).is_some());
+        }
+        let reused = lock(&self.idle).pop();
+        let mut decompressor = reused.map_or_else(Decompressor::new, Ok)?;
+        let decoded = decompressor.decode(stored, chunk.range.start, out);
+        let mut idle = lock(&self.idle);
+        if idle.len() < MAX_IDLE_DECOMPRESSORS {
+            idle.push(decompressor);
+        }
+        Ok(decoded.is_some())
+    }
+}
