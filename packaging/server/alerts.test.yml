@@ -238,6 +238,21 @@ tests:
           - { labels: '{alertname="KimberliteClockJumped",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteSecuritySettingsDiffer",instance="bad"}', value: 1 }
 
+  - name: A background task keeps failing
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="good",job="kimberlite"}', values: 1+0x90 }
+      - { series: 'kimberlite_maintenance_failing{instance="good",task="compression"}', values: 1+0x30 0+0x60 }
+      - { series: 'kimberlite_maintenance_failing{instance="bad",task="compression"}', values: 1+0x90 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="KimberliteMaintenanceIsFailing",instance="bad"}', value: 1 }
+
   - name: Removal does not make progress
     interval: 1m
     input_series:

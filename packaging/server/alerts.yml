@@ -46,6 +46,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} still stores removed events"
           action: The log names any obstacle. Otherwise, raise removal.bytes_per_second.
+      - alert: KimberliteMaintenanceIsFailing
+        expr: kimberlite_maintenance_failing == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.task }} keeps failing on {{ $labels.instance }}"
+          action: The log names the cause, such as a full disk.
       - alert: KimberliteExpiryIsSuspended
         expr: kimberlite_expiry_suspended_tenants > 0
         for: 15m

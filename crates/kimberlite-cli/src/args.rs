@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, audit, backup, bench, clock, cluster, dev, erase, expire, export, follow, holds,
-    import, key, pages, policies, prove, query, read, readers, removals, repair, restore, sign,
-    streams, tail, transact, verify, views,
+    append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
+    holds, import, key, pages, policies, prove, query, read, readers, removals, repair, restore,
+    sign, streams, tail, transact, verify, views,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -65,6 +65,7 @@ pub(crate) enum Command {
     Backup(backup::Args),
     Restore(restore::Args),
     Repair(repair::Args),
+    Compress(compress::Args),
     Key(key::Args),
     Bench(bench::Args),
     Completions(pages::Completions),

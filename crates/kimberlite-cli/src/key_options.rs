@@ -28,6 +28,28 @@ impl DataKeyOptions {
     }
 }
 
+/// A data directory, and its keys if it is encrypted.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DataDirectory {
+    /// The data directory
+    pub directory: PathBuf,
+
+    /// Reads the key list from this file
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+
+    /// Runs this command, without a shell, to print the key list
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, conflicts_with = "key_file")]
+    key_command: Option<KeySource>,
+}
+
+impl DataDirectory {
+    pub(crate) fn keys(&self) -> CliResult<Option<KeyRing>> {
+        let source = self.key_file.clone().map(KeySource::File).or(self.key_command.clone());
+        load(source, Some(&self.directory))
+    }
+}
+
 /// A key file must be `outside` that directory.
 pub(crate) fn load(
     source: Option<KeySource>,

@@ -33,9 +33,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, audit, backup, bench, clock, cluster, dev, erase, expire, export, follow, holds,
-    import, key, pages, policies, prove, query, read, readers, removals, repair, restore, sign,
-    streams, tail, transact, verify, views,
+    append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
+    holds, import, key, pages, policies, prove, query, read, readers, removals, repair, restore,
+    sign, streams, tail, transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -117,6 +117,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Backup(args) => runtime.block_on(backup::run(&args, signals)),
         Command::Restore(args) => runtime.block_on(restore::run(&args, signals)),
         Command::Repair(args) => runtime.block_on(repair::run(&args, signals)),
+        Command::Compress(args) => compress::run(&args, signals),
         Command::Key(args) => key::run(&args, signals),
         Command::Bench(args) => runtime.block_on(bench::run(&args, signals)),
         Command::Completions(args) => pages::completions(&args, Arguments::command()),

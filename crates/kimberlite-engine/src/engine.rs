@@ -186,6 +186,10 @@ impl Engine {
         &self.inner.writes
     }
 
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.inner.is_read_only
+    }
+
     pub(crate) fn removals(&self) -> &Arc<RemovalPath> {
         &self.inner.removals
     }

@@ -12,7 +12,7 @@ use crate::response::BoxFuture;
 use crate::wait::block_on;
 
 impl Engine {
-    /// Applies removal settings, and starts the thread that schedules expiry and compaction.
+    /// Applies removal settings, and starts the job that schedules expiry and compaction.
     pub fn configure_removal(&self, settings: RemovalSettings) -> Result<(), Error> {
         removal::configure(self.removals(), settings)
     }

@@ -18,6 +18,7 @@ mod commit;
 mod conditional;
 mod engine;
 mod engine_clock;
+mod engine_maintenance;
 mod engine_removal;
 #[cfg(all(test, shuttle))]
 mod engine_schedules;
@@ -56,12 +57,13 @@ pub use caller::{Caller, LOCAL_PRINCIPAL};
 pub use clock::{Clock, PLAUSIBLE_GAP_NS, SystemClock};
 pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use engine_clock::ClockStats;
+pub use engine_maintenance::CompressionSettings;
 pub use grants::Grants;
 pub use heap::release_free_memory;
 pub use kimberlite_crypto::{KeyRing, KeySource};
-pub use kimberlite_log::has_database_files;
 #[cfg(unix)]
 pub use kimberlite_log::held_locks;
+pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
 pub use options::{EngineOptions, Storage};
 pub use read::log_entries::BackupProgress;
 #[allow(deprecated)]

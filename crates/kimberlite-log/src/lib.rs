@@ -14,7 +14,9 @@
 //! - [`LogReader`] reads the bytes of entries from any thread; [`LogIndex`] finds blocks.
 //! - [`RestoredLog`] and [`LogRepair`] write a whole log or single segments from a copy.
 //! - [`Scrubber`] finds latent damage in an open log, and [`DamagedRange`] repairs it in place.
-//! - [`Compactor`] deletes erased and expired events from complete segments, and packs them.
+//! - [`Compactor`] deletes erased and expired events from complete segments, and compresses cold
+//!   ones.
+//! - [`Scheduler`] runs all background work.
 //! - [`Disk`] is what a log needs of a disk: [`FsDisk`], [`MemoryDisk`] and, with the feature
 //!   `test-disk`, a simulated disk that tears writes and fails. [`EncryptedDisk`] wraps any of
 //!   them.
@@ -41,6 +43,7 @@
 //! - `integrity`: how far a member's log reached, and whether it may have lost entries.
 //! - `.scrub`: the scrub's progress and the known damage.
 //! - `.compacted`: the removals that compaction has applied to each segment.
+//! - `.compress`: exists if cold segments are compressed.
 //! - `.headers`: copies of the segments' encryption headers.
 //! - `packing.unfinished`, `unpacking.unfinished`: the next version of a segment.
 //! - `lineage`: the id and ancestors of a log that was restored or truncated.
@@ -67,6 +70,7 @@ mod integrity;
 mod known_damage;
 mod last_removal;
 mod lineage;
+mod maintenance;
 mod member;
 mod options;
 pub mod os;
@@ -123,6 +127,8 @@ pub use index::{BlockPage, LogIndex};
 pub use integrity::{LogIntegrity, PossibleLoss};
 pub use kimberlite_crypto::KeyRing;
 pub use lineage::Ancestor;
+pub use maintenance::job::{JobKind, JobStatus, JobStep};
+pub use maintenance::scheduler::{Job, JobDriver, JobTurn, Scheduler};
 pub use member::log::{FolderKind, MemberLog};
 pub use member::placement::LogEnd;
 pub use options::LogOptions;

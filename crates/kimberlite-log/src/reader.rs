@@ -14,6 +14,7 @@ use crate::format::block_location::BlockLocation;
 use crate::index::LogIndex;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::known_damage::header_crc;
+use crate::maintenance::scheduler::Scheduler;
 use crate::watch::LogWatch;
 
 /// A disk with more damage needs no list.
@@ -77,6 +78,11 @@ impl LogReader {
             known.segments.entry(segment).or_default().rejected_blocks.insert(start, crc);
         }
         known.add(segment, start..start + block.len() as u64, why)
+    }
+
+    /// The scheduler of the log's background jobs.
+    pub fn scheduler(&self) -> &Scheduler {
+        &self.files.scheduler
     }
 
     /// The index of blocks in complete segments.

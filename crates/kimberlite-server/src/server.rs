@@ -90,6 +90,12 @@ impl Server {
         };
         set_signing_keys(&engine, signing_keys);
         engine.configure_removal(config.removal.settings())?;
+        // A server must also start on a full disk.
+        if !config.memory
+            && let Err(error) = engine.configure_compression(config.compression.settings())
+        {
+            tracing::warn!(%error, "no segment is compressed until the next start");
+        }
         cluster.iter().for_each(|cluster| cluster.configure(&config));
         let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use clap::Subcommand;
 use kimberlite::{QueryResult, Value};
-use kimberlite_crypto::{KeyRing, KeySource, PLAINTEXT_LINE};
+use kimberlite_crypto::{KeyRing, PLAINTEXT_LINE};
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_log::{
     Disk, DiskLock, EncryptedDisk, FolderKind, FsDisk, KeyStatus, KeyUsage, LogOptions,
@@ -16,7 +16,7 @@ use kimberlite_log::{
 use kimberlite_proof::Signer;
 
 use crate::failure::{CliResult, Failure, exit};
-use crate::key_options::{load, parse_command};
+use crate::key_options::DataDirectory;
 use crate::output::{Output, escape, note, progress};
 use crate::rows::{self, RowFormat, integer};
 use crate::signals::Signals;
@@ -49,7 +49,7 @@ enum Action {
     /// It needs no key. With a key list, it also shows the state of each key.
     Status {
         #[command(flatten)]
-        target: Target,
+        target: DataDirectory,
         /// The output format
         #[arg(short, long, value_enum, default_value_t = RowFormat::Table)]
         format: RowFormat,
@@ -57,37 +57,16 @@ enum Action {
     /// Encrypts all files of a closed database with the first key
     ///
     /// An open database does this in the background. If the command is interrupted, run it again.
-    Convert(Target),
+    Convert(DataDirectory),
 }
 
-#[derive(Debug, clap::Args)]
-struct Target {
-    /// The data directory
-    directory: PathBuf,
-
-    /// Reads the key list from this file
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-
-    /// Runs this command, without a shell, to print the key list
-    #[arg(long, value_name = "COMMAND", value_parser = parse_command, conflicts_with = "key_file")]
-    key_command: Option<KeySource>,
-}
-
-impl Target {
-    fn keys(&self) -> CliResult<Option<KeyRing>> {
-        let source = self.key_file.clone().map(KeySource::File).or(self.key_command.clone());
-        load(source, Some(&self.directory))
+fn status_of(target: &DataDirectory) -> CliResult<KeyStatus> {
+    target.directory.metadata().map_err(|error| Failure::file(&target.directory, &error))?;
+    let status = KeyStatus::read(&FsDisk::new(&target.directory))?;
+    for name in &status.foreign {
+        note(&format!("warning: {name:?} is not a database file and will not be encrypted"));
     }
-
-    fn status(&self) -> CliResult<KeyStatus> {
-        self.directory.metadata().map_err(|error| Failure::file(&self.directory, &error))?;
-        let status = KeyStatus::read(&FsDisk::new(&self.directory))?;
-        for name in &status.foreign {
-            note(&format!("warning: {name:?} is not a database file and will not be encrypted"));
-        }
-        Ok(status)
-    }
+    Ok(status)
 }
 
 /// Runs the action.
@@ -149,9 +128,9 @@ fn write_key_file(path: &Path, text: &str) -> CliResult<()> {
     })
 }
 
-fn show_status(target: &Target, format: RowFormat) -> CliResult<()> {
+fn show_status(target: &DataDirectory, format: RowFormat) -> CliResult<()> {
     rows::check_printable(format)?;
-    let (keys, mut status) = (target.keys()?, target.status()?);
+    let (keys, mut status) = (target.keys()?, status_of(target)?);
     let state = |is_listed: bool, usage: KeyUsage| match (&keys, is_listed) {
         _ if usage.files == 0 => "unused",
         (Some(_), false) => "missing",
@@ -203,12 +182,12 @@ fn lock_compacted(
     }
 }
 
-fn convert(target: &Target, signals: &Signals) -> CliResult<()> {
+fn convert(target: &DataDirectory, signals: &Signals) -> CliResult<()> {
     let keys = target
         .keys()?
         .ok_or_else(|| Failure::usage("a conversion needs --key-file or --key-command"))?;
     // Locking would create a directory that has no database.
-    target.status()?;
+    status_of(target)?;
     let (disk, _lock) = lock_compacted(&target.directory, &keys)?;
     let pending = disk.pending();
     let bar =

@@ -8,6 +8,7 @@ pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod clock;
 pub(crate) mod cluster;
+pub(crate) mod compress;
 pub(crate) mod dev;
 mod dev_cluster;
 mod dev_demo;

@@ -190,11 +190,14 @@ pub fn exists(path: impl AsRef<Path>) -> bool {
     path.as_ref().exists()
 }
 
-/// Whether a file directly in this directory contains the text.
+/// Whether a file directly in this directory contains the text, possibly compressed.
 pub fn has_residue(folder: &Path, text: &str) -> bool {
     // A running database may replace a file meanwhile.
     let mut files = folder.read_dir().unwrap().flat_map(|file| std::fs::read(file?.path()));
-    files.any(|bytes| memchr::memmem::find(&bytes, text.as_bytes()).is_some())
+    files.any(|bytes| {
+        memchr::memmem::find(&kimberlite_testbed::with_decompressed(&bytes), text.as_bytes())
+            .is_some()
+    })
 }
 
 /// The arguments in a command line without quotes.

@@ -16,6 +16,7 @@ mod cluster_damage;
 mod codes;
 mod commands;
 mod common;
+mod compression;
 mod copies;
 mod downgrade;
 mod encryption;

@@ -109,6 +109,9 @@ fn combine(
         _ if parameters.key_file.is_some() => {
             Err(invalid(address, "has key_file, but a database in memory has no files to encrypt"))
         }
+        _ if parameters.compression.is_some() => {
+            Err(invalid(address, "has compression, but a database in memory has no files"))
+        }
         _ => Ok((database, parameters)),
     }
 }

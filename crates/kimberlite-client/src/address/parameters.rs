@@ -6,7 +6,8 @@
 use std::path::{Path, PathBuf};
 
 /// The parameters that errors list.
-pub(super) const SUPPORTED: &str = "read_only, key_file, signing_key_file and allow_removal";
+pub(super) const SUPPORTED: &str =
+    "read_only, key_file, signing_key_file, compression and allow_removal";
 
 /// How an embedded database is opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,6 +15,7 @@ pub(crate) struct EmbeddedParameters {
     pub(super) read_only: bool,
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) signing_key_file: Option<PathBuf>,
+    pub(crate) compression: Option<bool>,
     pub(crate) allow_removal: bool,
     /// Whether removal stays disabled until a call needs it.
     pub(crate) is_removal_lazy: bool,
@@ -42,6 +44,7 @@ pub(super) fn split<'a>(
                 (parameters.allow_removal, parameters.is_removal_lazy) = (true, true);
             }
             "allow_removal" => parameters.allow_removal = boolean(name, rest)?,
+            "compression" => parameters.compression = Some(boolean(name, rest)?),
             "key_file" => parameters.key_file = Some(path(name, rest, home)?),
             "signing_key_file" => parameters.signing_key_file = Some(path(name, rest, home)?),
             _ => return Err(format!("has an unknown parameter; it takes only {SUPPORTED}")),
@@ -67,7 +70,7 @@ fn has_value(text: &str) -> bool {
 
 fn is_known(text: &str) -> bool {
     let (name, rest) = split_name(text);
-    matches!(name, "read_only" | "key_file" | "signing_key_file" | "allow_removal")
+    matches!(name, "read_only" | "key_file" | "signing_key_file" | "compression" | "allow_removal")
         && matches!(rest.as_bytes(), [] | [b'=' | b'&', ..])
 }
 
@@ -104,6 +107,7 @@ mod tests {
             read_only: true,
             key_file: Some("/home/ada/R&D/k%20=1".into()),
             signing_key_file: Some(r"\\?\C:\é".into()),
+            compression: None,
             allow_removal: true,
             is_removal_lazy: false,
         };
@@ -120,6 +124,7 @@ mod tests {
             ("key_file=a?read_only=true", "with &"),
             ("key_file=a&key_file=b", "twice"),
             ("read_only&key_command=x", "unknown parameter"),
+            ("compression=zstd", "compression=true"),
             ("allow_removal=no", "allow_removal=true"),
         ] {
             let error = split(&format!("db?{list}"), None).unwrap_err();

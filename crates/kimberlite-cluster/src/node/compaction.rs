@@ -1,25 +1,25 @@
-//! Runs a member's compactor, and collects the progress of all members.
+//! Runs a member's background jobs, and collects the compaction progress of all members.
 //!
 //! Members compact independently. Only completing the active segment needs the leader, because
 //! segments end at the same entry everywhere.
 
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, Weak};
 
 use futures_util::future::join_all;
 use kimberlite_engine::member::position_reached;
 use kimberlite_engine::{BoxFuture, MemberProgress, MemberReports, MemberSurvey};
-use kimberlite_log::{CompactionStep, EntryDraft, EntryKind};
+use kimberlite_log::{EntryDraft, EntryKind, JobDriver, JobKind};
 use kimberlite_wire::{Error, ErrorCode, MemberCompaction};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::admission::has_reserved_space;
 use super::backup_reports;
 use super::commit::propose;
 use super::state::{Node, Role};
-use crate::environment::{run_blocking, unavailable};
+use crate::environment::{lock, run_blocking, unavailable};
 use crate::link::request::Request;
 use crate::storage::writer::{LogCommand, stopped};
 
@@ -28,53 +28,76 @@ const MAX_RETRY_TIMEOUTS: u32 = 30;
 /// What a new segment takes on a full disk.
 const ROLL_BYTES: u64 = 16 << 10;
 
-pub(super) async fn run(node: Arc<Node>, commands: mpsc::UnboundedSender<LogCommand>) -> Error {
-    let (heartbeat, mut retry) = (node.options.heartbeat(), Duration::ZERO);
-    loop {
-        sleep(heartbeat).await;
-        if !node.engine.compactor().has_work() {
-            continue;
-        }
-        match compact(&node, &commands).await {
-            Ok(()) => retry = Duration::ZERO,
-            Err(error) if error.code == ErrorCode::Panic => return error,
-            Err(error) => {
-                tracing::warn!(%error, "compaction is incomplete and will be retried");
-                let longest = node.options.election_timeout * MAX_RETRY_TIMEOUTS;
-                retry = (retry * 2).clamp(heartbeat, longest);
-                // A repair or an election may remove the obstacle earlier.
-                let situation = || (node.reader.damage().len(), node.leader());
-                let (before, due) = (situation(), Instant::now() + retry);
-                while Instant::now() < due && situation() == before {
-                    sleep(heartbeat).await;
-                }
-            }
-        }
+/// Takes over the jobs that share the I/O budget, before any other is added.
+pub(super) fn run(
+    node: Arc<Node>,
+    commands: mpsc::UnboundedSender<LogCommand>,
+) -> impl Future<Output = Error> {
+    let max_retry = node.options.election_timeout * MAX_RETRY_TIMEOUTS;
+    let driver = node.engine.scheduler().driver(node.options.heartbeat(), max_retry);
+    async move {
+        let Err(error) = drive(&node, &driver, &commands).await;
+        error
     }
 }
 
-/// Does all work that is due.
-async fn compact(node: &Node, commands: &mpsc::UnboundedSender<LogCommand>) -> Result<(), Error> {
-    let compactor = node.engine.compactor();
-    store_committed(commands).await?;
-    while compactor.has_work() {
-        let (started, shared) = (Instant::now(), compactor.clone());
-        let step = run_blocking(&*node.environment, move || shared.step()).await??;
-        node.tail.lock().forget_before(compactor.status().compacted_through);
-        if let CompactionStep::Roll(position) = step {
-            let rolled = complete_segment(node, position).await;
-            node.observed().roll_failure = rolled.clone().err();
-            rolled?;
+async fn drive(
+    node: &Node,
+    driver: &JobDriver,
+    commands: &mpsc::UnboundedSender<LogCommand>,
+) -> Result<Infallible, Error> {
+    node.engine.scrubber().schedule(node.options.election_timeout)?;
+    let (compactor, wanted_roll) = (node.engine.compactor(), Arc::new(Mutex::new(None)));
+    let situation = || (node.reader.damage().len(), node.leader());
+    let (mut seen, mut is_stored, mut pass_bytes) = (situation(), false, 0);
+    loop {
+        let wanted = wanted_roll.clone();
+        compactor.run_in_background(move |position| {
+            *lock(&wanted) = Some(position);
+            Ok(())
+        });
+        // A repair or an election may have removed an obstacle.
+        if std::mem::replace(&mut seen, situation()) != seen {
+            driver.retry_now();
+        }
+        let mut turn = match driver.next(Instant::now().into_std()) {
+            Ok(turn) => turn,
+            Err(due) => {
+                let poll = Instant::now() + node.options.heartbeat();
+                sleep_until(due.map_or(poll, |due| poll.min(due.into()))).await;
+                continue;
+            }
+        };
+        let is_compaction = turn.is(JobKind::Compaction);
+        if is_compaction && !std::mem::replace(&mut is_stored, true) {
             store_committed(commands).await?;
-        } else {
-            node.observed().roll_failure = None;
         }
-        let pause = step.pause(started.elapsed());
-        if !pause.is_zero() {
-            sleep(pause).await;
+        let step = move || {
+            turn.run();
+            turn
+        };
+        turn = run_blocking(&*node.environment, step).await?;
+        let ended = Instant::now();
+        if is_compaction {
+            let status = compactor.status();
+            node.tail.lock().forget_before(status.compacted_through);
+            let position = lock(&wanted_roll).take();
+            // The next pass may include segments that were completed since.
+            let has_ended = std::mem::replace(&mut pass_bytes, status.total_bytes) > pass_bytes;
+            is_stored = !has_ended && position.is_none() && compactor.has_work();
+            let failure = match position {
+                Some(position) => complete_segment(node, position).await.err(),
+                None => None,
+            };
+            node.observed().roll_failure = failure.clone();
+            if let Some(error) = failure {
+                turn.fail(error);
+                turn.finish(Instant::now().into_std());
+                continue;
+            }
         }
+        turn.finish(ended.into_std());
     }
-    Ok(())
 }
 
 /// Completes the segments that are committed. A restart then resumes after them, so it does not

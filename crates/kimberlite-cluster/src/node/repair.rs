@@ -1,4 +1,4 @@
-//! Scrubs a member's log, and repairs damaged entries from the other members.
+//! Repairs the damaged entries of a member's log from the other members.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,7 +32,6 @@ pub(super) async fn run(
         ended = save_damage(&node) => ended,
         ended = repair_damage(&node) => ended,
         ended = fetch_unreadable(&node, unreadable) => ended,
-        ended = scrub(&node) => ended,
     };
     error
 }
@@ -56,15 +55,6 @@ async fn with_scrubber<T: Send + 'static>(
 ) -> Result<T, Error> {
     let scrubber = node.engine.scrubber().clone();
     run_blocking(&*node.environment, move || work(&scrubber)).await
-}
-
-async fn scrub(node: &Node) -> Result<Infallible, Error> {
-    sleep(node.options.election_timeout).await;
-    loop {
-        let started = Instant::now();
-        let step = with_scrubber(node, Scrubber::step).await?;
-        sleep(step.pause(started.elapsed())).await;
-    }
 }
 
 async fn save_damage(node: &Node) -> Result<Infallible, Error> {

@@ -200,6 +200,7 @@ impl Machine {
                     true => member.engine().enable_removal(),
                     false => member.engine().set_signing_keys(crate::signing::keys()),
                 }
+                crate::compression::configure(member.engine());
                 if !member.engine().is_complete() {
                     count("restarts before a removal's record was applied");
                 }

@@ -86,6 +86,7 @@ fn run_and_exit(seed: u64) -> ! {
                 if is_named || env::var_os("KIMBERLITE_ENCRYPT").is_some() {
                     encryption::enable();
                 }
+                crate::compression::choose();
                 run::simulate();
             }
         }

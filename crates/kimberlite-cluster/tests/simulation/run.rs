@@ -149,6 +149,7 @@ pub fn wait_for_repairs(world: &mut World) {
         |m: &Machine| m.member().is_some_and(|m| m.engine().damage().places().is_empty());
     let deadline = now() + SETTLING_MS;
     world.run_until("all damage is repaired", deadline, |w| w.machines.iter().all(is_intact));
+    world.machines.iter().for_each(crate::compression::count_segments);
 }
 
 /// The payload of a request to one member.

@@ -1,11 +1,11 @@
-//! The thread `kimberlite-removal`, which runs the daily expiry, requests compaction in time, and
-//! logs the reports that backups have left.
+//! The expiry job, which runs the daily expiry, requests compaction in time, and logs the reports
+//! that backups have left.
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_log::{JobKind, JobStep};
+use kimberlite_wire::Error;
 
 use super::backup_report::log_report_files;
 use super::expire::{expire_automatically, expire_due};
@@ -19,7 +19,7 @@ use crate::wait::block_on;
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// Applies settings, and starts the thread unless it is running.
+/// Applies settings, and starts the job unless it is running.
 pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> Result<(), Error> {
     if settings.bytes_per_second == 0 {
         return Err(Error::invalid("bytes_per_second is 0; compaction would never finish"));
@@ -32,7 +32,7 @@ pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> R
         *current = settings;
         return Ok(());
     }
-    let ((stop, stopped), weak) = (mpsc::channel(), Arc::downgrade(path));
+    let (weak, mut is_started) = (Arc::downgrade(path), false);
     let next_check_ns = path.clock.monotonic_ns() + MINUTE_NS;
     let mut schedule = Schedule {
         next_check_ns,
@@ -40,18 +40,19 @@ pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> R
         last_pass_ns: None,
         has_warned: false,
         seen: (0, 0),
+        failure: None,
     };
-    let maintain = move || {
-        while stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout)
-            && let Some(path) = weak.upgrade()
-        {
+    let step = move || {
+        let Some(path) = weak.upgrade() else { return Ok(JobStep::IDLE) };
+        // A short-lived program may be gone before the first tick.
+        if std::mem::replace(&mut is_started, true) {
             schedule.tick(&path);
         }
+        Ok(JobStep::again_after(TICK).with_obstacle(schedule.failure.clone()))
     };
-    std::thread::Builder::new().name("kimberlite-removal".into()).spawn(maintain).map_err(|e| {
-        Error::new(ErrorCode::Internal, format!("the removal thread could not be started: {e}"))
-    })?;
-    *configured = Some((settings, stop));
+    let job = path.log.scheduler().add(JobKind::Expiry, Box::new(step));
+    job.wake()?;
+    *configured = Some((settings, job));
     Ok(())
 }
 
@@ -65,6 +66,8 @@ struct Schedule {
     has_warned: bool,
     /// The compacted position and the last removal at the previous tick.
     seen: (u64, u64),
+    /// The error of the last pass, unless a retry may succeed at once.
+    failure: Option<Error>,
 }
 
 impl Schedule {
@@ -95,12 +98,14 @@ impl Schedule {
             log_reports(path);
         }
         if now_ns >= self.next_check_ns {
+            let result = self.expire_daily(path);
             self.next_check_ns = now_ns
-                + match self.expire_daily(path) {
+                + match &result {
                     Ok(()) => 0,
                     Err(error) if error.is_retryable() => MINUTE_NS,
                     Err(_) => HOUR_NS,
                 };
+            self.failure = result.err().filter(|error| !error.is_retryable());
         }
     }
 
@@ -114,7 +119,7 @@ impl Schedule {
     }
 }
 
-/// Does the thread's work for a process that may not have lived long enough for it. A program that
+/// Does the job's work for a process that may not have lived long enough for it. A program that
 /// has only administered the database, for example with a dry run, expires nothing.
 pub(crate) fn finish_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
     if !may_maintain(path) || !path.is_used.load(Ordering::Relaxed) {

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kimberlite_log::{
-    Compactor, Disk, EncryptedDisk, LogReader, Removal, Removals, StreamRemovals,
+    Compactor, Disk, EncryptedDisk, Job, LogReader, Removal, Removals, StreamRemovals,
 };
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{Error, MemberCompaction, Operation};
@@ -33,7 +33,7 @@ pub struct RemovalSettings {
     pub enabled: bool,
     /// How soon removed events should leave the files. Compaction starts after half this time.
     pub within: Duration,
-    /// The maximum rate of background compaction.
+    /// The maximum rate of background compaction, and that of compression.
     pub bytes_per_second: u64,
     /// Whether `erase` and `expire` compact before they return. It has no effect in a cluster.
     pub compacts_in_call: bool,
@@ -69,7 +69,7 @@ pub(crate) struct RemovalPath {
     pub(super) reads: Arc<ReadPath>,
     pub(super) writes: Arc<WritePath>,
     pub(super) ledgers: Arc<LedgerPath>,
-    pub(super) log: LogReader,
+    pub(crate) log: LogReader,
     /// Gives a repeated erasure the id of its first call. The key is never stored, so an id cannot
     /// confirm a guessed subject.
     pub(super) call_ids: std::hash::RandomState,
@@ -79,9 +79,10 @@ pub(crate) struct RemovalPath {
     pub(crate) compactor: Arc<Compactor>,
     /// Set on the members of a cluster.
     pub(crate) survey: OnceLock<Box<dyn MemberSurvey>>,
-    /// The settings, and a channel whose end stops the maintenance thread. Without them, removal
-    /// uses no threads.
-    pub(super) configured: Mutex<Option<(RemovalSettings, mpsc::Sender<()>)>>,
+    /// The settings and the expiry job. Without them, removal uses no threads.
+    pub(super) configured: Mutex<Option<(RemovalSettings, Job)>>,
+    /// The age at which segments are compressed in the background, if they are.
+    pub(crate) compression_age: Mutex<Option<Duration>>,
     /// A tenant's removals take turns, because they would invalidate each other's searches.
     pub(super) turns: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
     /// The commit time of the oldest removal that awaits compaction; 0 for none.
@@ -114,6 +115,7 @@ impl RemovalPath {
             clock,
             survey: OnceLock::new(),
             configured: Mutex::default(),
+            compression_age: Mutex::default(),
             turns: Mutex::default(),
             pending_since_ns: AtomicU64::new(0),
             expiry_failures: AtomicU64::new(0),
@@ -165,7 +167,7 @@ impl RemovalPath {
     }
 
     /// Whether the engine runs its compactor. The cluster runs a member's.
-    pub(super) fn owns_log(&self) -> bool {
+    pub(crate) fn owns_log(&self) -> bool {
         !self.reads.applied.may_lag && !self.ledgers.is_read_only
     }
 

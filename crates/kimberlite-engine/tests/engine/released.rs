@@ -2,7 +2,7 @@
 //! chain, every stored outcome and the audit trail.
 
 #[path = "support/released.rs"]
-mod fixture;
+pub mod fixture;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::thread;
+use std::time::Duration;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::compression::Compression;
 use super::free_space;
 use super::pass::Pass;
 use super::plan::Plan;
@@ -22,6 +22,8 @@ use crate::encryption::disk::EncryptedDisk;
 use crate::errors::read_only;
 use crate::index::segment_index::{SegmentIndex, lock};
 use crate::index::segment_indexer::SegmentIndexer;
+use crate::maintenance::job::{JobKind, JobStep, cost_of};
+use crate::maintenance::scheduler::Job;
 use crate::options::LogOptions;
 use crate::reader::LogReader;
 
@@ -30,10 +32,6 @@ const DEFAULT_BYTES_PER_SECOND: u64 = 50_000_000;
 const URGENT_BELOW_BYTES: u64 = 4 * LogOptions::DEFAULT.segment_bytes;
 /// The pause while the writer completes a segment, or the indexer writes a checkpoint.
 const WAIT_PAUSE: Duration = Duration::from_millis(5);
-/// The pause after a failure doubles from the first to the second.
-const RETRY_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
-/// A step that took longer was stalled, which says nothing about its cost.
-const MAX_STEP_TIME: Duration = Duration::from_secs(2);
 /// Continuous removals during a conversion must not keep a pass from ever finishing.
 const MAX_RESTARTS: u32 = 8;
 
@@ -66,20 +64,21 @@ pub enum CompactionStep {
 }
 
 impl CompactionStep {
-    /// How long to wait before the next step, given the time that this one took. A slow or busy
-    /// disk keeps at least half of its time for other work.
+    /// How long a caller without a [`crate::Scheduler`] should wait before the next step, given the
+    /// time that this one took.
     pub fn pause(self, elapsed: Duration) -> Duration {
         match self {
             CompactionStep::Worked(Duration::ZERO) | CompactionStep::MakeRoom(_) => Duration::ZERO,
             CompactionStep::Worked(allowed) => {
-                allowed.saturating_sub(elapsed).max(elapsed.min(MAX_STEP_TIME))
+                allowed.saturating_sub(elapsed).max(cost_of(elapsed))
             }
             CompactionStep::Idle | CompactionStep::Roll(_) | CompactionStep::Waiting => WAIT_PAUSE,
         }
     }
 }
 
-/// Deletes removed events from the files of an open log, which must have only one compactor.
+/// Deletes removed events from the files of an open log, and compresses cold segments. A log must
+/// have only one compactor.
 pub struct Compactor {
     pub(super) index: Arc<SegmentIndex>,
     pub(super) encrypted_disk: OnceLock<EncryptedDisk>,
@@ -90,15 +89,16 @@ pub struct Compactor {
     /// The number of repairs when the segments were last checked for staleness.
     checked_repairs: AtomicU64,
     is_stopped: AtomicBool,
-    status: Mutex<CompactionStatus>,
+    pub(super) status: Mutex<CompactionStatus>,
     /// Held during a step.
-    work: Mutex<Work>,
-    /// Dropping the sender stops the thread.
-    thread: Mutex<Option<(mpsc::Sender<()>, JoinHandle<()>)>>,
+    pub(super) work: Mutex<Work>,
+    compaction_job: Mutex<Option<Job>>,
+    pub(super) compression_job: Mutex<Option<Job>>,
 }
 
+/// At most one copy exists at a time, because all have the same temporary name.
 #[derive(Default)]
-struct Work {
+pub(super) struct Work {
     progress: Progress,
     /// The position of the next pass, while it waits for its segment and checkpoint.
     target: Option<u64>,
@@ -109,6 +109,13 @@ struct Work {
     loan: Option<ReserveLoan>,
     /// The copy of a segment that arrived with expired blocks.
     packing: Option<SegmentCopy>,
+    pub compression: Compression,
+}
+
+impl Work {
+    pub(super) fn is_compacting(&self) -> bool {
+        self.target.is_some() || self.pass.is_some() || self.packing.is_some()
+    }
 }
 
 impl fmt::Debug for Compactor {
@@ -133,7 +140,8 @@ impl Compactor {
             is_stopped: AtomicBool::new(false),
             status: Mutex::default(),
             work: Mutex::new(Work { progress, ..Work::default() }),
-            thread: Mutex::default(),
+            compaction_job: Mutex::default(),
+            compression_job: Mutex::default(),
         };
         compactor.check_segments(&lock(&compactor.work).progress);
         compactor
@@ -142,6 +150,10 @@ impl Compactor {
     /// Limits how many bytes of segments it processes per second. The default is 50 million.
     pub fn set_rate(&self, bytes_per_second: u64) {
         self.bytes_per_second.store(bytes_per_second.max(1), Ordering::Relaxed);
+    }
+
+    pub(super) fn rate(&self) -> u64 {
+        self.bytes_per_second.load(Ordering::Relaxed)
     }
 
     /// The position of the newest applied removal; 0 if there is none.
@@ -181,7 +193,7 @@ impl Compactor {
         self.index.known_damage().changes() != self.checked_repairs.load(Ordering::SeqCst)
     }
 
-    fn check_writable(&self) -> Result<(), Error> {
+    pub(super) fn check_writable(&self) -> Result<(), Error> {
         let is_closed = self.indexer.as_ref().is_some_and(|indexer| indexer.strong_count() == 0);
         if is_closed || self.is_stopped.load(Ordering::SeqCst) {
             return Err(Error::new(ErrorCode::Closed, "the database was closed during compaction"));
@@ -216,24 +228,30 @@ impl Compactor {
         result
     }
 
-    fn advance(&self, work: &mut Work) -> Result<CompactionStep, Error> {
+    /// A repair unpacks its segment, and may bring back removed events.
+    pub(super) fn note_repairs(&self, work: &mut Work) {
         if self.has_new_repairs() {
-            (work.pass, work.packing) = (None, None);
+            (work.pass, work.packing, work.compression) = (None, None, Compression::default());
             self.check_segments(&work.progress);
+            self.index.wake_compression();
         }
+    }
+
+    fn advance(&self, work: &mut Work) -> Result<CompactionStep, Error> {
+        self.note_repairs(work);
         if work.pass.as_ref().is_none_or(Pass::is_between_segments) && self.pack_received(work) {
             // It has to keep up with replication, and writes little.
             return Ok(CompactionStep::Worked(Duration::ZERO));
         }
         if work.restarts < MAX_RESTARTS
-            && work.pass.take_if(|pass| self.would_reencrypt(pass)).is_some()
+            && work.pass.take_if(|pass| self.would_reencrypt(pass.position())).is_some()
         {
             work.restarts += 1;
         }
         let Some(mut pass) = work.pass.take() else { return self.begin_pass(work) };
         if let Some(bytes) = pass.step(&mut work.progress) {
             work.pass = Some(pass);
-            let seconds = bytes as f64 / self.bytes_per_second.load(Ordering::Relaxed) as f64;
+            let seconds = bytes as f64 / self.rate() as f64;
             return Ok(CompactionStep::Worked(Duration::from_secs_f64(seconds)));
         }
         if let Some(indexer) = self.indexer().filter(|indexer| indexer.has_work()) {
@@ -248,10 +266,11 @@ impl Compactor {
         Ok(CompactionStep::Worked(Duration::ZERO))
     }
 
-    /// Whether a pass could copy the events of a newer removal to a new key.
-    fn would_reencrypt(&self, pass: &Pass) -> bool {
+    /// Whether a copy that has only the removals up to a position could write the events of a newer
+    /// one under a new key.
+    pub(super) fn would_reencrypt(&self, position: u64) -> bool {
         self.encrypted_disk.get().is_some_and(|disk| disk.pending() != PendingConversion::default())
-            && self.removals.last_position() > pass.position()
+            && self.removals.last_position() > position
     }
 
     fn begin_pass(&self, work: &mut Work) -> Result<CompactionStep, Error> {
@@ -259,6 +278,7 @@ impl Compactor {
             work.target = None;
             return Ok(CompactionStep::Idle);
         }
+        work.compression.copy = None;
         let position = work.target.unwrap_or_else(|| self.removals.last_position());
         let last_segment = self.index.segment_to_search(position);
         let is_outside = |segment| !(1..=last_segment).contains(segment);
@@ -290,22 +310,11 @@ impl Compactor {
     /// Returns whether there was work.
     fn pack_received(&self, work: &mut Work) -> bool {
         let Some(segment) = lock(&self.index.unpacked).front().copied() else { return false };
-        let mut advance = || {
-            let is_packed =
-                || matches!(self.index.files.packing().packed_header(segment), Ok(Some(_)));
-            let mut copy = match work.packing.take() {
-                Some(copy) => copy,
-                None if is_packed() => return Ok(()),
-                None => SegmentCopy::rewrite(&self.index, segment, None)?,
-            };
-            copy.step(None)?;
-            if copy.is_at_end() {
-                return copy.commit();
-            }
-            work.packing = Some(copy);
-            Ok(())
-        };
-        if let Err(error) = advance() {
+        work.compression.copy = None;
+        let is_packed = || matches!(self.index.files.packing().packed_header(segment), Ok(Some(_)));
+        if (work.packing.is_some() || !is_packed())
+            && let Err(error) = SegmentCopy::repack(&self.index, segment, &mut work.packing)
+        {
             tracing::warn!(%error, "a segment stays unpacked until the next compaction");
         }
         if work.packing.is_none() {
@@ -314,11 +323,11 @@ impl Compactor {
         true
     }
 
-    fn indexer(&self) -> Option<Arc<SegmentIndexer>> {
+    pub(super) fn indexer(&self) -> Option<Arc<SegmentIndexer>> {
         self.indexer.as_ref()?.upgrade()
     }
 
-    fn until_stopped(&self) -> ControlFlow<()> {
+    pub(super) fn until_stopped(&self) -> ControlFlow<()> {
         match self.is_stopped.load(Ordering::SeqCst) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
@@ -356,50 +365,46 @@ impl Compactor {
         Ok(())
     }
 
-    /// Does what is due in the thread `kimberlite-compact`, which retries after failures and exits
-    /// when nothing remains. Call it periodically. For `roll`, see [`Compactor::run`].
+    /// Does what is due in the background, and retries after failures. Call it periodically. For
+    /// `roll`, of which it keeps the first, see [`Compactor::run`].
     pub fn run_in_background(
         self: &Arc<Compactor>,
         roll: impl Fn(u64) -> Result<(), Error> + Send + 'static,
     ) {
-        let mut running = lock(&self.thread);
-        if running.as_ref().is_some_and(|(_, thread)| !thread.is_finished()) || !self.has_work() {
+        let mut job = lock(&self.compaction_job);
+        if !self.has_work() {
             return;
         }
-        let (compactor, (stop, stopped)) = (self.clone(), mpsc::channel());
-        let thread = thread::Builder::new().name("kimberlite-compact".to_owned());
-        match thread.spawn(move || compactor.run_throttled(&roll, &stopped)) {
-            Ok(thread) => *running = Some((stop, thread)),
-            Err(error) => tracing::error!(%error, "cannot start the compaction thread"),
+        let job = job.get_or_insert_with(|| {
+            let compactor = Arc::downgrade(self);
+            let step =
+                move || compactor.upgrade().map_or(Ok(JobStep::IDLE), |it| it.job_step(&roll));
+            self.index.files.scheduler.add(JobKind::Compaction, Box::new(step))
+        });
+        if let Err(error) = job.wake() {
+            tracing::error!(%error, "cannot start compaction");
         }
     }
 
-    fn run_throttled(&self, roll: &dyn Fn(u64) -> Result<(), Error>, stopped: &mpsc::Receiver<()>) {
-        let (mut pause, mut retry) = (Duration::ZERO, Duration::ZERO);
-        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) && self.has_work() {
-            let started = Instant::now();
-            pause = match self.step_and_roll(roll) {
-                Ok(step) => step.pause(started.elapsed()),
-                Err(error) if error.code == ErrorCode::Closed => return,
-                Err(error) => {
-                    tracing::warn!(%error, "compaction is incomplete and will be retried");
-                    retry = (retry * 2).clamp(RETRY_PAUSES[0], RETRY_PAUSES[1]);
-                    retry
-                }
-            };
-        }
+    fn job_step(&self, roll: &dyn Fn(u64) -> Result<(), Error>) -> Result<JobStep, Error> {
+        let step = match self.has_work().then(|| self.step_and_roll(roll)).transpose() {
+            Ok(None | Some(CompactionStep::Idle)) => JobStep::IDLE,
+            Ok(Some(CompactionStep::Worked(allowed))) => {
+                let bytes = (allowed.as_secs_f64() * self.rate() as f64).round() as u64;
+                JobStep::processed(bytes, self.rate())
+            }
+            Ok(Some(waiting)) => JobStep::again_after(waiting.pause(Duration::ZERO)),
+            Err(_) if self.check_writable().is_err() => JobStep::IDLE,
+            Err(error) => return Err(error),
+        };
+        let CompactionStatus { done_bytes, total_bytes, obstacle, .. } = self.status();
+        Ok(step.with_pending(total_bytes.saturating_sub(done_bytes)).with_obstacle(obstacle))
     }
 
     /// Waits for the current step and ends all work. Call it before closing the log.
     pub fn stop(&self) {
         self.is_stopped.store(true, Ordering::SeqCst);
-        let running = lock(&self.thread).take();
-        if let Some((stop, thread)) = running {
-            drop(stop);
-            if thread.thread().id() != thread::current().id() && thread.join().is_err() {
-                tracing::error!("the compaction thread has panicked");
-            }
-        }
+        drop([&self.compaction_job, &self.compression_job].map(|job| lock(job).take()));
         *lock(&self.work) = Work::default();
     }
 }

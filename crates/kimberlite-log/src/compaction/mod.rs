@@ -14,6 +14,7 @@
 //! long as others free space.
 
 pub(crate) mod compactor;
+mod compression;
 mod conversion_gate;
 pub(crate) mod edit;
 mod free_space;

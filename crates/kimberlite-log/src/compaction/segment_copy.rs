@@ -1,6 +1,7 @@
 //! Validates a complete segment and copies it into a packed file, a few frames at a time.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -12,6 +13,7 @@ use crate::disk::packed_writer::{MAX_WRITE_BYTES, PackedWriter};
 use crate::errors::storage;
 use crate::format::entry::{EntryLocation, EntryView, block_headers};
 use crate::format::footer::FooterId;
+use crate::format::packed::PackedHeader;
 use crate::format::padding::ALIGNMENT;
 use crate::format::placement::RepeatCheck;
 use crate::format::segment::{FRAME_BYTES, GroupFrame, SEGMENT_HEADER_BYTES, Seal};
@@ -25,6 +27,8 @@ use crate::scan::FileWindow;
 const BUSY_STEP_BYTES: usize = 64 << 10;
 /// How much is processed before the thread yields its core, for which a commit may be waiting.
 const YIELD_BYTES: u64 = 16 << 10;
+/// A longer yield has gone to another program. More of them would stall the copy on a busy machine.
+const MAX_YIELD: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
 pub(super) struct SegmentCopy {
@@ -38,7 +42,11 @@ pub(super) struct SegmentCopy {
     step_bytes: usize,
     /// The log's next index at the previous step.
     log_end: u64,
+    /// Whether the current step still yields its core.
+    yields: bool,
     writer: Option<PackedWriter>,
+    /// The header of the original, if it is packed.
+    old: Option<PackedHeader>,
     footer: Option<FooterBuilder>,
     /// Whether the plan has changed an entry so far.
     pub is_changed: bool,
@@ -66,14 +74,17 @@ impl SegmentCopy {
             repeats: RepeatCheck::default(),
             step_bytes: 0,
             log_end: 0,
+            yields: false,
             writer: None,
+            old: None,
             footer: None,
             is_changed: false,
             was_compacted: false,
         })
     }
 
-    /// A copy that replaces the segment. Without a plan, it only packs it.
+    /// A copy that replaces the segment. Without a plan, it only packs it. The copy is
+    /// compressed if the segment is cold or was compressed.
     pub(super) fn rewrite(
         index: &Arc<SegmentIndex>,
         segment: u64,
@@ -81,14 +92,41 @@ impl SegmentCopy {
     ) -> Result<SegmentCopy, Error> {
         let mut copy = SegmentCopy::inspect(index, segment)?;
         let (CommittedExtent { header, end, .. }, disk) = (copy.extent, index.files.packing());
-        let writer = PackedWriter::create(disk, header, end, plan.map_or(0, |plan| plan.position));
-        copy.writer = Some(writer.map_err(|e| failed(segment, &e))?);
+        // If it is unreadable, the segment counts as stale and is compacted again.
+        let old = disk.packed_header(segment).ok().flatten();
+        let through = plan.map_or(old.map_or(0, |old| old.compacted_through), |plan| plan.position);
+        let compresses = segment <= index.last_cold() || old.is_some_and(|old| old.is_compressed);
+        let writer = PackedWriter::create(disk, header, end, through)
+            .and_then(|writer| if compresses { writer.compressing() } else { Ok(writer) });
+        (copy.writer, copy.old) = (Some(writer.map_err(|e| failed(segment, &e))?), old);
         let has_footer = plan.is_some() && segment <= index.indexed();
         copy.footer = has_footer.then(|| {
             let previous = index.stored_root(FooterId::of_segment(segment));
             FooterBuilder::new(segment, copy.sequencer).replacing(previous)
         });
         Ok(copy)
+    }
+
+    /// Takes a step of a copy without a plan, which it starts if `copy` is `None`. That is `None`
+    /// again once the segment is replaced, or after an error. Returns the bytes that it has read.
+    pub(super) fn repack(
+        index: &Arc<SegmentIndex>,
+        segment: u64,
+        copy: &mut Option<SegmentCopy>,
+    ) -> Result<u64, Error> {
+        let begin = || SegmentCopy::rewrite(index, segment, None);
+        let mut current = copy.take().map_or_else(begin, Ok)?;
+        let bytes = current.step(None)?;
+        if !current.is_at_end() {
+            *copy = Some(current);
+        } else if index.files.packing().packed_header(segment).ok().flatten() == current.old {
+            current.commit()?;
+        } else {
+            // The copy would claim removals that the new file may lack.
+            let detail = format!("segment {segment} was replaced while it was rewritten");
+            return Err(Error::new(ErrorCode::Storage, detail));
+        }
+        Ok(bytes)
     }
 
     pub(super) fn is_at_end(&self) -> bool {
@@ -102,6 +140,7 @@ impl SegmentCopy {
         let is_idle = std::mem::replace(&mut self.log_end, log_end) == log_end;
         let grown = MAX_WRITE_BYTES.min(self.step_bytes + self.step_bytes / 4);
         self.step_bytes = if is_idle { grown } else { 0 }.max(BUSY_STEP_BYTES);
+        self.yields = !is_idle;
         if let Some(writer) = &mut self.writer {
             writer.write_bytes = self.step_bytes;
         }
@@ -155,8 +194,10 @@ impl SegmentCopy {
         let parsed = EntryView::parse(bytes).ok().filter(|(it, _)| it.header().index == index);
         let (mut entry, len) = parsed.ok_or_else(|| self.damaged("an entry is damaged"))?;
         self.next_index += 1;
-        if position % YIELD_BYTES + len as u64 + FRAME_BYTES >= YIELD_BYTES {
+        if self.yields && position % YIELD_BYTES + len as u64 + FRAME_BYTES >= YIELD_BYTES {
+            let before = Instant::now();
             std::thread::yield_now();
+            self.yields = before.elapsed() < MAX_YIELD;
         }
         let is_void = !self.sequencer.admit_header(entry.header());
         for (_, block) in block_headers(entry.blocks()) {
@@ -209,5 +250,5 @@ impl SegmentCopy {
 }
 
 fn failed(segment: u64, error: &std::io::Error) -> Error {
-    storage(format_args!("compact segment {segment}"), error)
+    storage(format_args!("rewrite segment {segment}"), error)
 }

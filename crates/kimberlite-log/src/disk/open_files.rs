@@ -8,8 +8,10 @@ use super::packing::PackingDisk;
 use super::reserve::Reserve;
 use super::{Disk, DiskFile};
 use crate::bounded_cache::NumberMap;
+use crate::encryption::disk::EncryptedDisk;
 use crate::format::file_names;
 use crate::format::footer::FooterId;
+use crate::maintenance::scheduler::Scheduler;
 
 /// The most files that stay open, so that a large log does not exhaust the descriptors of its
 /// process.
@@ -19,6 +21,7 @@ const MAX_OPEN_FILES: usize = 128;
 pub(crate) struct OpenFiles {
     disk: PackingDisk,
     pub reserve: Arc<Reserve>,
+    pub scheduler: Scheduler,
     files: RwLock<NumberMap<FileId, OpenFile>>,
     /// Counts uses, as a clock for `last_use`.
     uses: AtomicU64,
@@ -48,6 +51,8 @@ struct OpenFile {
 impl OpenFiles {
     pub(crate) fn new(disk: Arc<dyn Disk>) -> OpenFiles {
         OpenFiles {
+            // Re-encryption belongs to the disk, and shares its budget with the log's jobs.
+            scheduler: EncryptedDisk::of(&*disk).map(EncryptedDisk::scheduler).unwrap_or_default(),
             disk: PackingDisk::new(disk),
             reserve: Arc::default(),
             files: RwLock::default(),

@@ -3,10 +3,8 @@
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, io};
 
 use kimberlite_crypto::KeyRing;
@@ -19,9 +17,10 @@ use super::probe::Layout;
 use super::status::{Inventory, StoredFile};
 use crate::errors::storage;
 use crate::format::file_names::{self, CONVERSION};
+use crate::maintenance::job::{JobKind, JobStep};
+use crate::maintenance::scheduler::{Job, Scheduler};
 
 pub(super) const DEFAULT_BYTES_PER_SECOND: u64 = 50_000_000;
-const RETRY_PAUSE: Duration = Duration::from_secs(30);
 const GATE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Decides when files may be copied.
@@ -65,8 +64,15 @@ pub(super) struct Converter {
     pub gate: Mutex<Option<Box<dyn ConversionGate>>>,
     /// Held during a step, and while the keys change.
     pass: Mutex<Pass>,
-    /// Dropping the sender stops the thread.
-    thread: Mutex<Option<(mpsc::Sender<()>, JoinHandle<()>)>>,
+    pub scheduler: Scheduler,
+    job: Mutex<Option<Job>>,
+}
+
+/// What the background job remembers between its steps.
+#[derive(Default)]
+struct Attempts {
+    last_wait: Option<Error>,
+    failure: Option<Error>,
 }
 
 /// One attempt to convert each file.
@@ -92,9 +98,10 @@ impl Converter {
         for file in inventory.files.iter().filter(|file| !file_names::is_temporary(&file.name)) {
             FileFormat::unlock(file.layout, &keys, &format!("{} in {place}", file.name))?;
         }
-        let (pending, gate, pass, thread) = Default::default();
+        let (pending, gate, pass, scheduler, job) = Default::default();
         let bytes_per_second = AtomicU64::new(DEFAULT_BYTES_PER_SECOND);
-        let converter = Converter { directory, bytes_per_second, pending, gate, pass, thread };
+        let converter =
+            Converter { directory, bytes_per_second, pending, gate, pass, scheduler, job };
         *lock(&converter.pass) = converter.plan(inventory);
         Ok(converter)
     }
@@ -240,65 +247,57 @@ impl Converter {
         }
     }
 
-    /// Starts or restarts the thread `kimberlite-convert`, which exits when nothing remains.
+    /// Starts or restarts the background job.
     pub(super) fn start(self: &Arc<Converter>) {
-        let mut running = lock(&self.thread);
-        join(running.take());
+        let mut running = lock(&self.job);
+        *running = None;
         if lock(&self.pass).is_complete || !self.directory.context.is_locked() {
             return;
         }
-        let (converter, (stop, stopped)) = (self.clone(), mpsc::channel());
-        let thread = thread::Builder::new().name("kimberlite-convert".to_owned());
-        match thread.spawn(move || converter.run(&stopped)) {
-            Ok(thread) => *running = Some((stop, thread)),
-            Err(error) => {
-                tracing::error!(%error, "cannot start converting files to the current key")
-            }
+        let PendingConversion { plaintext_bytes, old_key_bytes } = *lock(&self.pending);
+        let key = self.directory.context.keys().current();
+        tracing::info!(%key, plaintext_bytes, old_key_bytes, "converting files");
+        let (converter, mut attempts) = (Arc::downgrade(self), Attempts::default());
+        let step = move || {
+            converter.upgrade().map_or(Ok(JobStep::IDLE), |it| it.background_step(&mut attempts))
+        };
+        let job = running.insert(self.scheduler.add(JobKind::Reencryption, Box::new(step)));
+        if let Err(error) = job.wake() {
+            tracing::error!(%error, "cannot start converting files to the current key");
         }
     }
 
     /// Ends all work before the directory is unlocked.
     pub(super) fn stop(&self) {
-        let mut running = lock(&self.thread);
-        join(running.take());
+        let mut running = lock(&self.job);
+        *running = None;
         let mut pass = lock(&self.pass);
         (pass.copy, *lock(&self.gate)) = (None, None);
         self.directory.context.is_locked.store(false, Ordering::SeqCst);
     }
 
-    fn run(&self, stopped: &mpsc::Receiver<()>) {
-        let key = || self.directory.context.keys().current();
+    fn background_step(&self, attempts: &mut Attempts) -> Result<JobStep, Error> {
+        let step = match self.step() {
+            Ok(None) => {
+                let key = self.directory.context.keys().current();
+                tracing::info!(%key, "all files use the current key");
+                return Ok(JobStep::IDLE);
+            }
+            Ok(Some(bytes)) => {
+                JobStep::processed(bytes, self.bytes_per_second.load(Ordering::Relaxed))
+            }
+            Err(error) if lock(&self.pass).is_waiting => {
+                if attempts.last_wait.replace(error.clone()).as_ref() != Some(&error) {
+                    tracing::info!("{}", error.detail);
+                }
+                JobStep::again_after(GATE_PAUSE)
+            }
+            Err(error) => return Err(attempts.failure.insert(error).clone()),
+        };
         let PendingConversion { plaintext_bytes, old_key_bytes } = *lock(&self.pending);
-        tracing::info!(key = %key(), plaintext_bytes, old_key_bytes, "converting files");
-        let (mut pause, mut last_wait) = (Duration::ZERO, None);
-        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-            let started = Instant::now();
-            pause = match self.step() {
-                Ok(None) => return tracing::info!(key = %key(), "all files use the current key"),
-                Ok(Some(bytes)) => pause_after(
-                    bytes,
-                    started.elapsed(),
-                    self.bytes_per_second.load(Ordering::Relaxed),
-                ),
-                Err(error) if lock(&self.pass).is_waiting => {
-                    if last_wait.replace(error.clone()).as_ref() != Some(&error) {
-                        tracing::info!("{}", error.detail);
-                    }
-                    GATE_PAUSE
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "the conversion is incomplete and will be retried");
-                    RETRY_PAUSE
-                }
-            };
-        }
+        let step = step.with_pending(plaintext_bytes + old_key_bytes);
+        Ok(step.with_obstacle(attempts.failure.clone()))
     }
-}
-
-/// Limits the rate, and leaves a slow or busy disk at least half of its time.
-fn pause_after(bytes: u64, elapsed: Duration, bytes_per_second: u64) -> Duration {
-    let allowed = Duration::from_secs_f64(bytes as f64 / bytes_per_second.max(1) as f64);
-    allowed.saturating_sub(elapsed).max(elapsed.min(RETRY_PAUSE))
 }
 
 /// Whether a file is readable with these keys, but does not use the first.
@@ -308,26 +307,5 @@ fn is_convertible(file: &StoredFile, keys: &KeyRing) -> bool {
         Layout::Plaintext => keys.allows_plaintext(),
         Layout::Encrypted(header) => keys.fingerprints().skip(1).any(|key| key == header.key()),
         Layout::Headerless => false,
-    }
-}
-
-fn join(running: Option<(mpsc::Sender<()>, JoinHandle<()>)>) {
-    if let Some((stop, thread)) = running {
-        drop(stop);
-        if thread.join().is_err() {
-            tracing::error!("the conversion thread has panicked");
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A fast disk is limited by the rate, and a slow one by its share of the time.
-    #[test]
-    fn conversion_is_throttled() {
-        let pause_ms = |ms| pause_after(500, Duration::from_millis(ms), 1000).as_millis();
-        assert_eq!([0, 100, 900].map(pause_ms), [500, 400, 900]);
     }
 }

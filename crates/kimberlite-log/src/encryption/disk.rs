@@ -17,6 +17,7 @@ use crate::disk::file_system::FsDisk;
 use crate::disk::{Disk, DiskFile, DiskLock, Preallocation};
 use crate::format::encryption_header::{CONTENT_BYTES, SECTOR_BYTES};
 use crate::format::file_names::is_encrypted;
+use crate::maintenance::scheduler::Scheduler;
 
 /// The disk of a data directory, which need not exist yet. Writes nothing. Fails with
 /// KEY_UNAVAILABLE if `keys` are missing or wrong.
@@ -110,6 +111,10 @@ impl EncryptedDisk {
     /// What remains to be converted. It does not access the disk.
     pub fn pending(&self) -> PendingConversion {
         *lock(&self.converter.pending)
+    }
+
+    pub(crate) fn scheduler(&self) -> Scheduler {
+        self.converter.scheduler.clone()
     }
 
     pub(crate) fn set_gate(&self, gate: Box<dyn ConversionGate>) {

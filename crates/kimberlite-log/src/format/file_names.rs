@@ -19,6 +19,8 @@ pub(crate) const PACKING: &str = "packing.unfinished";
 pub(crate) const UNPACKING: &str = "unpacking.unfinished";
 /// The progress of compaction.
 pub(crate) const COMPACTED: &str = ".compacted";
+/// An empty file that enables compression.
+pub(crate) const COMPRESS: &str = ".compress";
 /// The position of the newest erasure or expiry.
 pub(crate) const LAST_REMOVAL: &str = ".last-removal";
 /// Copies of the segments' encryption headers.

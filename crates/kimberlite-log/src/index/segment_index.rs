@@ -18,6 +18,7 @@ use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::SegmentSummary;
 use crate::known_damage::{DamageRecord, KnownDamage};
+use crate::maintenance::job::JobKind;
 
 #[derive(Debug)]
 pub(crate) struct SegmentIndex {
@@ -37,6 +38,8 @@ pub(crate) struct SegmentIndex {
     pub(super) merging: Mutex<()>,
     /// Newly indexed segments with expired blocks, which wait to be packed.
     pub(crate) unpacked: Mutex<VecDeque<u64>>,
+    /// Segments that end before this time are compressed when they are rewritten; 0 for none.
+    pub(crate) cold_before_ns: AtomicU64,
     /// The segments whose footers a search has tried to give an attribute list.
     pub(super) renewed: Mutex<BTreeSet<u64>>,
     /// Segments' footers that could not be written yet.
@@ -87,6 +90,7 @@ impl SegmentIndex {
         indexed: u64,
         merged: BTreeSet<FooterId>,
     ) -> SegmentIndex {
+        files.packing().decoder.set_cache_bytes(cache_bytes / 4);
         let index = SegmentIndex {
             files,
             identity,
@@ -98,6 +102,7 @@ impl SegmentIndex {
             rebuilding: Mutex::default(),
             merging: Mutex::default(),
             unpacked: Mutex::default(),
+            cold_before_ns: AtomicU64::new(0),
             renewed: Mutex::default(),
             unwritten: Mutex::default(),
             damage: Mutex::default(),
@@ -194,6 +199,20 @@ impl SegmentIndex {
     pub(crate) fn set_indexed(&self, segment: u64) {
         self.indexed.fetch_max(segment, Ordering::AcqRel);
         self.rebuild_roots();
+        self.wake_compression();
+    }
+
+    pub(crate) fn wake_compression(&self) {
+        if let Err(error) = self.files.scheduler.wake(JobKind::Compression) {
+            tracing::warn!(%error, "compression waits for the next segment");
+        }
+    }
+
+    /// The last segment that ends before [`SegmentIndex::cold_before_ns`]; 0 for none.
+    pub(crate) fn last_cold(&self) -> u64 {
+        let before_ns = self.cold_before_ns.load(Ordering::Relaxed);
+        let complete = self.complete.read().unwrap_or_else(PoisonError::into_inner);
+        complete.partition_point(|summary| summary.last_timestamp_ns < before_ns) as u64
     }
 
     /// The summary of a segment, if it is complete.

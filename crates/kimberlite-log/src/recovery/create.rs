@@ -83,6 +83,9 @@ fn create_first_segment(
         Preallocation::None => SEGMENT_HEADER_BYTES,
         Preallocation::Foreground | Preallocation::Background => first_segment_size(options),
     };
+    if disk.preallocation() != Preallocation::None {
+        disk.create(file_names::COMPRESS)?;
+    }
     let file = disk.create(file_names::SPARE)?;
     file.lock()?;
     file.clear(0..len)?;

@@ -63,6 +63,8 @@ impl RestoredLog {
             return Err(Error::new(ErrorCode::Storage, detail));
         }
         let identity = random_identity()?;
+        disk.create(file_names::COMPRESS)
+            .map_err(|e| storage(format_args!("write to {folder}"), &e))?;
         let active = begin_segment(&*disk, identity, 1, LogCursor::START)?;
         let index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
         Ok(RestoredLog {

@@ -1,12 +1,10 @@
 //! Reads all committed data in small steps, and keeps the known damage up to date.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::Error;
 
 use super::repair::DamagedRange;
 use super::state_file::{self, ScrubCursor};
@@ -19,21 +17,18 @@ use crate::format::file_names;
 use crate::format::footer::FooterId;
 use crate::index::segment_index::{CommittedExtent, SegmentIndex, lock};
 use crate::known_damage::{DamageRecord, KnownDamage};
+use crate::maintenance::job::{JobKind, JobStep};
+use crate::maintenance::scheduler::Job;
 use crate::reader::LogReader;
 use crate::scan::UNCACHED_BYTES;
 
 const DEFAULT_BYTES_PER_SECOND: u64 = 4 << 20;
-/// The scrub pauses this many times longer than it works, so it takes at most 2 % of a slow or busy
-/// disk's time.
-const PAUSE_RATIO: u32 = 49;
-/// A step that took longer was stalled or suspended, which says nothing about its cost.
-const MAX_STEP_TIME: Duration = Duration::from_secs(2);
 /// Keeps a small log from being read continuously.
 const PASS_PAUSE: Duration = Duration::from_secs(30);
 /// Progress is saved after steps 1, 2, 4 and so on, and then at this interval. A process therefore
 /// keeps at least half of its progress, however briefly it runs.
 const SAVE_INTERVAL_STEPS: u64 = 64;
-/// How often the thread saves new damage and notices a new rate.
+/// How often a single node saves new damage, and a suspended scrub looks for a new rate.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Counters since the log was opened.
@@ -51,18 +46,19 @@ pub struct ScrubStats {
 /// The outcome of [`Scrubber::step`].
 #[derive(Clone, Copy, Debug)]
 pub struct ScrubStep {
+    bytes: u64,
     min_pause: Duration,
 }
 
 impl ScrubStep {
     /// How long to wait before the next step, given the time that this one took.
     pub fn pause(self, elapsed: Duration) -> Duration {
-        self.min_pause.max(elapsed.min(MAX_STEP_TIME) * PAUSE_RATIO)
+        self.min_pause.max(JobKind::Scrub.pause_after(elapsed))
     }
 }
 
 /// Scrubs an open log. A single node calls [`Scrubber::start`]; a member calls [`Scrubber::load`]
-/// and schedules the steps itself.
+/// and [`Scrubber::schedule`], and saves new damage itself.
 #[derive(Debug)]
 pub struct Scrubber {
     index: Arc<SegmentIndex>,
@@ -70,8 +66,7 @@ pub struct Scrubber {
     bytes: AtomicU64,
     passes: AtomicU64,
     progress: Mutex<Progress>,
-    /// Dropping the sender stops the thread.
-    thread: Mutex<Option<(mpsc::Sender<()>, JoinHandle<()>)>>,
+    jobs: Mutex<Vec<Job>>,
 }
 
 #[derive(Debug, Default)]
@@ -92,7 +87,7 @@ impl From<&LogReader> for Scrubber {
             bytes: AtomicU64::new(0),
             passes: AtomicU64::new(0),
             progress: Mutex::default(),
-            thread: Mutex::default(),
+            jobs: Mutex::default(),
         }
     }
 }
@@ -164,9 +159,9 @@ impl Scrubber {
     pub fn step(&self) -> ScrubStep {
         let rate = self.rate();
         let mut progress = lock(&self.progress);
-        let mut min_pause = POLL_INTERVAL;
+        let (mut bytes, mut min_pause) = (0, POLL_INTERVAL);
         if rate > 0 && !progress.is_stopped {
-            let bytes = self.advance(&mut progress.cursor);
+            bytes = self.advance(&mut progress.cursor);
             self.bytes.fetch_add(bytes, Ordering::Relaxed);
             min_pause = Duration::from_secs_f64(bytes as f64 / rate as f64);
             if progress.cursor.segment > progress.cursor.last_segment {
@@ -182,7 +177,7 @@ impl Scrubber {
         if is_due || cursor == ScrubCursor::default() || has_save_failed {
             self.save();
         }
-        ScrubStep { min_pause }
+        ScrubStep { bytes, min_pause }
     }
 
     /// Returns the number of bytes that it has read.
@@ -274,57 +269,69 @@ impl Scrubber {
         Ok(gaps.into_iter().map(|gap| DamagedRange::new(self.index.clone(), extent, gap)).collect())
     }
 
-    /// Loads the saved state and scrubs in the thread `kimberlite-scrub` until [`Scrubber::stop`].
-    /// Does nothing if the log is read-only or in memory, or if the thread is running.
+    /// Loads the saved state and scrubs in the background until [`Scrubber::stop`]. Does nothing if
+    /// the log is read-only or in memory, or if it is being scrubbed.
     pub fn start(self: &Arc<Scrubber>) -> Result<(), Error> {
-        let mut running = lock(&self.thread);
-        if running.is_some() || self.index.files.disk().preallocation() == Preallocation::None {
+        let jobs = &mut *lock(&self.jobs);
+        if !jobs.is_empty() || self.index.files.disk().preallocation() == Preallocation::None {
             return Ok(());
         }
         self.load();
-        let (scrubber, (stop, stopped)) = (self.clone(), mpsc::channel());
-        let thread = thread::Builder::new().name("kimberlite-scrub".to_owned());
-        let thread = thread.spawn(move || scrubber.run(&stopped)).map_err(|e| {
-            Error::new(ErrorCode::Internal, format!("cannot start the scrub thread: {e}"))
-        })?;
-        *running = Some((stop, thread));
-        Ok(())
-    }
-
-    /// Waits for the current step. Later steps and saves do nothing, and the thread exits.
-    pub fn stop(&self) {
-        if let Some((stop, thread)) = lock(&self.thread).take() {
-            drop(stop);
-            if thread.join().is_err() {
-                tracing::error!("the scrub thread has panicked");
-            }
-        }
-        lock(&self.progress).is_stopped = true;
-    }
-
-    fn run(&self, stopped: &mpsc::Receiver<()>) {
         // An operator may have repaired these segments while the log was closed.
         let mut unconfirmed = self.index.damage();
-        let (mut wait, mut due) = (Duration::ZERO, Instant::now() + POLL_INTERVAL);
-        while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
-            let started = Instant::now();
+        self.add_job(jobs, move |scrubber| {
             if let Some(damage) = unconfirmed.pop() {
                 // The next pass reports a segment that cannot be opened.
-                let _ = self.check(damage.segment);
-                continue;
+                let _ = scrubber.check(damage.segment);
+                return JobStep::again_after(Duration::ZERO);
             }
-            if started >= due {
-                let pause = self.step().pause(started.elapsed());
-                due = Instant::now() + pause;
-            }
-            if self.has_unsaved_damage() {
-                self.save();
-            }
-            wait = due.saturating_duration_since(Instant::now()).min(POLL_INTERVAL);
-        }
+            scrubber.save_damage();
+            JobStep::again_after(POLL_INTERVAL)
+        })?;
+        self.add_passes(jobs, POLL_INTERVAL)
+    }
+
+    /// Takes steps in the background, the first after `delay`, until [`Scrubber::stop`].
+    pub fn schedule(self: &Arc<Scrubber>, delay: Duration) -> Result<(), Error> {
+        self.add_passes(&mut lock(&self.jobs), delay)
+    }
+
+    fn add_passes(self: &Arc<Scrubber>, jobs: &mut Vec<Job>, delay: Duration) -> Result<(), Error> {
+        let mut delay = Some(delay);
+        self.add_job(jobs, move |scrubber| {
+            let ScrubStep { bytes, min_pause } = match delay.take() {
+                Some(min_pause) => ScrubStep { bytes: 0, min_pause },
+                None => scrubber.step(),
+            };
+            JobStep { bytes, ..JobStep::again_after(min_pause) }
+        })
+    }
+
+    fn add_job(
+        self: &Arc<Scrubber>,
+        jobs: &mut Vec<Job>,
+        mut step: impl FnMut(&Scrubber) -> JobStep + Send + 'static,
+    ) -> Result<(), Error> {
+        let scrubber = Arc::downgrade(self);
+        let step = move || Ok(scrubber.upgrade().map_or(JobStep::IDLE, |it| step(&it)));
+        let job = self.index.files.scheduler.add(JobKind::Scrub, Box::new(step));
+        job.wake().map(|()| jobs.push(job))
+    }
+
+    fn save_damage(&self) {
         if self.has_unsaved_damage() {
             self.save();
         }
+    }
+
+    /// Waits for the current step. Later steps and saves do nothing.
+    pub fn stop(&self) {
+        let jobs = std::mem::take(&mut *lock(&self.jobs));
+        if !jobs.is_empty() {
+            drop(jobs);
+            self.save_damage();
+        }
+        lock(&self.progress).is_stopped = true;
     }
 }
 

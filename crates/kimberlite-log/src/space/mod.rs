@@ -1,6 +1,6 @@
 //! Disk space for what will be written: segments ahead of the writer, the reserve, and repairs. The
 //! writer asks the [`SegmentAllocator`] before it writes a group, so a full disk is noticed while
-//! nothing is half done. Segments are filled with zeroes in the thread `kimberlite-prepare`.
+//! nothing is half done. A background job fills segments with zeroes.
 
 pub(crate) mod available;
 pub(crate) mod fill;
@@ -324,7 +324,7 @@ impl SegmentAllocator {
         self.preparer.index_segments();
     }
 
-    /// Stops the background thread.
+    /// Stops the background job.
     pub(crate) fn stop(&mut self) {
         self.preparer.stop();
     }

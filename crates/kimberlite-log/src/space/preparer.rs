@@ -1,8 +1,8 @@
-//! The thread `kimberlite-prepare`: fills the next segment with zeroes ahead of the writer, and
-//! runs the segment indexer.
+//! The job that fills the next segment with zeroes ahead of the writer, and runs the segment
+//! indexer.
 //!
 //! Writing into zeroes that are already on disk is twice as fast as growing a file, because a sync
-//! then has no lengths and extents to store. The thread works in small steps and only as far ahead
+//! then has no lengths and extents to store. The job works in small steps and only as far ahead
 //! as the writer's speed requires, so it hardly delays commits, and a small database never fills
 //! much.
 //!
@@ -11,8 +11,8 @@
 
 use std::io;
 use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::fill::{FILL_STEP_BYTES, zero_fill};
@@ -21,6 +21,8 @@ use crate::disk::{Disk, DiskFile};
 use crate::errors::is_disk_full;
 use crate::format::file_names;
 use crate::index::segment_indexer::SegmentIndexer;
+use crate::maintenance::job::{JobKind, JobStep};
+use crate::maintenance::scheduler::Job;
 
 /// The pause between two steps.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -44,9 +46,8 @@ pub(crate) struct SpareSegment {
 #[derive(Debug)]
 pub(crate) struct SegmentPreparer {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
-    /// Whether the thread may be started.
-    background: bool,
+    /// `None` if the writer does the work itself.
+    job: Option<Job>,
 }
 
 #[derive(Debug)]
@@ -60,7 +61,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct State {
     spare: Option<SpareSegment>,
-    /// The thread has taken the spare and works on it without the lock.
+    /// The job has taken the spare and works on it without the lock.
     filling: bool,
     /// The writer waits for the spare.
     wanted: bool,
@@ -70,6 +71,8 @@ struct State {
     size: u64,
     /// The indexer may have work.
     index_due: bool,
+    /// The zeroes that were written since the last step ended.
+    filled_bytes: u64,
     stop: bool,
 }
 
@@ -89,13 +92,16 @@ impl SegmentPreparer {
     ) -> SegmentPreparer {
         let state = Mutex::new(State { spare, ..State::default() });
         let shared = Arc::new(Shared { files, indexer, state, changed: Condvar::new() });
-        SegmentPreparer { shared, thread: None, background }
+        let job = background.then(|| {
+            let stepping = Arc::clone(&shared);
+            shared.files.scheduler.add(JobKind::Preparation, Box::new(move || Ok(stepping.step())))
+        });
+        SegmentPreparer { shared, job }
     }
 
-    /// Requests that the spare, which will have this size, be filled up to `target`. The first
-    /// request starts the thread.
+    /// Requests that the spare, which will have this size, be filled up to `target`.
     pub(crate) fn fill_upto(&mut self, target: u64, size: u64) {
-        if !self.background {
+        if self.job.is_none() {
             return;
         }
         {
@@ -106,10 +112,10 @@ impl SegmentPreparer {
         self.wake();
     }
 
-    /// Runs the indexer: in the thread, or at once if there is none.
+    /// Runs the indexer: in the job, or at once if there is none.
     pub(crate) fn index_segments(&mut self) {
         let Some(indexer) = &self.shared.indexer else { return };
-        if self.background {
+        if self.job.is_some() {
             self.shared.lock().index_due = true;
             self.wake();
         } else if indexer.has_work() {
@@ -118,17 +124,9 @@ impl SegmentPreparer {
     }
 
     fn wake(&mut self) {
-        self.shared.changed.notify_all();
-        if self.thread.is_none() {
-            let shared = Arc::clone(&self.shared);
-            let name = "kimberlite-prepare".to_owned();
-            match std::thread::Builder::new().name(name).spawn(move || shared.run()) {
-                Ok(thread) => self.thread = Some(thread),
-                Err(e) => {
-                    tracing::warn!(error = %e, "the commit thread prepares segments itself");
-                    self.background = false;
-                }
-            }
+        if let Some(Err(error)) = self.job.as_ref().map(Job::wake) {
+            tracing::warn!(%error, "the commit thread prepares segments itself");
+            self.job = None;
         }
     }
 
@@ -138,11 +136,8 @@ impl SegmentPreparer {
         let mut state = self.shared.lock();
         state.wanted = true;
         state.target = 0;
-        // A thread that has panicked in the middle of a step never returns the spare.
-        while state.filling && self.thread.as_ref().is_some_and(|thread| !thread.is_finished()) {
-            let waited = self.shared.changed.wait_timeout(state, Duration::from_millis(100));
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
-        }
+        let filled = self.shared.changed.wait_while(state, |state| state.filling);
+        state = filled.unwrap_or_else(PoisonError::into_inner);
         state.wanted = false;
         state.spare.take()
     }
@@ -152,15 +147,11 @@ impl SegmentPreparer {
         self.shared.lock().spare = Some(spare);
     }
 
-    /// Stops the thread after the current step.
+    /// Stops the job after the current step.
     pub(crate) fn stop(&mut self) {
         self.shared.lock().stop = true;
         self.shared.changed.notify_all();
-        if let Some(thread) = self.thread.take()
-            && thread.join().is_err()
-        {
-            tracing::error!("the thread that prepares segments has panicked");
-        }
+        self.job = None;
     }
 }
 
@@ -176,19 +167,20 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn run(&self) {
+    fn step(&self) -> JobStep {
         let mut state = self.lock();
-        while !state.stop {
-            if std::mem::take(&mut state.index_due) {
-                drop(state);
-                self.index_segments();
-                state = self.lock();
-            } else if state.must_fill() {
-                state = self.fill(state, PAUSE);
-            } else {
-                state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
-            }
+        if state.stop {
+            return JobStep::IDLE;
         }
+        if std::mem::take(&mut state.index_due) {
+            drop(state);
+            self.index_segments();
+            state = self.lock();
+        } else if state.must_fill() {
+            state = self.fill(state, PAUSE);
+        }
+        let interval = (state.index_due || state.must_fill()).then_some(Duration::ZERO);
+        JobStep { bytes: std::mem::take(&mut state.filled_bytes), interval, ..JobStep::IDLE }
     }
 
     /// Fills one step, and pauses.
@@ -201,8 +193,13 @@ impl Shared {
         let spare = state.spare.take();
         state.filling = true;
         drop(state);
-        let (spare, result) = self.fill_step(spare, size);
+        let zeroed = |spare: &Option<SpareSegment>| spare.as_ref().map_or(0, |spare| spare.zeroed);
+        let before = zeroed(&spare);
+        // The writer may be waiting for the spare.
+        let (spare, result) = catch_unwind(AssertUnwindSafe(|| self.fill_step(spare, size)))
+            .unwrap_or_else(|_| (None, Err(io::Error::other("the step panicked"))));
         state = self.lock();
+        state.filled_bytes += zeroed(&spare).saturating_sub(before);
         state.filling = false;
         state.spare = spare;
         if let Err(e) = result {

@@ -31,7 +31,7 @@ fn written() -> FaultyDisk {
     let mut log = open_log(Arc::new(disk.clone()), OPTIONS).unwrap();
     (1..=42).for_each(|n| drop(log.writer.commit(&[command(n, 8)]).unwrap()));
     drop(log);
-    assert_eq!(disk.list().unwrap(), [1, 2].map(segment_file));
+    assert_eq!(disk.list().unwrap(), [".compress".into(), segment_file(1), segment_file(2)]);
     convert(&disk, "1p");
     disk
 }

@@ -168,7 +168,7 @@ fn files_are_private() -> Result<(), Error> {
         assert_eq!(mode(&entry.path()), Some(0o600), "{:?}", entry.path());
         seen += 1;
     }
-    assert_eq!(seen, 3, "lock, reserve and one segment");
+    assert_eq!(seen, 4, ".compress, lock, reserve and one segment");
     let mut descriptors = 0;
     for entry in std::fs::read_dir("/proc/self/fd").expect("Linux has it").flatten() {
         let target = std::fs::read_link(entry.path()).unwrap_or_default();

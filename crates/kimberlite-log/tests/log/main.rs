@@ -7,6 +7,7 @@ mod checkpoints;
 mod common;
 mod compaction;
 mod compaction_repair;
+mod compression;
 mod conversion;
 mod copies;
 mod crash;

@@ -1,8 +1,9 @@
-//! Neither a conversion nor compaction writes removed events under a new key.
+//! Neither a conversion, nor compaction, nor compression writes removed events under a new key.
 
 use std::sync::Arc;
 
 use kimberlite_log::{CompactionStep, Disk, EncryptedDisk, FaultyDisk, KeyStatus};
+use kimberlite_testbed::with_decompressed;
 
 use crate::common::encrypted::{content, keys};
 use crate::common::removing::{RemovingLog, SMALL, marker};
@@ -11,7 +12,8 @@ use crate::common::removing::{RemovingLog, SMALL, marker};
 fn is_under_new_key(raw: &FaultyDisk, disk: &EncryptedDisk, offset: u64) -> bool {
     raw.list().unwrap().iter().any(|name| {
         content(raw, name).get(16..24) == Some(&keys("2").current().0)
-            && String::from_utf8_lossy(&content(disk, name)).contains(&marker(offset))
+            && String::from_utf8_lossy(&with_decompressed(&content(disk, name)))
+                .contains(&marker(offset))
     })
 }
 
@@ -40,6 +42,10 @@ fn removed_events_are_never_copied() {
             for offset in [0, 6, 12].into_iter().filter(|_| step == erase_at) {
                 log.remove(offset..offset + 1, false);
                 erased.extend((!is_under_new_key(&raw, &disk, offset)).then_some(offset));
+            }
+            if step % 3 == 2 {
+                let roll = |position| log.writer.lock().unwrap().roll(position);
+                log.compactor.compress(u64::MAX, &roll, &mut |_, _| false).unwrap();
             }
             let converted = disk.convert_step();
             for offset in &erased {

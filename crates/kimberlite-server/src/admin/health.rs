@@ -84,6 +84,11 @@ pub(crate) fn warnings(shared: &SharedState) -> Vec<String> {
             "tenants whose expiry is suspended: {suspended}; `kimberlite clock` shows the cause"
         ));
     }
+    let jobs = shared.engine.scheduler().status().into_iter();
+    // The page needs no token, and errors can name streams and paths.
+    warnings.extend(jobs.filter(|job| job.failure.is_some()).map(|job| {
+        format!("{} has failed and will be retried; the log shows the cause", job.kind.name())
+    }));
     let settings = shared.cluster.iter().flat_map(|cluster| cluster.member.differing_settings());
     warnings.extend(settings.filter(|(_, members)| *members > 0).map(|(setting, _)| {
         format!("members differ in the setting {setting}; `kimberlite cluster status` names them")

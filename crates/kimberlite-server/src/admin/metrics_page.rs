@@ -30,6 +30,7 @@ pub(super) fn render(
     log(&mut page, shared);
     encryption(&mut page, shared);
     removal(&mut page, shared);
+    super::maintenance_metrics::render(&mut page, &shared.engine);
     clock(&mut page, shared);
     reader_metrics::render(&mut page, readers);
     if let Some(cluster) = &shared.cluster {

@@ -4,6 +4,7 @@
 mod cluster_metrics;
 pub(crate) mod health;
 pub(crate) mod http;
+mod maintenance_metrics;
 mod metrics_page;
 mod prometheus;
 mod reader_metrics;

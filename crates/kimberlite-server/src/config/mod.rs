@@ -7,6 +7,7 @@ mod bounds;
 mod cache;
 mod check;
 mod cluster;
+mod compression;
 pub(crate) mod console;
 mod data_dir;
 mod differences;
@@ -38,6 +39,7 @@ use crate::token::{Tenants, TokenHash};
 
 pub use cache::CacheConfig;
 pub use cluster::ClusterConfig;
+pub use compression::{CompressionConfig, CompressionMode};
 pub use console::ConsoleConfig;
 pub use encryption::EncryptionConfig;
 pub use file::TEMPLATE;

@@ -19,7 +19,7 @@ pub struct RemovalConfig {
     pub enabled: bool,
     /// How soon removed events should leave the files. Compaction starts after half this time.
     pub within_hours: u64,
-    /// The maximum rate of compaction.
+    /// The maximum rate of compaction, and that of compression.
     pub bytes_per_second: u64,
 }
 

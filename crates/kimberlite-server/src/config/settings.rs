@@ -10,6 +10,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::cache::CacheConfig;
+use super::compression::CompressionConfig;
 use super::console::ConsoleConfig;
 use super::encryption::EncryptionConfig;
 use super::oidc::{self, OidcConfig};
@@ -44,6 +45,8 @@ pub struct ServerSettings {
     pub oidc_providers: BTreeMap<String, OidcConfig>,
     /// Cache sizes. Changes need a restart.
     pub cache: CacheConfig,
+    /// Compression of cold segments. Changes need a restart.
+    pub compression: CompressionConfig,
 }
 
 #[derive(Default, Deserialize)]

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::{
-    Caller, Engine, KeySource, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings,
+    Caller, CompressionSettings, Engine, KeySource, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings,
 };
 use kimberlite_wire::session::{Answer, CollectedPayload, NamedStream};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
@@ -94,6 +94,9 @@ impl EmbeddedBackend {
             configure_removal(engine, parameters.allow_removal && !parameters.is_removal_lazy)?;
             if let Some(directory) = directory {
                 engine.record_embedded_options(&directory);
+                let mut compression = CompressionSettings::default();
+                compression.enabled = parameters.compression;
+                engine.configure_compression(compression)?;
             }
             if let Err(error) = engine.resume_maintenance() {
                 tracing::warn!(%error, "due events could not be expired after opening");

@@ -51,12 +51,13 @@ pub fn damage_packed(machine: &Machine, name: &str) {
     disk.set_content(name, &bytes);
 }
 
-/// Searches all files for markers, below the packing and without parsing them.
+/// Searches all files for markers, below the packing and without parsing them, after
+/// decompressing their zstd frames.
 pub fn residue(machine: &Machine) -> Residue {
     let compacted_through = machine.member().unwrap().engine().compacted_through();
     let (disk, mut markers) = (decrypting(machine.disk.faulty.clone()), Vec::new());
     for name in disk.list().unwrap() {
-        let bytes = content(&*disk, &name, u64::MAX);
+        let bytes = kimberlite_testbed::with_decompressed(&content(&*disk, &name, u64::MAX));
         let number =
             |rest: &str| rest.strip_prefix("marker ")?.split_once('>')?.0.parse::<u64>().ok();
         markers.extend(String::from_utf8_lossy(&bytes).split('<').filter_map(number));

@@ -37,6 +37,7 @@ pub fn simulate() {
         count("encrypted clusters");
         encryption::enable();
     }
+    crate::compression::choose();
     let mut world = World::new(if one_in(8) { 5 } else { 3 });
     count(&format!("clusters of {}", world.machines.len()));
     // Every removal takes several round trips, so long delays would leave time for few.

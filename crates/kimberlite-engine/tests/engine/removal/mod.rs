@@ -2,6 +2,7 @@
 
 mod access_report;
 mod clocks;
+mod compression;
 mod crashes;
 mod deletion;
 mod expiry;

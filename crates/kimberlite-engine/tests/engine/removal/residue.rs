@@ -6,7 +6,9 @@ use std::sync::Arc;
 use kimberlite_engine::KeyRing;
 use kimberlite_log::{
     AttributeFilter, Disk, EncryptedDisk, EntryDraft, EntryKind, FaultyDisk, LogOptions, LogWriter,
+    segment_file,
 };
+use kimberlite_testbed::with_decompressed;
 use kimberlite_wire::block::{BlockDraft, content_hash, write_block};
 use kimberlite_wire::*;
 
@@ -84,7 +86,7 @@ fn search(
                 found.extend(listed.map(|(what, _)| format!("{what} {id} in {}", &name[..8])));
             }
         }
-        files.push((name.split('-').next().unwrap().to_string(), bytes));
+        files.push((name.split('-').next().unwrap().to_string(), with_decompressed(&bytes)));
     }
     files.push(("entries".into(), open_log(disk).1));
     for (kind, bytes) in files {
@@ -140,7 +142,9 @@ fn plant(site: &Site, streams: [u64; 2]) -> Vec<(String, Vec<u8>)> {
 #[test]
 fn an_erasure_leaves_nothing_in_any_file() {
     let ring = KeyRing::parse(&"7".repeat(64)).unwrap();
-    for keys in [None, Some(&ring)] {
+    for (keys, compresses) in
+        [(None, false), (None, true), (Some(&ring), false), (Some(&ring), true)]
+    {
         let site = Site::open(FaultyDisk::new(1), START_NS, keys);
         let (streams, filler) =
             ([site.stream("separate"), site.packed_stream("packed")], site.stream("filler"));
@@ -151,6 +155,11 @@ fn an_erasure_leaves_nothing_in_any_file() {
         write_void_entry(decrypted(site.disk.clone(), keys), streams[0]);
         let site = Site::open(site.disk.restart(), START_NS, keys);
         (0..4).for_each(|_| site.write(filler, &[NewEvent::new([b'x'; 40_000])]));
+        if compresses {
+            site.engine.compress_now(std::time::Duration::ZERO, &mut |_, _| true).unwrap();
+            let first = decrypted(site.disk.duplicate(), keys).open(&segment_file(1)).unwrap();
+            assert!(first.len().unwrap() < 8_000, "the segment with the subject is compressed");
+        }
 
         let residue = || search(decrypted(site.disk.duplicate(), keys), &needles, streams);
         let stored = needles
@@ -160,10 +169,11 @@ fn an_erasure_leaves_nothing_in_any_file() {
             .iter()
             .flat_map(|id| [0, 1].map(|level| format!("{id} in footer-{level}")))
             .flat_map(|place| ["hash", "period"].map(|what| format!("{what} {place}")));
-        assert_eq!(
-            residue(),
-            stored.chain(hashes).chain(["payload CRC in state".into()]).collect()
-        );
+        let mut expected = BTreeSet::from_iter(stored.chain(hashes));
+        expected.insert("payload CRC in state".into());
+        // Next to an encrypted segment's padding, request rows are coded, and found only in entries.
+        expected.retain(|what| !(compresses && keys.is_some() && what == "payload CRC in segment"));
+        assert_eq!(residue(), expected);
         assert_eq!(site.stores(SUBJECT), keys.is_none());
 
         let done = site.erase(of_subject(SUBJECT)).unwrap();

@@ -106,7 +106,8 @@ impl Site {
     pub fn stores(&self, text: &str) -> bool {
         names(&self.disk, "")
             .iter()
-            .any(|name| contains(&self.disk.content(name).unwrap_or_default(), text.as_bytes()))
+            .map(|name| self.disk.content(name).unwrap_or_default())
+            .any(|file| contains(&kimberlite_testbed::with_decompressed(&file), text.as_bytes()))
     }
 }
 

@@ -14,11 +14,11 @@ use super::stale_writes::{message, write};
 use crate::state::names;
 use crate::support::*;
 
-fn fixture(name: &str) -> PathBuf {
+pub fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures").join(name)
 }
 
-fn open_directory(directory: &Path, only_segments: bool) -> Client {
+pub fn open_directory(directory: &Path, only_segments: bool) -> Client {
     for file in fs::read_dir(directory).unwrap().map(Result::unwrap) {
         if only_segments && !file.file_name().to_string_lossy().starts_with("segment") {
             fs::remove_file(file.path()).unwrap();
@@ -179,7 +179,7 @@ fn the_format_of_notes_does_not_change() {
     }
 }
 
-fn save(site: &Site, fixture: &Path) {
+pub fn save(site: &Site, fixture: &Path) {
     fs::create_dir_all(fixture.join("database")).unwrap();
     site.engine.close();
     for name in

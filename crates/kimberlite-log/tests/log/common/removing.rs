@@ -124,6 +124,12 @@ impl RemovingLog {
         self.compactor.run(&|position| self.writer.lock().unwrap().roll(position))
     }
 
+    /// Compresses every complete segment.
+    pub fn compress(&self) -> Result<(), Error> {
+        let roll = |position| self.writer.lock().unwrap().roll(position);
+        self.compactor.compress(u64::MAX, &roll, &mut |_, _| true)
+    }
+
     pub fn is_compacted(&self) -> bool {
         self.compactor.status().compacted_through >= self.model.last_position()
     }
@@ -133,10 +139,11 @@ impl RemovingLog {
         self.reader.entries(1..count + 1)?.map(|entry| Ok(entry?.0)).collect()
     }
 
-    /// The offsets whose markers are in any file, after decryption.
+    /// The offsets whose markers are in any file, after decryption and decompression.
     pub fn markers(&self) -> Vec<u64> {
         let mut found = Vec::new();
         for content in all_contents(&*self.disk) {
+            let content = kimberlite_testbed::with_decompressed(&content);
             let text = String::from_utf8_lossy(&content);
             let rests = text.split("<marker ").skip(1);
             found.extend(rests.filter_map(|rest| rest.split_once('>')?.0.parse::<u64>().ok()));

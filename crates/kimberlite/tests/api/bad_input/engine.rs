@@ -471,6 +471,14 @@ fn removal(table: &mut Table, engine: &Engine) {
         &["bytes_per_second"],
         || engine.configure_removal(stalled),
     );
+    table.holds("Engine::configure_compression", "an endless age", || {
+        let mut settings = kimberlite_engine::CompressionSettings::default();
+        (settings.enabled, settings.after) = (Some(true), std::time::Duration::MAX);
+        engine.configure_compression(settings).is_ok()
+    });
+    table.holds("Engine::compress_now", "an endless age", || {
+        engine.compress_now(std::time::Duration::MAX, &mut |_, _| false).is_ok()
+    });
     table.refused(
         "Engine::reapply_erasures",
         "an empty record",

@@ -1,0 +1,79 @@
+//! The engine's methods for background jobs and compression.
+
+use std::time::Duration;
+
+use kimberlite_log::Scheduler;
+use kimberlite_wire::Error;
+
+use crate::engine::Engine;
+use crate::sync::lock;
+
+/// A single node may be a short-lived program, which would abandon the copy that it starts.
+const START_DELAY: Duration = Duration::from_secs(2);
+
+/// Whether and when an engine compresses its segments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CompressionSettings {
+    /// Turns compression on or off, which the directory remembers. With `None`, it stays as it is:
+    /// on in a new database, and off in one from a release without compression.
+    pub enabled: Option<bool>,
+    /// The age of a segment's newest entry at which the segment is compressed.
+    pub after: Duration,
+}
+
+impl Default for CompressionSettings {
+    fn default() -> CompressionSettings {
+        CompressionSettings { enabled: None, after: Duration::from_secs(24 * 3_600) }
+    }
+}
+
+impl Engine {
+    /// The scheduler of the background jobs, which also reports their status.
+    pub fn scheduler(&self) -> &Scheduler {
+        self.removals().log.scheduler()
+    }
+
+    /// Applies compression settings, and compresses cold segments in the background if that is on.
+    /// Does nothing in a read-only database.
+    pub fn configure_compression(&self, settings: CompressionSettings) -> Result<(), Error> {
+        let (path, compactor) = (self.removals(), self.compactor());
+        if self.is_read_only() {
+            return Ok(());
+        }
+        let mut current = lock(&path.compression_age);
+        if let Some(enabled) = settings.enabled {
+            compactor.set_compression_enabled(enabled)?;
+        }
+        let age = compactor.is_compression_enabled().then_some(settings.after);
+        if age.is_some() && age != *current {
+            let clock = path.clock.clone();
+            let cold_before_ns = move || before(clock.wall_ns(), settings.after);
+            let delay = if path.owns_log() { START_DELAY } else { Duration::ZERO };
+            compactor.compress_in_background(delay, Box::new(cold_before_ns))?;
+        }
+        *current = age;
+        Ok(())
+    }
+
+    /// Compresses the complete segments whose entries have at least this age, without throttling,
+    /// whether or not compression is on. It blocks, and calls `progress` with the bytes of each step
+    /// and those that remain; `false` stops it. INVALID_ARGUMENT on a member or a read-only database.
+    pub fn compress_now(
+        &self,
+        age: Duration,
+        progress: &mut dyn FnMut(u64, u64) -> bool,
+    ) -> Result<(), Error> {
+        let path = self.removals();
+        if !path.owns_log() {
+            return Err(Error::invalid("only a writable single node compresses on demand"));
+        }
+        let roll = |position| self.writes().roll(position);
+        self.compactor().compress(before(path.clock.wall_ns(), age), &roll, progress)
+    }
+}
+
+/// The time before which entries have at least this age.
+fn before(now_ns: u64, age: Duration) -> u64 {
+    now_ns.saturating_add(1).saturating_sub(age.as_nanos().try_into().unwrap_or(u64::MAX))
+}
