@@ -120,6 +120,7 @@ pub use format::entry::{
 pub use format::log_entry::LogEntry;
 pub use format::sequencer::SequencerPosition;
 pub use format::vote::Vote;
+pub use format::word_key::unquoted_layers;
 pub use index::attribute_filter::{AttributeFilter, Candidates};
 pub use index::recent_search::RecentSearch;
 pub use index::state_machine::{Database, StateMachine};

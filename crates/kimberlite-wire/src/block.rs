@@ -271,7 +271,8 @@ impl BlockHeader {
     }
 }
 
-pub(crate) fn writer_number_of(block: &[u8]) -> u32 {
+/// [`BlockView::writer_number`] of the block at the start of these bytes, without validating it.
+pub fn writer_number_of(block: &[u8]) -> u32 {
     block.first_chunk().map_or(0, |header| u32_at(header, WRITER_NUMBER_AT))
 }
 

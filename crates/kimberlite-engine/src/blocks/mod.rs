@@ -18,6 +18,7 @@ mod search;
 mod tombstones;
 mod unsent;
 mod validation;
+mod word_search;
 
 pub(crate) use self::batch::BlockBatch;
 pub use self::damage::{Damage, DamagedPlace};
@@ -30,3 +31,4 @@ pub(crate) use self::scan::{ScannedBlock, ScannedBlocks};
 pub(crate) use self::search::BlockSearch;
 pub(crate) use self::tombstones::{is_authentic, tombstone_hash};
 pub(crate) use self::unsent::UnsentBytes;
+pub(crate) use self::word_search::WordSearch;

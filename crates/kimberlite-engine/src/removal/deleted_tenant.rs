@@ -24,8 +24,8 @@ pub(super) fn remaining_events(
 ) -> Result<Vec<(Expire, u64)>, Error> {
     let (index, mut ends) = (log.index(), StreamEnds::new());
     let indexed = index.position_at(u64::MAX)?;
-    let last_stream_id = reads.applied.catalogue().last_stream_id();
-    for stream_id in 1..=last_stream_id {
+    let stream_ids = reads.applied.catalogue().undeleted_ids_since(tenant_id)?;
+    for stream_id in stream_ids.ranges().flatten() {
         let Some(first) = first_retained(reads, stream_id) else { continue };
         let last = index.last_at(stream_id, indexed)?;
         let Some(last) = last.filter(|b| b.end_offset() > first && lifetime.contains(&b.index))

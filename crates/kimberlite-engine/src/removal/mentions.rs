@@ -1,19 +1,20 @@
 //! Counts the places that still name a subject, because an erasure cannot change them.
 
+use kimberlite_log::unquoted_layers;
 use kimberlite_wire::Error;
 use serde_json::{Value, json};
 
 use super::task::Task;
+use crate::blocks::WordSearch;
 use crate::read::ReadPath;
 use crate::state::parse_block;
 
-/// How much of `_audit` one step searches.
-const AUDIT_STEP_BYTES: usize = 4 << 20;
-
-/// How many layers of quoting are removed, as in a JSON document within an SQL literal.
-const MAX_QUOTING_DEPTH: usize = 4;
+/// A block of audit records rarely exceeds 64 KiB, so this bounds a read to about 4 MiB.
+const BLOCKS_PER_READ: usize = 64;
 
 /// Finds a subject in text. `p70` does not mention `p7`, but `p7/visits` and `%P7%` do.
+///
+/// The index must list whatever this finds: the subject's words in sequence, or a blob literal.
 #[derive(Clone)]
 pub(super) struct Mention {
     /// The subject in lower case, and in the hexadecimal form of an SQL blob.
@@ -48,13 +49,10 @@ impl Mention {
     }
 
     fn is_in(&self, text: &str) -> bool {
-        let layers = std::iter::successors(Some(text.to_ascii_lowercase()), |text| {
-            text.contains('\\').then(|| unescape(text).to_ascii_lowercase())
-        });
         let is_in_blob =
             |rest: &str| rest.split('\'').next().is_some_and(|b| b.contains(&self.hex));
         !self.text.is_empty()
-            && layers.take(MAX_QUOTING_DEPTH).any(|text| {
+            && unquoted_layers(text).any(|text| {
                 self.is_word_of(&text)
                     || self.is_word_of(&text.replace("''", "'"))
                     || text.split("x'").skip(1).any(is_in_blob)
@@ -69,22 +67,25 @@ impl Mention {
         })
     }
 
+    /// Reads only the blocks that the index lists for the subject's words.
     pub(super) async fn count_audit_records(&self, task: &mut Task) -> Result<u64, Error> {
         let trail = task.path.reads.applied.catalogue().audit(task.tenant_id)?.clone();
-        let (mut rest, mut count) = (trail.first_offset()..trail.head().0, 0);
-        while !rest.is_empty() && !self.text.is_empty() {
-            let (trail, mention, offsets) = (trail.clone(), self.clone(), rest.clone());
+        let (mut search, mut count) = (WordSearch::new(&trail, &self.text), 0);
+        while !search.is_done() && !self.text.is_empty() {
+            let (trail, mention) = (trail.clone(), self.clone());
             let step = task.run(move |ReadPath { loader, .. }| {
-                let blocks = loader.find_blocks(&trail, &mut None, offsets, AUDIT_STEP_BYTES)?;
-                let (bytes, mut at, mut count) = (loader.load_checked(&trail, &blocks)?, 0, count);
-                for block in &blocks {
-                    let records = parse_block(&bytes[at..])?.events();
-                    count += records.filter(|record| mention.is_in_record(record)).count();
-                    at += block.len();
+                let mut count = count;
+                for blocks in search.step(loader, &trail)?.chunks(BLOCKS_PER_READ) {
+                    let (bytes, mut at) = (loader.load_checked(&trail, blocks)?, 0);
+                    for block in blocks {
+                        let records = parse_block(&bytes[at..])?.events();
+                        count += records.filter(|record| mention.is_in_record(record)).count();
+                        at += block.len();
+                    }
                 }
-                Ok((blocks.last().map_or(u64::MAX, |block| block.end_offset()), count))
+                Ok((search, count))
             });
-            (rest.start, count) = step.await?;
+            (search, count) = step.await?;
         }
         Ok(count as u64)
     }
@@ -105,22 +106,4 @@ impl Mention {
             "readers": readers,
         }))
     }
-}
-
-/// Removes one layer of backslash escapes, as in JSON strings and LIKE patterns.
-fn unescape(mut text: &str) -> String {
-    let mut units = Vec::new();
-    while let Some((before, after)) = text.split_once('\\') {
-        units.extend(before.encode_utf16());
-        let digits = after.strip_prefix('u').and_then(|rest| rest.get(..4));
-        let (unit, length) = match digits.and_then(|digits| u16::from_str_radix(digits, 16).ok()) {
-            Some(unit) => (Some(unit), 5),
-            None if after.starts_with('\\') => (Some(b'\\'.into()), 1),
-            None if after.starts_with(['n', 'r', 't']) => (Some(b' '.into()), 1),
-            None => (None, 0),
-        };
-        units.extend(unit);
-        text = &after[length..];
-    }
-    String::from_utf16_lossy(&units) + text
 }

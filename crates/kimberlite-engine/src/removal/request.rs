@@ -260,8 +260,7 @@ fn release_removed(
     let (mut affected, mut start) = (BTreeMap::<u64, Vec<usize>>::new(), end);
     for (at, state) in states.iter().enumerate() {
         for (stream_id, kept) in &state.kept {
-            let stream = reads.applied.catalogue().stream(*stream_id).cloned();
-            if stream.is_none_or(|stream| kept.ranges().any(|range| stream.has_removed(range))) {
+            if has_removed(reads, *stream_id, kept) {
                 affected.entry(*stream_id).or_default().push(at);
                 start = start.min(state.first_position);
             }
@@ -269,14 +268,26 @@ fn release_removed(
     }
     visit_removals(&reads.loader, ledger, start..end, None, |removal| {
         for (stream_id, offsets) in removal.ranges() {
-            for &at in affected.get(&stream_id).into_iter().flatten() {
-                if let Some(first) = states[at].release(stream_id, offsets.clone()) {
-                    states[at].note_removal(stream_id, first, removal.position);
-                }
+            let Some(waiting) = affected.get_mut(&stream_id) else { continue };
+            waiting.retain(|&at| {
+                let state = &mut states[at];
+                let Some(first) = state.release(stream_id, offsets.clone()) else { return true };
+                state.note_removal(stream_id, first, removal.position);
+                has_removed(reads, stream_id, &state.kept[&stream_id])
+            });
+            if waiting.is_empty() {
+                affected.remove(&stream_id);
             }
         }
-        true
+        // Later removals cannot concern these requests.
+        !affected.is_empty()
     })
+}
+
+/// Whether any of these events of a stream is no longer readable.
+fn has_removed(reads: &ReadPath, stream_id: u64, offsets: &OffsetSet) -> bool {
+    let stream = reads.applied.catalogue().stream(stream_id).cloned();
+    offsets.ranges().any(|range| stream.as_ref().is_none_or(|stream| stream.has_removed(range)))
 }
 
 /// The kept ranges in a closing audit record, if it lists all of them.

@@ -7,6 +7,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::catalogue::{Catalogue, DeletionSummary};
+use super::offset_set::OffsetSet;
 use super::retention::PolicyScope;
 use super::stream::Stream;
 use crate::sync::Ordering;
@@ -15,6 +16,14 @@ impl Catalogue {
     /// Whether a stream of any tenant was deleted, other than with its tenant.
     pub(crate) fn is_deleted(&self, stream_id: u64) -> bool {
         stream_id <= self.last_stream_id() && self.deleted_ids.contains(stream_id)
+    }
+
+    /// The ids of all streams that were created after a tenant, and not deleted one by one.
+    pub(crate) fn undeleted_ids_since(&self, tenant_id: u64) -> Result<OffsetSet, Error> {
+        let all = self.audit(tenant_id)?.identity.stream_id + 1..self.last_stream_id() + 1;
+        let mut ids: OffsetSet = std::iter::once(all.clone()).collect();
+        self.deleted_ids.within(all).for_each(|deleted| ids.remove(deleted));
+        Ok(ids)
     }
 
     /// Forgets a stream and returns it. CORRUPTION unless all of its events have expired.

@@ -14,7 +14,7 @@ use self::fixture::{describe, open_released};
 use crate::support::*;
 
 /// One folder per version, written by the example `keep_release`.
-fn versions() -> Vec<PathBuf> {
+pub fn versions() -> Vec<PathBuf> {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/data");
     let found: Vec<PathBuf> =
         fs::read_dir(data).unwrap().map(|version| version.unwrap().path()).collect();

@@ -11,10 +11,11 @@ use kimberlite_wire::block::BlockView;
 use kimberlite_wire::stored_block::StoredBlock;
 
 use super::attribute_list::TIME_FLAG;
+use super::key_hash::mix;
+use super::word_key::word_hashes;
 
 /// A period has 2^42 ns, which is 73 minutes.
 const PERIOD_BITS: u32 = 42;
-const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The hash of a value, from which [`key_in`] makes its key.
 pub(crate) fn hash_value(attribute: Attribute, value: &[u8]) -> u32 {
@@ -51,24 +52,20 @@ fn lowercase(word: u64) -> u64 {
     word | (at_least(b'A') & !at_least(b'Z' + 1) & !word & each(0x80)) >> 2
 }
 
-fn mix(word: u64) -> u64 {
-    let product = u128::from(word ^ MULTIPLIER.rotate_left(32)) * u128::from(MULTIPLIER);
-    product as u64 ^ (product >> 64) as u64
-}
-
 fn as_number(value: &[u8]) -> Option<f64> {
     let is_numeral = |byte: &u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
     value.iter().all(is_numeral).then(|| str::from_utf8(value).ok()?.parse().ok())?
 }
 
-/// Passes the keys of the block at the start of `bytes` to `take`, some of them repeatedly, each
-/// with [`TIME_FLAG`] or 0. `None` if its attributes cannot be read.
-pub(crate) fn keys_of_block(bytes: &[u8], mut take: impl FnMut(u32, u32)) -> Option<()> {
-    let block = StoredBlock::parse(bytes).ok()?;
-    hashes_of_block(&block, |hash, flag| take(key_in(block.header.stream_id, hash), flag))
+/// Passes the keys of a block to `take`, some of them repeatedly, each with [`TIME_FLAG`] or 0.
+/// `None` if its attributes cannot be read.
+pub(crate) fn keys_of_block(block: &StoredBlock<'_>, mut take: impl FnMut(u32, u32)) -> Option<()> {
+    let stream_id = block.header.stream_id;
+    word_hashes(block, &mut |hash| take(key_in(stream_id, hash), 0));
+    hashes_of_block(block, |hash, flag| take(key_in(stream_id, hash), flag))
 }
 
-/// Like [`keys_of_block`], for the hashes, which are the same in every stream.
+/// Like [`keys_of_block`], for the hashes of attributes, which are the same in every stream.
 pub(crate) fn hashes_of_block(block: &StoredBlock<'_>, take: impl FnMut(u32, u32)) -> Option<()> {
     match block.original() {
         Some(original) => hashes_of_view(&original, take),

@@ -17,7 +17,7 @@
 //!   40 first_index 8   48 last_index 8   56 last_timestamp_ns 8   64 end 8 (of the segment's file)
 //!   72 digest 32      104 stream_count 8    112 streams_at 8
 //!  120 timestamp pages 4                    124 entry digests 4
-//!  128 per 64 streams: first_stream 8, crc 4, 1 if the attribute list covers times 4
+//!  128 per 64 streams: first_stream 8, crc 4, what the list covers 4 (1 times, 2 words)
 //!      per 1,024 entries: first_timestamp 8, at 8, len 4, crc 4
 //!      per entry digest: last_index 8, entry_bytes 8, sha256 32
 //! stream summaries, 80 bytes each, by stream id, at streams_at
@@ -28,7 +28,7 @@
 //!    0 first_offset 8   8 first_timestamp 8   16 first_index 8   24 data_bytes before it 8
 //!   32 at 8 (of the page, or the number of the footer below)   40 len 4   44 crc 4
 //! pages of block locations and of timestamps, as differences
-//! the attribute list, if a stream has types, subjects or times
+//! the attribute list, if a stream has types, subjects, times or audit records
 //! ```
 //! An entry digest covers about 4 MiB of entries without frames and padding: the same bytes on
 //! every member, however its groups were framed. The root's digest is the SHA-256 of all entry
@@ -110,8 +110,27 @@ pub(crate) struct StreamSummary {
     /// The checksum of the page refs.
     pub crc: u32,
     pub attributes: StreamAttributes,
-    /// Whether `attributes` also applies to times. It is stored once for each chunk.
-    pub covers_times: bool,
+    /// What else `attributes` applies to. It is stored once for each chunk.
+    pub covered: Covered,
+}
+
+/// The kinds of keys, beyond types and subjects, that the writer of an attribute list included.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Covered(u32);
+
+impl Covered {
+    pub(crate) const TIMES: Covered = Covered(1);
+    pub(crate) const WORDS: Covered = Covered(2);
+    pub(crate) const ALL: Covered = Covered(3);
+
+    pub(crate) fn includes(self, other: Covered) -> bool {
+        self.0 & other.0 == other.0
+    }
+
+    /// Keeps only the kinds that both have.
+    pub(crate) fn restrict(&mut self, other: Covered) {
+        self.0 &= other.0;
+    }
 }
 
 /// Refers to a page of block locations or, above level 0, to a footer of the level below.
@@ -130,7 +149,7 @@ pub(crate) struct PageRef {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamChunkRef {
     pub first_stream: u64,
-    pub covers_times: bool,
+    pub covered: Covered,
     pub crc: u32,
 }
 
@@ -199,7 +218,7 @@ impl StreamSummary {
         put_u32s(self.attributes.encode(), out);
     }
 
-    pub(crate) fn decode_all(bytes: &[u8], covers_times: bool) -> Vec<StreamSummary> {
+    pub(crate) fn decode_all(bytes: &[u8], covered: Covered) -> Vec<StreamSummary> {
         let decode = |bytes: &[u8]| StreamSummary {
             stream_id: u64_at(bytes, 0),
             first_block: BlockKey::decode(bytes, 8),
@@ -210,7 +229,7 @@ impl StreamSummary {
             page_ref_count: u32_at(bytes, 64),
             crc: u32_at(bytes, 68),
             attributes: StreamAttributes::decode(u32_at(bytes, 72), u32_at(bytes, 76)),
-            covers_times,
+            covered,
         };
         bytes.chunks_exact(STREAM_BYTES).map(decode).collect()
     }
@@ -273,7 +292,7 @@ impl FooterRoot {
         put_u32s([timestamp_pages as u32, digests as u32], &mut out);
         for chunk in &self.stream_chunks {
             put_u64s([chunk.first_stream], &mut out);
-            put_u32s([chunk.crc, chunk.covers_times.into()], &mut out);
+            put_u32s([chunk.crc, chunk.covered.0], &mut out);
         }
         for page in &self.timestamp_pages {
             put_u64s([page.first_timestamp_ns, page.at], &mut out);
@@ -341,8 +360,8 @@ impl FooterRoot {
 }
 
 fn decode_chunk_ref(bytes: &[u8]) -> StreamChunkRef {
-    let covers_times = u32_at(bytes, 12) & 1 == 1;
-    StreamChunkRef { first_stream: u64_at(bytes, 0), covers_times, crc: u32_at(bytes, 8) }
+    let covered = Covered(u32_at(bytes, 12));
+    StreamChunkRef { first_stream: u64_at(bytes, 0), covered, crc: u32_at(bytes, 8) }
 }
 
 fn decode_timestamp_ref(bytes: &[u8]) -> TimestampPageRef {
@@ -435,11 +454,11 @@ impl FooterEncoder {
         self.out[at..at + STREAM_BYTES].copy_from_slice(&self.scratch);
         if self.stream_count.is_multiple_of(STREAMS_PER_CHUNK) {
             let chunk =
-                StreamChunkRef { first_stream: stream.stream_id, covers_times: true, crc: 0 };
+                StreamChunkRef { first_stream: stream.stream_id, covered: Covered::ALL, crc: 0 };
             self.root.stream_chunks.push(chunk);
         }
         let chunk = &mut self.root.stream_chunks[self.stream_count / STREAMS_PER_CHUNK];
-        chunk.covers_times &= stream.covers_times;
+        chunk.covered.restrict(stream.covered);
         chunk.crc = crc32c::crc32c_append(chunk.crc, &self.scratch);
         self.stream_count += 1;
     }

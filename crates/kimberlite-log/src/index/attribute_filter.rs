@@ -8,7 +8,8 @@ use super::time_search::SearchedList;
 use crate::format::attribute_key::{hash_value, key_in, period_of};
 use crate::format::attribute_list::posting;
 use crate::format::block_location::BlockLocation;
-use crate::format::footer::FooterId;
+use crate::format::footer::{Covered, FooterId};
+use crate::format::word_key::{BLOB_HASH, required_hashes};
 
 /// The most blocks that one step of a search returns.
 pub(super) const MAX_BLOCKS: usize = 1024;
@@ -18,6 +19,8 @@ const COMMON_VALUE_BLOCKS: u32 = 8192;
 const MAX_GAP_BLOCKS: u32 = 64;
 /// Fewer blocks of a subject are read without looking up their times.
 const FEW_BLOCKS: usize = 16;
+/// A search for a long text uses this many pairs of words from each of its ends.
+const OUTER_PAIRS: usize = 4;
 
 /// Asks for events with any of some types, any of some subjects and a time in a range. It keeps
 /// hashes and periods, so a search finds candidates, whose values the reader still compares.
@@ -27,13 +30,42 @@ pub struct AttributeFilter {
     types: Vec<u32>,
     subjects: Vec<u32>,
     pub(super) periods: Option<RangeInclusive<u32>>,
+    /// Whether `subjects` has the hashes of words instead.
+    pub(super) has_words: bool,
 }
 
 impl AttributeFilter {
     /// An empty list allows every event, also one without that attribute.
     pub fn new(types: &[impl AsRef<[u8]>], subjects: &[impl AsRef<[u8]>]) -> AttributeFilter {
         let types = hashes(Attribute::Type, types);
-        AttributeFilter { types, subjects: hashes(Attribute::Subject, subjects), periods: None }
+        let subjects = hashes(Attribute::Subject, subjects);
+        AttributeFilter { types, subjects, ..AttributeFilter::default() }
+    }
+
+    /// At least one filter, all of which a block of audit records passes if a string value has a
+    /// blob literal, or the words of a text in one of its [`crate::unquoted_layers`].
+    pub fn for_words(text: &str) -> Vec<AttributeFilter> {
+        let mut required = required_hashes(text);
+        if required.len() > 2 * OUTER_PAIRS {
+            required.drain(OUTER_PAIRS..required.len() - OUTER_PAIRS);
+        }
+        let filter = |hash: u32| AttributeFilter {
+            subjects: vec![hash.min(BLOB_HASH), hash.max(BLOB_HASH)],
+            has_words: true,
+            ..AttributeFilter::default()
+        };
+        match required.is_empty() {
+            true => vec![AttributeFilter::default()],
+            false => required.into_iter().map(filter).collect(),
+        }
+    }
+
+    pub(super) fn needed_keys(&self) -> Covered {
+        match (self.has_words, self.needs_times()) {
+            (true, _) => Covered::WORDS,
+            (false, true) => Covered::TIMES,
+            (false, false) => Covered::default(),
+        }
     }
 
     /// Also requires the attribute `time` to be in a range of nanoseconds.

@@ -10,11 +10,13 @@ use super::segment_index::SegmentIndex;
 use super::time_search::SearchedList;
 use crate::format::attribute_list::{Posting, StreamAttributes};
 use crate::format::block_location::BlockLocation;
-use crate::format::footer::{BLOCKS_PER_PAGE, FooterId, PageRef, StreamSummary};
+use crate::format::footer::{BLOCKS_PER_PAGE, Covered, FooterId, PageRef, StreamSummary};
 
 /// A step enters no further footer after this many lookups of a value, or this many blocks.
 const LOOKUPS_PER_STEP: usize = 32;
 const ENOUGH_BLOCKS: usize = 32;
+/// Audit records that take a smaller share of a segment are read instead of being listed later.
+const LISTED_SHARE: u64 = 64;
 
 /// One step of a search. `offsets` is not empty.
 pub(super) struct AttributeSearch<'a> {
@@ -95,11 +97,7 @@ impl AttributeSearch<'_> {
         mut stream: StreamSummary,
         step: &mut SearchProgress,
     ) -> FooterResult<()> {
-        let lacks_times =
-            |stream: &StreamSummary| self.filter.needs_times() && !stream.covers_times;
-        if footer.level == 0
-            && (stream.attributes == StreamAttributes::Unknown || lacks_times(&stream))
-        {
+        if footer.level == 0 && self.needs_new_list(footer, &stream)? {
             // Adding a list reads the whole segment, which is work for a step of its own.
             if step.rest != self.offsets {
                 return Ok(());
@@ -108,7 +106,7 @@ impl AttributeSearch<'_> {
                 stream = self.index.stream(footer, self.stream_id)?.ok_or(footer)?;
             }
         }
-        if stream.attributes == StreamAttributes::Absent && !lacks_times(&stream) {
+        if stream.attributes == StreamAttributes::Absent && self.is_covered(&stream) {
             self.pass(step, offsets_of(&stream));
             return Ok(());
         }
@@ -124,6 +122,19 @@ impl AttributeSearch<'_> {
             0 => self.in_segment(footer, &stream, (&refs, wanted), step),
             _ => self.in_merged(footer, &stream, (&refs, wanted), step),
         }
+    }
+
+    /// Whether the footer's writer listed the kind of keys that the filter needs.
+    fn is_covered(&self, stream: &StreamSummary) -> bool {
+        stream.covered.includes(self.filter.needed_keys())
+    }
+
+    fn needs_new_list(&self, footer: FooterId, stream: &StreamSummary) -> FooterResult<bool> {
+        let is_lacking = stream.attributes == StreamAttributes::Unknown || !self.is_covered(stream);
+        if !is_lacking || !self.filter.has_words {
+            return Ok(is_lacking);
+        }
+        Ok(stream.data_bytes >= self.index.root(footer)?.end / LISTED_SHARE)
     }
 
     /// Continues in the footers of the level below that may have a candidate.
@@ -190,7 +201,8 @@ impl AttributeSearch<'_> {
         stream: &StreamSummary,
         numbers: &mut Range<u32>,
     ) -> FooterResult<Vec<u32>> {
-        let Some(list) = stream.attributes.list() else {
+        let is_usable = !self.filter.has_words || self.is_covered(stream);
+        let Some(list) = stream.attributes.list().filter(|_| is_usable) else {
             return Ok(select_all(numbers, self.backwards));
         };
         let directory = self.index.posting_pages(footer, list)?;
@@ -204,7 +216,7 @@ impl AttributeSearch<'_> {
             }
             Ok(())
         };
-        let time_id = stream.covers_times.then_some([u32::MAX, list.crc]);
+        let time_id = stream.covered.includes(Covered::TIMES).then_some([u32::MAX, list.crc]);
         let list = SearchedList { find: &find, footer, time_id, cache: &self.index.cache };
         self.filter.select(self.stream_id, (numbers, self.backwards), &list)
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kimberlite_wire::sha256::Sha256;
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::errors::corruption;
@@ -11,12 +12,13 @@ use crate::format::attribute_list::{ListRef, ListWriter, Posting, StreamAttribut
 use crate::format::block_location::{BlockLocation, encode_block_locations, encode_timestamps};
 use crate::format::entry::{EntryKind, EntryLocation, EntryView, block_headers};
 use crate::format::footer::{
-    BLOCKS_PER_PAGE, EntryDigest, FooterId, FooterRoot, PageRef, StreamSummary,
+    BLOCKS_PER_PAGE, Covered, EntryDigest, FooterId, FooterRoot, PageRef, StreamSummary,
     TIMESTAMPS_PER_PAGE, TimestampPageRef, assemble,
 };
 use crate::format::placement::RepeatCheck;
 use crate::format::segment_summary::SegmentSummary;
 use crate::format::sequencer::SequencerPosition;
+use crate::format::word_key::may_have_words;
 
 /// The least length of entries that a digest covers, so that a copy can be resumed and checked in
 /// parts.
@@ -53,7 +55,8 @@ impl StreamBlocks {
     /// Adds the postings of the block at the start of `bytes`, which is the stream's next.
     fn list(&mut self, bytes: &[u8], postings: &mut Vec<Posting>) {
         let (before, number) = (postings.len(), self.locations.len() as u32);
-        let listed = keys_of_block(bytes, |key, flag| postings.push(posting(key, number | flag)));
+        let add = |key, flag| postings.push(posting(key, number | flag));
+        let listed = StoredBlock::parse(bytes).ok().and_then(|block| keys_of_block(&block, add));
         self.has_postings |= postings.len() > before;
         self.lacks_postings |= listed.is_none();
     }
@@ -112,8 +115,9 @@ impl FooterBuilder {
                 return Err(corruption(self.segment, start, "a block occurs twice"));
             }
             let stream = self.streams.entry(block.stream_id).or_default();
-            if block.has_attributes() && !block.is_expired() {
-                stream.list(&view.blocks()[at..], &mut self.postings);
+            let bytes = &view.blocks()[at..];
+            if (block.has_attributes() && !block.is_expired()) || may_have_words(&block, bytes) {
+                stream.list(bytes, &mut self.postings);
             }
             stream.locations.push(BlockLocation {
                 first_offset: block.first_offset,
@@ -224,7 +228,7 @@ fn summarize(
         page_ref_count: 0,
         crc: 0,
         attributes: StreamAttributes::Unknown,
-        covers_times: true,
+        covered: Covered::ALL,
     };
     (summary, page_refs)
 }

@@ -110,7 +110,7 @@ fn merge_streams<'a>(
             whole.end_offset = stream.end_offset;
             whole.last_index = stream.last_index;
             whole.data_bytes += stream.data_bytes;
-            whole.covers_times &= stream.covers_times;
+            whole.covered.restrict(stream.covered);
             whole.attributes = joined(whole.attributes, stream.attributes);
         }
         if let Some(stream) = merged {

@@ -71,7 +71,7 @@ impl FooterReader<'_> {
     ) -> Result<Vec<StreamSummary>, DamagedFooter> {
         let found = root.stream_chunks.get(chunk).ok_or(DamagedFooter)?;
         let (at, len) = root.stream_chunk_range(chunk);
-        Ok(StreamSummary::decode_all(&self.checked(at, len, found.crc)?, found.covers_times))
+        Ok(StreamSummary::decode_all(&self.checked(at, len, found.crc)?, found.covered))
     }
 
     /// The page refs of a stream; at least one.

@@ -11,7 +11,7 @@ use super::footer_cache::{CachedPart, FooterPart};
 use super::recent_list::RecentList;
 use super::segment_index::SegmentIndex;
 use super::time_search::SearchedList;
-use crate::format::attribute_key::{hashes_of_block, key_in};
+use crate::format::attribute_key::keys_of_block;
 use crate::format::attribute_list::posting;
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::FooterId;
@@ -176,10 +176,7 @@ impl RecentSearch<'_> {
             for block in adjacent {
                 let stored = StoredBlock::parse(&bytes[(block.start - start) as usize..]).ok()?;
                 block.describes(self.stream_id, &stored.header).then_some(())?;
-                let add = |hash, flag: u32| {
-                    postings.push(posting(key_in(self.stream_id, hash), number | flag))
-                };
-                hashes_of_block(&stored, add)?;
+                keys_of_block(&stored, |key, flag| postings.push(posting(key, number | flag)))?;
                 number += 1;
             }
         }

@@ -4,7 +4,7 @@ use super::footer_reader::{DamagedFooter, FooterReader};
 use crate::format::attribute_key::hashes_of_block;
 use crate::format::attribute_list::{ListRef, Posting, StreamAttributes, key_of, posting};
 use crate::format::entry::EntryView;
-use crate::format::footer::FooterRoot;
+use crate::format::footer::{Covered, FooterRoot};
 use crate::format::segment::{FRAME_BYTES, LogIdentity, Seal};
 use crate::scan::FileWindow;
 
@@ -27,7 +27,7 @@ impl ListCoverage {
         let mut coverage = ListCoverage::default();
         for chunk in 0..root.stream_chunks.len() {
             for stream in reader.streams(root, chunk)? {
-                coverage.lacks_times |= !stream.covers_times;
+                coverage.lacks_times |= !stream.covered.includes(Covered::TIMES);
                 match stream.attributes {
                     StreamAttributes::Absent => {}
                     StreamAttributes::Listed(list) => coverage.list = Some(list),

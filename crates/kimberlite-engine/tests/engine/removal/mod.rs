@@ -7,6 +7,7 @@ mod crashes;
 mod deletion;
 mod expiry;
 mod full_disk;
+mod mentions;
 mod model;
 mod notices;
 mod reads;

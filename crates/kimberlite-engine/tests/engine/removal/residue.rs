@@ -12,7 +12,9 @@ use kimberlite_testbed::with_decompressed;
 use kimberlite_wire::block::{BlockDraft, content_hash, write_block};
 use kimberlite_wire::*;
 
+use super::mentions::{note, wait_for_footers};
 use super::site::*;
+use crate::state::names;
 use crate::support::*;
 
 const SUBJECT: &str = "patient/erased";
@@ -39,13 +41,17 @@ fn footer_keys(footer: &[u8]) -> Vec<u32> {
     keys
 }
 
-/// The keys of the subject and of the period of its time.
-fn secret_keys(stream_id: u64) -> [(&'static str, u32); 2] {
+fn key_in(stream_id: u64, hash: u32) -> u32 {
     const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
     let product = u128::from(stream_id ^ MULTIPLIER.rotate_left(32)) * u128::from(MULTIPLIER);
+    hash.wrapping_add((product ^ product >> 64) as u32)
+}
+
+/// The keys of the subject and of the period of its time.
+fn secret_keys(stream_id: u64) -> [(&'static str, u32); 2] {
     let period = (TIME_NS.abs_diff(i64::MIN) >> 42) as u32;
     [("hash", AttributeFilter::hash_subject(SUBJECT.as_bytes())), ("period", period)]
-        .map(|(what, hash)| (what, hash.wrapping_add((product ^ product >> 64) as u32)))
+        .map(|(what, hash)| (what, key_in(stream_id, hash)))
 }
 
 fn decrypted(disk: FaultyDisk, keys: Option<&KeyRing>) -> Arc<dyn Disk> {
@@ -184,4 +190,27 @@ fn an_erasure_leaves_nothing_in_any_file() {
         site.engine.close();
         assert_eq!(residue(), BTreeSet::new());
     }
+}
+
+/// Footers list the words of an audit record only as long as the record itself is stored.
+#[test]
+fn words_leave_the_footers_with_their_records() {
+    /// The hash of the words `patient` and `7` in sequence.
+    const PAIR: u32 = 1_213_841_235;
+    let site = Site::new(1);
+    let (stream_id, filler) = (site.id_of("_audit").unwrap(), site.stream("filler"));
+    note(&site, "about patient/7");
+    (0..40).for_each(|_| drop(site.append(filler, &[&[0; 30_000]]).unwrap()));
+    let listing = || {
+        wait_for_footers(&site.disk);
+        let footers =
+            names(&site.disk, "footer-").into_iter().filter_map(|n| site.disk.content(&n));
+        footers.filter(|footer| footer_keys(footer).contains(&key_in(stream_id, PAIR))).count()
+    };
+    assert_eq!(listing(), 2);
+    site.policy(SetPolicyRequest { stream_id, ..expiring("", 1) });
+    site.pass_hours(2);
+    site.expire().unwrap();
+    site.compact();
+    assert_eq!((listing(), site.stores("patient/7")), (0, false));
 }

@@ -366,6 +366,12 @@ fn index(t: &mut Table, reader: &LogReader) {
 fn attribute_search(t: &mut Table, reader: &LogReader) {
     let (index, filter) = (reader.index(), AttributeFilter::new(&[""], &[[0xff; 1000]]));
     t.holds("AttributeFilter::new", "impossible values", || !filter.allows_all());
+    t.holds("AttributeFilter::for_words", "no words, and very many", || {
+        ["", "-", &"a ".repeat(999)].map(|text| AttributeFilter::for_words(text).len()) == [1, 1, 8]
+    });
+    t.holds("unquoted_layers", "unfinished and endless escapes", || {
+        kimberlite_log::unquoted_layers(&("\\".repeat(99) + "u12é\\")).count() == 4
+    });
     t.holds("AttributeFilter::has_type", "no type", || !AttributeFilter::default().has_type(&[]));
     t.holds("AttributeFilter::with_times", "a reversed range", || {
         let times = std::ops::RangeInclusive::new(i64::MAX, i64::MIN);
