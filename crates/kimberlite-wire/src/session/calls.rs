@@ -407,7 +407,7 @@ impl Session {
             return;
         };
         if let (Some(stream), ErrorCode::StreamNotFound) = (&call.stream, error.code) {
-            self.names.remove(&stream.name);
+            self.names.remove(stream);
             if call.may_change_stream() {
                 return self.resolve_replaced(id);
             }

@@ -25,6 +25,9 @@ impl Session {
     fn try_resolve(&mut self, id: CallId) -> Result<bool, Error> {
         let Some(call) = self.calls.get_mut(&id.0) else { return Ok(false) };
         let Some(stream) = &call.stream else { return Ok(true) };
+        if stream.stream_id() == 0 && !call.is_looked_up {
+            self.names.pin(stream, &call.request);
+        }
         if let Some(stream_id) = self.names.get(&stream.name, stream.create) {
             return stream.address(&mut call.request, stream_id).map(|()| true);
         }

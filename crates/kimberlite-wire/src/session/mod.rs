@@ -27,6 +27,7 @@ mod token_offers;
 mod types;
 mod util;
 
+pub use name_cache::NameCache;
 pub use named_stream::NamedStream;
 pub use payload::CollectedPayload;
 pub use released::*;
@@ -44,7 +45,6 @@ use self::connection::{Connection, ConnectionPhase};
 use self::connection_map::ConnectionMap;
 use self::creation_queues::CreationQueues;
 use self::leadership::Leadership;
-use self::name_cache::NameCache;
 use self::token_offers::TokenOffer;
 use self::util::{IdMap, Random};
 use crate::error::Error;

@@ -7,6 +7,8 @@
 
 use std::collections::HashMap;
 
+use super::named_stream::NamedStream;
+use crate::generated_contract::constant::ANY_OFFSET;
 use crate::generated_contract::{DataClass, limit};
 use crate::generated_messages::{Request, Response};
 
@@ -20,7 +22,7 @@ struct Entry {
 
 /// The stream names of one session, and therefore of one database and tenant.
 #[derive(Debug, Default)]
-pub(super) struct NameCache {
+pub struct NameCache {
     /// By name in lower case.
     entries: HashMap<Box<str>, Entry>,
     /// The number of connections that have become usable.
@@ -37,8 +39,19 @@ impl NameCache {
         (has_class && entry.generation >= self.valid_from).then_some(entry.stream_id)
     }
 
-    pub(super) fn remove(&mut self, name: &str) {
-        self.entries.remove(name.to_ascii_lowercase().as_str());
+    /// Binds an append that depends on offsets to the stream that last had its name, in any
+    /// generation. The caller's offsets are from that stream, and may match another by chance.
+    pub fn pin(&self, stream: &NamedStream, request: &Request) {
+        if depends_on_offsets(request)
+            && let Some(entry) = self.entries.get(stream.name.to_ascii_lowercase().as_str())
+        {
+            stream.reached(entry.stream_id);
+        }
+    }
+
+    /// Forgets a name whose stream was not found.
+    pub fn remove(&mut self, stream: &NamedStream) {
+        self.entries.remove(stream.name.to_ascii_lowercase().as_str());
     }
 
     /// Starts the generation of a new connection, and returns it.
@@ -50,7 +63,7 @@ impl NameCache {
 
     /// Learns from the response to a request that was sent in generation `sent_in`, on the
     /// connection that started generation `connected_in`.
-    pub(super) fn learn(
+    pub fn learn(
         &mut self,
         request: &Request,
         response: &Response,
@@ -88,5 +101,18 @@ impl NameCache {
         }
         self.entries
             .insert(name.to_ascii_lowercase().into(), Entry { stream_id, data_class, generation });
+    }
+}
+
+/// Offset 0 is right for any new stream. With a `read_position`, the database checks instead.
+fn depends_on_offsets(request: &Request) -> bool {
+    let is_later = |offset| (1..ANY_OFFSET).contains(&offset);
+    match request {
+        Request::Append(append) => is_later(append.expected_offset),
+        Request::AppendIf(write) if write.unchanged.is_empty() => {
+            write.appends.iter().any(|append| is_later(append.expected_offset))
+                || write.conditions.iter().any(|c| c.stream_id == 0 && c.since_offset > 0)
+        }
+        _ => false,
     }
 }

@@ -288,3 +288,43 @@ fn names_outlive_their_streams() {
         assert_eq!((offsets(&report.expired)[0], report.unverifiable), ((first, 0, 1), vec![]));
     }
 }
+
+/// An offset from a deleted stream does not let an append by name reach its successor.
+#[test]
+fn stale_offsets_do_not_reach_a_recreated_stream() {
+    let (server, folder) = (server(), tempfile::tempdir().unwrap());
+    let remote = Config::new([server.local_addr().to_string()]).token("admin");
+    let embedded = Config::new([format!("embedded:{}?allow_removal", folder.path().display())]);
+    for config in [remote, embedded] {
+        let [admin, user] = [(); 2].map(|()| Client::connect(config.clone()).unwrap());
+        let delete = || {
+            let stream = StreamId(admin.stream_by_name("cart").unwrap().stream_id);
+            expire_all(&admin, stream);
+            admin.delete_stream(stream, &DeleteStreamOptions::default()).unwrap();
+        };
+        let read = || user.read_named("cart", ReadOptions::default()).unwrap().count();
+        let append = |options: &AppendOptions| {
+            user.append_named("cart", ["x"], options).map(drop).map_err(|error| error.code)
+        };
+        let (plain, creating) =
+            (AppendOptions::default, || AppendOptions::default().create_stream(DataClass::Phi));
+        visit(&admin, "cart", "a b");
+        for stale in [
+            plain().expected_offset(2_u64),
+            creating().expected_offset(2_u64),
+            plain().condition(SubjectCondition::new("a", 2_u64)),
+        ] {
+            read();
+            delete();
+            visit(&admin, "cart", "c d");
+            assert_eq!(append(&stale), Err(ErrorCode::StreamNotFound));
+            assert_eq!((read(), append(&stale)), (2, Ok(())));
+        }
+        delete();
+        assert_eq!(append(&creating().expected_offset(0_u64)), Ok(()));
+        assert_eq!(append(&plain().expected_offset(1_u64)), Ok(()));
+        delete();
+        visit(&user, "cart", "e");
+        assert_eq!(append(&plain().expected_offset(1_u64)), Ok(()));
+    }
+}

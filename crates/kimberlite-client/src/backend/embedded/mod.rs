@@ -19,7 +19,7 @@ use bytes::Bytes;
 use kimberlite_engine::{
     Caller, CompressionSettings, Engine, KeySource, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings,
 };
-use kimberlite_wire::session::{Answer, CollectedPayload, NamedStream};
+use kimberlite_wire::session::{Answer, CollectedPayload, NameCache, NamedStream};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
 use self::appends::{AppendNumbers, release_when_queued};
@@ -52,6 +52,7 @@ pub(crate) struct EmbeddedBackend {
     pending: Arc<PendingCalls>,
     numbers: AppendNumbers,
     creations: CreationQueue,
+    names: Mutex<NameCache>,
     is_removal_lazy: bool,
     /// `None` once the client is closed.
     lease: Mutex<Option<Lease>>,
@@ -110,6 +111,7 @@ impl EmbeddedBackend {
                 pending: Arc::new(PendingCalls::new(closed)),
                 numbers: AppendNumbers::default(),
                 creations: CreationQueue::default(),
+                names: Mutex::default(),
                 is_removal_lazy: parameters.is_removal_lazy,
                 lease: Mutex::new(Some(lease)),
             }))
@@ -236,8 +238,16 @@ impl EmbeddedBackend {
         }
         let is_single = request.operation().has_events() && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
+        let naming = matches!(
+            request,
+            Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_)
+        )
+        .then(|| request.clone());
         let future = self.engine()?.handle_blocking(caller, request, payload, timeout, may_block);
         let response = self.pending.bounded(future, deadline).await??;
+        if let Some(request) = naming {
+            lock(&self.names).learn(&request, &response.body, 0, 0);
+        }
         Ok((response.body, response.payload))
     }
 

@@ -1,5 +1,6 @@
-//! Resolves stream names in an embedded database. A lookup never waits, so it needs no cache. A
-//! creation does, and later appends wait for it to keep their order.
+//! Resolves stream names in an embedded database. A lookup never waits, so every call makes one,
+//! and the cache only detects replaced streams. A creation does wait, and later appends wait for it
+//! to keep their order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,6 +14,7 @@ use tokio::sync::{Mutex as FairMutex, MutexGuard};
 use super::EmbeddedBackend;
 use super::appends::InProgress;
 use super::pending_calls::CallDeadline;
+use crate::sync::lock;
 use crate::types::unexpected_response;
 
 /// The appends that create a stream, or were called after one that does.
@@ -39,6 +41,7 @@ impl EmbeddedBackend {
             turn = Some(self.take_turn(deadline).await?);
         }
         let Some(stream) = stream else { return Ok(turn) };
+        lock(&self.names).pin(stream, request);
         let stream_id = match self.find(caller, stream, deadline).await? {
             Some(stream_id) => stream_id,
             None => {
@@ -72,7 +75,10 @@ impl EmbeddedBackend {
                 Ok(has_class.then_some(found.stream.stream_id))
             }
             Ok((other, _)) => Err(unexpected_response(&other)),
-            Err(e) if e.code == ErrorCode::StreamNotFound && stream.create.is_some() => Ok(None),
+            Err(e) if e.code == ErrorCode::StreamNotFound => {
+                lock(&self.names).remove(stream);
+                if stream.create.is_some() { Ok(None) } else { Err(e) }
+            }
             Err(e) => Err(e),
         }
     }

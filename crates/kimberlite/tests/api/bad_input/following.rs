@@ -19,7 +19,7 @@ const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale
 const JUDGED: &str = "takes every value; the call judges it";
 
 /// Why functions of kimberlite-wire have no row.
-pub const WIRE_EXEMPT: [(&str, &str); 25] = [
+pub const WIRE_EXEMPT: [(&str, &str); 28] = [
     ("EventFilter::data_class", JUDGED),
     ("EventFilter::event_type", JUDGED),
     ("EventFilter::stream_prefix", JUDGED),
@@ -33,6 +33,9 @@ pub const WIRE_EXEMPT: [(&str, &str); 25] = [
     ("session::Session::call_named", JUDGED),
     ("session::Session::cached_stream_id", "it looks up any string in a map"),
     ("session::NamedStream::reached", JUDGED),
+    ("session::NameCache::learn", "it ignores overlong names and other responses"),
+    ("session::NameCache::pin", "it looks up any string in a map"),
+    ("session::NameCache::remove", "it looks up any string in a map"),
     ("block::writer_number_of", "returns 0 for a truncated header"),
     ("TransactRequest::is_refused_for_good", "takes every error"),
     ("block::BlockWriter::digests", "hashes every body"),
