@@ -1580,6 +1580,21 @@ scenarios:
       - drop_view: {name: v, expected_dropped: false}
       - list_views: {expected_views: []}
 
+  - name: storage_quotas
+    doc: A quota rejects the appends that would exceed it, until it is raised or removed.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], save_position: p}
+    steps:
+      - tenant_usage: {tenant: 1, expected_quota_bytes: 0, expected_used_bytes_at_least: 264, save_used_bytes: used}
+      - set_quota: {tenant: 1, quota_bytes: 2000, expected_quota_bytes: 2000, expected_used_bytes: $used, expected_position_at_least: $p+1}
+      - append: {stream: s, events: [{repeat: x, times: 2000}], expected_error: LIMIT_EXCEEDED, expected_error_reason: 15, expected_error_retryable: false, expected_error_detail_contains: quota of 2000}
+      - tenant_usage: {tenant: 1, expected_quota_bytes: 2000, expected_used_bytes: $used}
+      - append: {stream: s, events: [b]}
+      - set_quota: {tenant: 1, quota_bytes: 0, expected_quota_bytes: 0, expected_used_bytes_at_least: $used+264}
+      - append: {stream: s, events: [{repeat: x, times: 2000}]}
+      - set_quota: {tenant: 9, quota_bytes: 1, expected_error: TENANT_NOT_FOUND}
+
   - name: legal_holds
     doc: A hold keeps its scope, can be repeated, and blocks deleting the tenant until it is released.
     setup:

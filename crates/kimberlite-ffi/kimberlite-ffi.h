@@ -199,6 +199,11 @@ struct ArrowArrayStream {
 #define KMB_REASON_INVALID_DATA 14
 
 /**
+ * LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+ */
+#define KMB_REASON_QUOTA_EXCEEDED 15
+
+/**
  * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
  * delivered everything.
  */
@@ -781,6 +786,17 @@ struct ArrowArrayStream {
  * Lists the views whose streams the caller may read.
  */
 #define KMB_INVOKE_LIST_VIEWS 72
+
+/**
+ * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
+ * Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+ */
+#define KMB_INVOKE_SET_QUOTA 73
+
+/**
+ * Returns a tenant's storage usage and quota; requires the admin role.
+ */
+#define KMB_INVOKE_TENANT_USAGE 74
 
 /**
  * Creates a tenant; requires the admin role. Returns whether this call created it.

@@ -145,6 +145,12 @@ kimberlite holds
 kimberlite holds release case-12
 # cut-end
 
+# cut-begin quotas
+kimberlite quotas set 1 50GB
+kimberlite quotas
+kimberlite quotas clear 1
+# cut-end
+
 # cut-begin hl7
 printf 'MSH|^~\\&|LAB||||202603010815-0500||ADT^A01|m1|P|2.5\rPID|1||7^^^HOSP^MR\r' >adt.hl7
 kimberlite import adt adt.hl7 --create phi \

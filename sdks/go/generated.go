@@ -95,6 +95,8 @@ const (
 	ErrorReasonUnknownType ErrorReason = 13
 	// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
 	ErrorReasonInvalidData ErrorReason = 14
+	// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+	ErrorReasonQuotaExceeded ErrorReason = 15
 )
 
 // String returns the value's name, which is the same in every language.
@@ -130,6 +132,8 @@ func (v ErrorReason) String() string {
 		return "UnknownType"
 	case ErrorReasonInvalidData:
 		return "InvalidData"
+	case ErrorReasonQuotaExceeded:
+		return "QuotaExceeded"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

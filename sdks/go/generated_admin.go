@@ -842,6 +842,45 @@ func (c *Client) ListViews(
 	return readViewList(r), nil
 }
 
+// SetQuota limits the stored size of a tenant's retained events; requires the admin role on all
+// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+//
+// tenant: the tenant.
+//
+// quotaBytes: the quota, which may be below the current usage. Zero removes it.
+func (c *Client) SetQuota(
+	ctx context.Context,
+	tenant uint64,
+	quotaBytes uint64,
+) (TenantUsage, error) {
+	var args record
+	args.putNumber("tenant_id", uint64(tenant))
+	args.putNumber("quota_bytes", uint64(quotaBytes))
+	traced := TracedCall{Operation: "set_quota"}
+	r, err := c.invoke(ctx, traced, 73, args, true)
+	if err != nil {
+		return TenantUsage{}, err
+	}
+	return readTenantUsage(r), nil
+}
+
+// TenantUsage returns a tenant's storage usage and quota; requires the admin role.
+//
+// tenant: the tenant.
+func (c *Client) TenantUsage(
+	ctx context.Context,
+	tenant uint64,
+) (TenantUsage, error) {
+	var args record
+	args.putNumber("tenant_id", uint64(tenant))
+	traced := TracedCall{Operation: "tenant_usage"}
+	r, err := c.invoke(ctx, traced, 74, args, true)
+	if err != nil {
+		return TenantUsage{}, err
+	}
+	return readTenantUsage(r), nil
+}
+
 // CreateTenant creates a tenant; requires the admin role. Returns whether this call created it.
 //
 // tenant: the tenant.
@@ -1656,5 +1695,23 @@ func readViewList(r record) (result ViewList) {
 	result.Views = readList(r.data(), func(r *record) ViewInfo {
 		return readViewInfo(r.data())
 	})
+	return result
+}
+
+// TenantUsage is a tenant's storage usage and quota.
+type TenantUsage struct {
+	_ keyed
+	// The stored size of its retained events, before compression.
+	UsedBytes uint64
+	// Its quota; 0 for none.
+	QuotaBytes uint64
+	// The position that the result reflects.
+	Position Position
+}
+
+func readTenantUsage(r record) (result TenantUsage) {
+	result.UsedBytes = r.number()
+	result.QuotaBytes = r.number()
+	result.Position = Position(r.number())
 	return result
 }

@@ -6,8 +6,8 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    holds, import, key, pages, policies, prove, query, read, readers, removals, repair, restore,
-    sign, streams, tail, transact, verify, views,
+    holds, import, key, pages, policies, prove, query, quotas, read, readers, removals, repair,
+    restore, sign, streams, tail, transact, verify, views,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -55,6 +55,7 @@ pub(crate) enum Command {
     Audit(audit::Args),
     Holds(holds::Args),
     Policies(policies::Args),
+    Quotas(quotas::Args),
     Erase(erase::Args),
     Expire(expire::Args),
     Removals(removals::Args),

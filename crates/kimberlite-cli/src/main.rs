@@ -34,8 +34,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    holds, import, key, pages, policies, prove, query, read, readers, removals, repair, restore,
-    sign, streams, tail, transact, verify, views,
+    holds, import, key, pages, policies, prove, query, quotas, read, readers, removals, repair,
+    restore, sign, streams, tail, transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -105,6 +105,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Sign(args) => runtime.block_on(sign::run(&args, signals)),
         Command::Prove(args) => runtime.block_on(prove::run(&args, signals)),
         Command::Audit(args) => runtime.block_on(audit::run(&args, signals)),
+        Command::Quotas(args) => runtime.block_on(quotas::run(&args, signals)),
         Command::Holds(args) => runtime.block_on(holds::run(&args, signals)),
         Command::Policies(args) => runtime.block_on(policies::run(&args, signals)),
         Command::Erase(args) => runtime.block_on(erase::run(&args, signals)),

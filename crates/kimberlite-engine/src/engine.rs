@@ -545,6 +545,12 @@ impl Engine {
             Request::DeleteStream(request) => {
                 Box::pin(removal::delete_stream(removals(), caller.clone(), request, deadline))
             }
+            Request::SetQuota(request) => {
+                Box::pin(removal::set_quota(removals(), caller.clone(), request, deadline))
+            }
+            Request::TenantUsage(request) => {
+                Box::pin(removal::tenant_usage(removals(), caller.clone(), request, deadline))
+            }
             Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
             Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),
             Request::ListReaders(_) | Request::DescribeGroup(_) => {

@@ -1,4 +1,4 @@
-//! The engine's methods for erasure, expiry and compaction.
+//! The engine's methods for erasure, expiry, compaction and quotas.
 
 use std::sync::Arc;
 
@@ -9,6 +9,7 @@ use crate::engine::Engine;
 use crate::removal::report_files::ReportFile;
 use crate::removal::{self, LaterChanges, LaterRule, MemberSurvey, RemovalSettings, RemovalStats};
 use crate::response::BoxFuture;
+use crate::stats::QuotaStats;
 use crate::wait::block_on;
 
 impl Engine {
@@ -21,6 +22,17 @@ impl Engine {
     /// searches then run in the calls' futures, and the caller schedules expiry and compaction.
     pub fn enable_removal(&self) {
         self.removals().set_enabled(true);
+    }
+
+    /// The tenants that have a quota, in order.
+    pub fn quotas(&self) -> Vec<QuotaStats> {
+        let catalogue = self.writes().applied.catalogue();
+        let stats = |tenant_id| {
+            let quota = catalogue.quota(tenant_id)?;
+            let (used_bytes, quota_bytes) = (quota.used_bytes(), quota.max_bytes);
+            Some(QuotaStats { tenant_id, used_bytes, quota_bytes })
+        };
+        catalogue.tenant_ids().into_iter().filter_map(stats).collect()
     }
 
     /// Whether erasure and expiry are allowed.

@@ -76,4 +76,4 @@ pub use removal::{
 pub use response::{BoxFuture, EngineResponse, PayloadStream};
 pub use state::UNLISTED_BACKUPS;
 pub use state::chains::ChainCheck;
-pub use stats::{CommitStats, Histogram, Load, WorkerGroupStats};
+pub use stats::{CommitStats, Histogram, Load, QuotaStats, WorkerGroupStats};

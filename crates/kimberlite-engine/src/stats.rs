@@ -17,6 +17,18 @@ pub struct WorkerGroupStats {
     pub parked_events: usize,
 }
 
+/// A tenant's storage quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QuotaStats {
+    /// The tenant.
+    pub tenant_id: u64,
+    /// The stored size of its retained events.
+    pub used_bytes: u64,
+    /// Its quota.
+    pub quota_bytes: u64,
+}
+
 /// Upper bounds of the buckets for durations, in microseconds.
 const DURATION_BOUNDS_US: &[u64] = &[
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,

@@ -199,6 +199,9 @@ pub const KMB_REASON_UNKNOWN_TYPE: u32 = 13;
 /// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
 pub const KMB_REASON_INVALID_DATA: u32 = 14;
 
+/// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+pub const KMB_REASON_QUOTA_EXCEEDED: u32 = 15;
+
 /// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
 /// delivered everything.
 pub const KMB_DELIVERY_WAIT: u32 = 0;
@@ -570,6 +573,13 @@ pub const KMB_INVOKE_DROP_VIEW: u32 = 71;
 
 /// Lists the views whose streams the caller may read.
 pub const KMB_INVOKE_LIST_VIEWS: u32 = 72;
+
+/// Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
+/// Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+pub const KMB_INVOKE_SET_QUOTA: u32 = 73;
+
+/// Returns a tenant's storage usage and quota; requires the admin role.
+pub const KMB_INVOKE_TENANT_USAGE: u32 = 74;
 
 /// Creates a tenant; requires the admin role. Returns whether this call created it.
 pub const KMB_INVOKE_CREATE_TENANT: u32 = 50;

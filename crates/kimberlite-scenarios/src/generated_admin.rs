@@ -54,6 +54,8 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("create_view", &["name", "sql", "columns", "replace"]),
     ("drop_view", &["name"]),
     ("list_views", &[]),
+    ("set_quota", &["tenant", "quota_bytes"]),
+    ("tenant_usage", &["tenant"]),
     ("create_tenant", &["tenant"]),
     ("delete_tenant", &["tenant"]),
     ("list_tenants", &[]),
@@ -508,6 +510,15 @@ pub fn run(
             let result = client.list_views(&a.options()?)?;
             Ok(named(&["views"], &result.to_json()))
         }
+        "set_quota" => {
+            let result =
+                client.set_quota(a.u64("tenant", 0)?, a.u64("quota_bytes", 0)?, &a.options()?)?;
+            Ok(named(&["used_bytes", "quota_bytes", "position"], &result.to_json()))
+        }
+        "tenant_usage" => {
+            let result = client.tenant_usage(a.u64("tenant", 0)?, &a.options()?)?;
+            Ok(named(&["used_bytes", "quota_bytes", "position"], &result.to_json()))
+        }
         "create_tenant" => {
             let result = client.create_tenant(a.u64("tenant", 0)?, &a.options()?)?;
             Ok(named(&["created"], &Json::Array(vec![result.to_json()])))
@@ -917,5 +928,11 @@ impl ToJson for kimberlite_client::ViewInfo {
 impl ToJson for kimberlite_client::ViewList {
     fn to_json(&self) -> Json {
         Json::from([self.views.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::TenantUsage {
+    fn to_json(&self) -> Json {
+        Json::from([self.used_bytes.to_json(), self.quota_bytes.to_json(), self.position.to_json()])
     }
 }

@@ -616,11 +616,13 @@ pub enum ErrorReason {
     UnknownType = 13,
     /// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
     InvalidData = 14,
+    /// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+    QuotaExceeded = 15,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 15] = [
+    pub const ALL: [ErrorReason; 16] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -636,6 +638,7 @@ impl ErrorReason {
         ErrorReason::InsecureListener,
         ErrorReason::UnknownType,
         ErrorReason::InvalidData,
+        ErrorReason::QuotaExceeded,
     ];
 
     /// The value with this number, if there is one.
@@ -656,6 +659,7 @@ impl ErrorReason {
             12 => Some(ErrorReason::InsecureListener),
             13 => Some(ErrorReason::UnknownType),
             14 => Some(ErrorReason::InvalidData),
+            15 => Some(ErrorReason::QuotaExceeded),
             _ => None,
         }
     }
@@ -683,6 +687,7 @@ impl ErrorReason {
             ErrorReason::InsecureListener => "InsecureListener",
             ErrorReason::UnknownType => "UnknownType",
             ErrorReason::InvalidData => "InvalidData",
+            ErrorReason::QuotaExceeded => "QuotaExceeded",
         }
     }
 }
@@ -1646,6 +1651,10 @@ pub enum Operation {
     PendingReaders = 60,
     /// Creates, replaces or drops a view.
     SetView = 70,
+    /// Sets or removes a tenant's storage quota. Requires the admin role on all tenants.
+    SetQuota = 71,
+    /// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
+    TenantUsage = 72,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1663,7 +1672,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 56] = [
+    pub const ALL: [Operation; 58] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1720,6 +1729,8 @@ impl Operation {
         Operation::SetDeletingPolicy,
         Operation::PendingReaders,
         Operation::SetView,
+        Operation::SetQuota,
+        Operation::TenantUsage,
     ];
 
     /// The operation with this number, if there is one.
@@ -1781,6 +1792,8 @@ impl Operation {
             81 => Some(Operation::SetDeletingPolicy),
             60 => Some(Operation::PendingReaders),
             70 => Some(Operation::SetView),
+            71 => Some(Operation::SetQuota),
+            72 => Some(Operation::TenantUsage),
             _ => None,
         }
     }
@@ -1849,6 +1862,8 @@ impl Operation {
             Operation::SetDeletingPolicy => "set_deleting_policy",
             Operation::PendingReaders => "pending_readers",
             Operation::SetView => "set_view",
+            Operation::SetQuota => "set_quota",
+            Operation::TenantUsage => "tenant_usage",
         }
     }
 
@@ -1911,6 +1926,8 @@ impl Operation {
             Operation::SetDeletingPolicy => Role::Admin,
             Operation::PendingReaders => Role::Admin,
             Operation::SetView => Role::Admin,
+            Operation::SetQuota => Role::Admin,
+            Operation::TenantUsage => Role::Admin,
         }
     }
 
@@ -1973,6 +1990,8 @@ impl Operation {
             Operation::SetDeletingPolicy => SentTwice::Same,
             Operation::PendingReaders => SentTwice::Read,
             Operation::SetView => SentTwice::Same,
+            Operation::SetQuota => SentTwice::Same,
+            Operation::TenantUsage => SentTwice::Read,
         }
     }
 }

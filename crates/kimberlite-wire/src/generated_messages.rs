@@ -4474,6 +4474,112 @@ impl SetViewResponse {
     }
 }
 
+/// Sets or removes a tenant's storage quota. Requires the admin role on all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetQuotaRequest {
+    /// The tenant.
+    pub tenant_id: u64,
+    /// The quota; 0 for none.
+    pub quota_bytes: u64,
+}
+
+impl SetQuotaRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.tenant_id.put(out);
+        self.quota_bytes.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SetQuotaRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SetQuotaRequest {
+            tenant_id: reader.field("tenant_id")?,
+            quota_bytes: reader.field("quota_bytes")?,
+        })
+    }
+}
+
+/// The answer to [`SetQuotaRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetQuotaResponse {
+    /// The stored size of the tenant's retained events.
+    pub used_bytes: u64,
+    /// A position at which the change is in effect.
+    pub position: u64,
+}
+
+impl SetQuotaResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.used_bytes.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SetQuotaResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SetQuotaResponse {
+            used_bytes: reader.required("used_bytes")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TenantUsageRequest {
+    /// The tenant.
+    pub tenant_id: u64,
+}
+
+impl TenantUsageRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.tenant_id.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<TenantUsageRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(TenantUsageRequest { tenant_id: reader.field("tenant_id")? })
+    }
+}
+
+/// The answer to [`TenantUsageRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TenantUsageResponse {
+    /// The stored size of the tenant's retained events.
+    pub used_bytes: u64,
+    /// Its quota; 0 for none.
+    pub quota_bytes: u64,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl TenantUsageResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.used_bytes.put(out);
+        self.quota_bytes.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<TenantUsageResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(TenantUsageResponse {
+            used_bytes: reader.required("used_bytes")?,
+            quota_bytes: reader.required("quota_bytes")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -4589,6 +4695,10 @@ pub enum Request {
     PendingReaders(PendingReadersRequest),
     /// Creates, replaces or drops a view.
     SetView(SetViewRequest),
+    /// Sets or removes a tenant's storage quota. Requires the admin role on all tenants.
+    SetQuota(SetQuotaRequest),
+    /// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
+    TenantUsage(TenantUsageRequest),
 }
 
 impl Request {
@@ -4651,6 +4761,8 @@ impl Request {
             Request::SetDeletingPolicy(_) => Operation::SetDeletingPolicy,
             Request::PendingReaders(_) => Operation::PendingReaders,
             Request::SetView(_) => Operation::SetView,
+            Request::SetQuota(_) => Operation::SetQuota,
+            Request::TenantUsage(_) => Operation::TenantUsage,
         }
     }
 
@@ -4713,6 +4825,8 @@ impl Request {
             Request::SetDeletingPolicy(body) => body.encode(out),
             Request::PendingReaders(body) => body.encode(out),
             Request::SetView(body) => body.encode(out),
+            Request::SetQuota(body) => body.encode(out),
+            Request::TenantUsage(body) => body.encode(out),
         }
     }
 
@@ -4785,6 +4899,8 @@ impl Request {
                 Request::PendingReaders(PendingReadersRequest::decode(body)?)
             }
             Operation::SetView => Request::SetView(SetViewRequest::decode(body)?),
+            Operation::SetQuota => Request::SetQuota(SetQuotaRequest::decode(body)?),
+            Operation::TenantUsage => Request::TenantUsage(TenantUsageRequest::decode(body)?),
         })
     }
 }
@@ -4904,6 +5020,10 @@ pub enum Response {
     PendingReaders(PendingReadersResponse),
     /// Creates, replaces or drops a view.
     SetView(SetViewResponse),
+    /// Sets or removes a tenant's storage quota. Requires the admin role on all tenants.
+    SetQuota(SetQuotaResponse),
+    /// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
+    TenantUsage(TenantUsageResponse),
 }
 
 impl Response {
@@ -4966,6 +5086,8 @@ impl Response {
             Response::SetDeletingPolicy(_) => Operation::SetDeletingPolicy,
             Response::PendingReaders(_) => Operation::PendingReaders,
             Response::SetView(_) => Operation::SetView,
+            Response::SetQuota(_) => Operation::SetQuota,
+            Response::TenantUsage(_) => Operation::TenantUsage,
         }
     }
 
@@ -5028,6 +5150,8 @@ impl Response {
             Response::SetDeletingPolicy(body) => body.encode(out),
             Response::PendingReaders(body) => body.encode(out),
             Response::SetView(body) => body.encode(out),
+            Response::SetQuota(body) => body.encode(out),
+            Response::TenantUsage(body) => body.encode(out),
         }
     }
 
@@ -5116,6 +5240,8 @@ impl Response {
                 Response::PendingReaders(PendingReadersResponse::decode(body)?)
             }
             Operation::SetView => Response::SetView(SetViewResponse::decode(body)?),
+            Operation::SetQuota => Response::SetQuota(SetQuotaResponse::decode(body)?),
+            Operation::TenantUsage => Response::TenantUsage(TenantUsageResponse::decode(body)?),
         })
     }
 }

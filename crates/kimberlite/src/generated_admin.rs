@@ -11,8 +11,8 @@ pub use kimberlite_client::{
     IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions,
     PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
     RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult, SetPolicyOptions,
-    SetPolicyResult, SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint, ViewInfo,
-    ViewList, parse_removal_notice, verify_checkpoint, verify_proof,
+    SetPolicyResult, SignedCheckpointOptions, TenantUsage, TokenIdentity, VerifiedCheckpoint,
+    ViewInfo, ViewList, parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -299,6 +299,23 @@ impl Client {
     pub async fn list_views(&self) -> Result<ViewList, Error> {
         self.as_core().list_views(&self.options).await
     }
+
+    /// Limits the stored size of a tenant's retained events; requires the admin role on all
+    /// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+    ///
+    /// `tenant_id`: The tenant.
+    ///
+    /// `quota_bytes`: The quota, which may be below the current usage. Zero removes it.
+    pub async fn set_quota(&self, tenant_id: u64, quota_bytes: u64) -> Result<TenantUsage, Error> {
+        self.as_core().set_quota(tenant_id, quota_bytes, &self.options).await
+    }
+
+    /// Returns a tenant's storage usage and quota; requires the admin role.
+    ///
+    /// `tenant_id`: The tenant.
+    pub async fn tenant_usage(&self, tenant_id: u64) -> Result<TenantUsage, Error> {
+        self.as_core().tenant_usage(tenant_id, &self.options).await
+    }
 }
 
 mod blocking {
@@ -504,6 +521,16 @@ mod blocking {
         /// See [`crate::Client::list_views`].
         pub fn list_views(&self) -> Result<ViewList, Error> {
             block_on(self.to_async().list_views())
+        }
+
+        /// See [`crate::Client::set_quota`].
+        pub fn set_quota(&self, tenant_id: u64, quota_bytes: u64) -> Result<TenantUsage, Error> {
+            block_on(self.to_async().set_quota(tenant_id, quota_bytes))
+        }
+
+        /// See [`crate::Client::tenant_usage`].
+        pub fn tenant_usage(&self, tenant_id: u64) -> Result<TenantUsage, Error> {
+            block_on(self.to_async().tenant_usage(tenant_id))
         }
     }
 }

@@ -43,6 +43,8 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"create_view", { "name", "sql", "columns", "replace" }},
     {"drop_view", { "name" }},
     {"list_views", {  }},
+    {"set_quota", { "tenant", "quota_bytes" }},
+    {"tenant_usage", { "tenant" }},
     {"create_tenant", { "tenant" }},
     {"delete_tenant", { "tenant" }},
     {"list_tenants", {  }},
@@ -341,6 +343,14 @@ inline Json fields_of(const kimberlite::ViewList &r) {
   return fields;
 }
 
+inline Json fields_of(const kimberlite::TenantUsage &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.used_bytes));
+  fields.push_back(integer(r.quota_bytes));
+  fields.push_back(integer(r.position));
+  return fields;
+}
+
 template <typename Rows, typename Field>
 Json column(const Rows &rows, Field field) {
   Json values = Json::array();
@@ -560,6 +570,18 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     options.timeout = timeout;
     const auto result = client.list_views(options);
     return named(fields_of(result), { "views" });
+  }
+  if (call == "set_quota") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.set_quota(unsigned_of(given.at("tenant")), unsigned_of(given.at("quota_bytes")), options);
+    return named(fields_of(result), { "used_bytes", "quota_bytes", "position" });
+  }
+  if (call == "tenant_usage") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.tenant_usage(unsigned_of(given.at("tenant")), options);
+    return named(fields_of(result), { "used_bytes", "quota_bytes", "position" });
   }
   if (call == "create_tenant") {
     kimberlite::CallOptions options;

@@ -500,6 +500,33 @@ class AdminOperations(Operations):
         result = await self.of(self.clients[client].list_views(**given))
         return _named(result, "views")
 
+    async def op_set_quota(
+        self,
+        tenant: Json,
+        quota_bytes: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if tenant is not None:
+            given["tenant_id"] = plain(tenant)
+        if quota_bytes is not None:
+            given["quota_bytes"] = plain(quota_bytes)
+        result = await self.of(self.clients[client].set_quota(**given))
+        return _named(result, "used_bytes", "quota_bytes", "position")
+
+    async def op_tenant_usage(
+        self,
+        tenant: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if tenant is not None:
+            given["tenant_id"] = plain(tenant)
+        result = await self.of(self.clients[client].tenant_usage(**given))
+        return _named(result, "used_bytes", "quota_bytes", "position")
+
     async def op_create_tenant(
         self,
         tenant: Json,

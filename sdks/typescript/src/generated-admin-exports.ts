@@ -45,6 +45,7 @@ export {
   type DropViewResult,
   type ViewInfo,
   type ViewList,
+  type TenantUsage,
   verifyProof,
   verifyCheckpoint,
   parseRemovalNotice,

@@ -1185,6 +1185,32 @@ function readViewList(r: RecordReader): ViewList {
 }
 
 /**
+ * A tenant's storage usage and quota.
+ */
+export interface TenantUsage {
+  /**
+   * The stored size of its retained events, before compression.
+   */
+  readonly usedBytes: number;
+  /**
+   * Its quota; 0 for none.
+   */
+  readonly quotaBytes: number;
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+}
+
+function readTenantUsage(r: RecordReader): TenantUsage {
+  return withJson({
+    usedBytes: r.number(),
+    quotaBytes: r.number(),
+    position: r.number(),
+  });
+}
+
+/**
  * Verifies a proof without a database, and returns its event. With `@kimberlite/wasm`, connect or
  * `await loadModule()` first.
  * @param proof The text of the proof.
@@ -1775,6 +1801,40 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(72);
     const r = await this[INVOKE]('list_views', call, options);
     return readViewList(r);
+  }
+
+  /**
+   * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
+   * Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+   * @param tenantId The tenant.
+   * @param quotaBytes The quota, which may be below the current usage. Zero removes it.
+   */
+  async setQuota(
+    tenantId: number | bigint,
+    quotaBytes: number,
+    options: CallOptions = {},
+  ): Promise<TenantUsage> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(73);
+    call.number('tenant_id', tenantId, 'tenantId');
+    call.number('quota_bytes', quotaBytes, 'quotaBytes');
+    const r = await this[INVOKE]('set_quota', call, options);
+    return readTenantUsage(r);
+  }
+
+  /**
+   * Returns a tenant's storage usage and quota; requires the admin role.
+   * @param tenantId The tenant.
+   */
+  async tenantUsage(
+    tenantId: number | bigint,
+    options: CallOptions = {},
+  ): Promise<TenantUsage> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(74);
+    call.number('tenant_id', tenantId, 'tenantId');
+    const r = await this[INVOKE]('tenant_usage', call, options);
+    return readTenantUsage(r);
   }
 
   /**

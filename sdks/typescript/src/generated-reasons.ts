@@ -32,6 +32,8 @@ export const ErrorReason = {
   UnknownType: 13,
   /** INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed. */
   InvalidData: 14,
+  /** LIMIT_EXCEEDED: the write would exceed the tenant's storage quota. */
+  QuotaExceeded: 15,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -26,6 +26,7 @@ pub(crate) mod pages;
 pub(crate) mod policies;
 pub(crate) mod prove;
 pub(crate) mod query;
+pub(crate) mod quotas;
 mod ranges;
 pub(crate) mod read;
 pub(crate) mod readers;

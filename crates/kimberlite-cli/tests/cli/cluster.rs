@@ -259,6 +259,34 @@ fn removals_reach_every_member() {
     dev.stop();
 }
 
+/// A new leader enforces a quota, and a restore that reapplies an erasure frees the same usage.
+#[test]
+fn quotas_outlast_the_leader_and_a_restore() {
+    let mut home = Home::new();
+    let dev = DevCluster::start_with(&mut home, "127.0.0.1:0", &["--allow-removal"]);
+    voters(&home, 3);
+    let run = |line: &str| {
+        let result = home.run(&words(line));
+        assert_eq!(result.code, 0, "{line}: {result:?}");
+        result.out
+    };
+    let large = format!("append visits {} --create phi --subject p7", "x".repeat(2_000));
+    run(&large);
+    run("quotas set 1 4KB");
+    run("append visits small --subject p9");
+    let backup = run("backup copy");
+    let before = backup.rsplit("position ").next().unwrap().split(|c: char| !c.is_numeric()).next();
+    change(&home, &["transfer"]);
+    assert!(home.run(&words(&large)).err.contains("quota of 4000"));
+    run("erase --subject p7 --reference r1 --yes");
+    let usage = run("quotas -f csv");
+    run("backup copy");
+    run(&format!("restore copy restored --at-position {}", before.unwrap()));
+    assert_eq!(run("quotas -f csv --address embedded:restored"), usage);
+    run(&large);
+    dev.stop();
+}
+
 /// Members and backup generations keep a request open, also after a leader change and a restart.
 #[test]
 fn open_erasures_outlast_the_leader() {

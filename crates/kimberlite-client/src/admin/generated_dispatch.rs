@@ -45,6 +45,8 @@ pub async fn invoke(
         70 => Box::pin(create_view(client, record, call)).await,
         71 => Box::pin(drop_view(client, record, call)).await,
         72 => Box::pin(list_views(client, record, call)).await,
+        73 => Box::pin(set_quota(client, record, call)).await,
+        74 => Box::pin(tenant_usage(client, record, call)).await,
         50 => Box::pin(create_tenant(client, record, call)).await,
         51 => Box::pin(delete_tenant(client, record, call)).await,
         52 => Box::pin(list_tenants(client, record, call)).await,
@@ -66,7 +68,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         40 => parse_removal_notice(record),
         _ if [
             6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34, 35,
-            70, 71, 72, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -419,6 +421,25 @@ async fn drop_view(client: &Client, record: &[u8], call: &CallOptions) -> Result
 async fn list_views(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
     Arguments::parse(record, &[])?;
     let result = client.list_views(call).await?;
+    result.to_record()
+}
+
+async fn set_quota(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["tenant_id", "quota_bytes"])?;
+    let tenant_id: u64 = given.required("tenant_id")?;
+    let quota_bytes: u64 = given.required("quota_bytes")?;
+    let result = client.set_quota(tenant_id, quota_bytes, call).await?;
+    result.to_record()
+}
+
+async fn tenant_usage(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["tenant_id"])?;
+    let tenant_id: u64 = given.required("tenant_id")?;
+    let result = client.tenant_usage(tenant_id, call).await?;
     result.to_record()
 }
 
@@ -802,6 +823,16 @@ impl ToRecord for ViewInfo {
 impl ToRecord for ViewList {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("views", &self.views)])
+    }
+}
+
+impl ToRecord for TenantUsage {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("used_bytes", &self.used_bytes),
+            ("quota_bytes", &self.quota_bytes),
+            ("position", &self.position),
+        ])
     }
 }
 

@@ -447,6 +447,32 @@ impl Client {
     pub async fn list_views(&self, call: &CallOptions) -> Result<ViewList, Error> {
         super::views::list_views(self, call).await
     }
+
+    /// Limits the stored size of a tenant's retained events; requires the admin role on all
+    /// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+    ///
+    /// `tenant_id`: The tenant.
+    ///
+    /// `quota_bytes`: The quota, which may be below the current usage. Zero removes it.
+    pub async fn set_quota(
+        &self,
+        tenant_id: u64,
+        quota_bytes: u64,
+        call: &CallOptions,
+    ) -> Result<TenantUsage, Error> {
+        super::quotas::set_quota(self, tenant_id, quota_bytes, call).await
+    }
+
+    /// Returns a tenant's storage usage and quota; requires the admin role.
+    ///
+    /// `tenant_id`: The tenant.
+    pub async fn tenant_usage(
+        &self,
+        tenant_id: u64,
+        call: &CallOptions,
+    ) -> Result<TenantUsage, Error> {
+        super::quotas::tenant_usage(self, tenant_id, call).await
+    }
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -688,6 +714,25 @@ mod blocking {
         /// See [`crate::Client::list_views`].
         pub fn list_views(&self, call: &CallOptions) -> Result<ViewList, Error> {
             block_on(self.to_async().list_views(call))
+        }
+
+        /// See [`crate::Client::set_quota`].
+        pub fn set_quota(
+            &self,
+            tenant_id: u64,
+            quota_bytes: u64,
+            call: &CallOptions,
+        ) -> Result<TenantUsage, Error> {
+            block_on(self.to_async().set_quota(tenant_id, quota_bytes, call))
+        }
+
+        /// See [`crate::Client::tenant_usage`].
+        pub fn tenant_usage(
+            &self,
+            tenant_id: u64,
+            call: &CallOptions,
+        ) -> Result<TenantUsage, Error> {
+            block_on(self.to_async().tenant_usage(tenant_id, call))
         }
     }
 }

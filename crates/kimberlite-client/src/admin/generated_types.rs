@@ -924,3 +924,15 @@ pub struct ViewList {
     /// The views, ordered by name.
     pub views: Vec<ViewInfo>,
 }
+
+/// A tenant's storage usage and quota.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TenantUsage {
+    /// The stored size of its retained events, before compression.
+    pub used_bytes: u64,
+    /// Its quota; 0 for none.
+    pub quota_bytes: u64,
+    /// The position that the result reflects.
+    pub position: u64,
+}

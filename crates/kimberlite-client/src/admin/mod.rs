@@ -11,6 +11,7 @@ mod ledger;
 mod notices;
 mod permissions;
 mod proofs;
+mod quotas;
 mod removal;
 mod retention;
 mod token;

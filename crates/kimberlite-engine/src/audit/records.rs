@@ -34,21 +34,18 @@ fn not_encoded(why: &str) -> Error {
 /// the disk.
 const MAX_SQL_BYTES: usize = 4 << 10;
 
-/// The creation or deletion of a tenant.
+/// The creation or deletion of a tenant, or a change of its quota.
 pub(crate) fn tenant_command(
     event: &str,
     by: Origin<'_>,
     by_tenant_id: u64,
     tenant_id: u64,
+    mut fields: Value,
 ) -> Result<EventBatch, Error> {
-    encode_record(
-        by,
-        json!({
-            "event": event,
-            "tenant_id": tenant_id,
-            "by_tenant_id": by_tenant_id,
-        }),
-    )
+    fields["event"] = json!(event);
+    fields["tenant_id"] = json!(tenant_id);
+    fields["by_tenant_id"] = json!(by_tenant_id);
+    encode_record(by, fields)
 }
 
 /// The deletion of a named reader.

@@ -25,7 +25,7 @@ pub(crate) struct Attempt {
     pub(crate) operation: Operation,
     /// 0 unless it named one stream by its id.
     stream_id: u64,
-    /// The tenant that it was to create or delete, or 0.
+    /// The tenant that it named, or 0.
     pub(super) tenant_id: u64,
 }
 
@@ -55,6 +55,8 @@ impl Attempt {
             Request::StreamInfo(request) => (request.stream_id, 0),
             Request::CreateTenant(request) => (0, request.tenant_id),
             Request::DeleteTenant(request) => (0, request.tenant_id),
+            Request::SetQuota(request) => (0, request.tenant_id),
+            Request::TenantUsage(request) => (0, request.tenant_id),
             _ => (0, 0),
         };
         Attempt { operation: request.operation(), stream_id, tenant_id }

@@ -4,6 +4,7 @@ use kimberlite_wire::{
     CreateStreamResponse, CreateTenantResponse, DataClass, DeleteTenantResponse, Error, ErrorCode,
     Response,
 };
+use serde_json::{Value, json};
 
 use super::sequencer::CommitGroup;
 use super::staged::{StagedName, StagedStream, StagedTenant};
@@ -128,7 +129,7 @@ impl CommitGroup<'_> {
         let audit = stream_names::AUDIT_STREAM.to_string();
         self.stage_stream(tenant_id, audit_stream_id, audit, DataClass::NonPhi, position);
         if let Some(caller) = caller {
-            self.audit_command("tenant_created", caller, tenant_id)?;
+            self.audit_command("tenant_created", caller, tenant_id, json!({}))?;
         }
         Ok(Response::CreateTenant(CreateTenantResponse { created: true, position }))
     }
@@ -149,7 +150,7 @@ impl CommitGroup<'_> {
         }
         self.check_deletable(tenant_id)?;
         // Recorded first: nothing can be added to the audit stream of a deleted tenant.
-        self.audit_command("tenant_deleted", caller, tenant_id)?;
+        self.audit_command("tenant_deleted", caller, tenant_id, json!({}))?;
         tracing::warn!(
             tenant = tenant_id,
             by = caller.principal(),
@@ -162,9 +163,15 @@ impl CommitGroup<'_> {
     }
 
     /// Records a command in the audit of the tenant that it is about, and in that of the caller's.
-    fn audit_command(&mut self, event: &str, caller: &Caller, tenant_id: u64) -> Result<(), Error> {
-        let callers_tenant = caller.tenant_id();
-        let record = records::tenant_command(event, caller.origin(), callers_tenant, tenant_id)?;
+    pub(super) fn audit_command(
+        &mut self,
+        event: &str,
+        caller: &Caller,
+        tenant_id: u64,
+        fields: Value,
+    ) -> Result<(), Error> {
+        let (by, callers_tenant) = (caller.origin(), caller.tenant_id());
+        let record = records::tenant_command(event, by, callers_tenant, tenant_id, fields)?;
         self.audit(tenant_id, &record)?;
         if callers_tenant != tenant_id && self.check_tenant(callers_tenant).is_ok() {
             self.audit(callers_tenant, &record)?;

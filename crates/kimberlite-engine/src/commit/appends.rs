@@ -97,13 +97,15 @@ impl CommitGroup<'_> {
         if request.producer_id == 0 { Ok(None) } else { self.earlier_outcome(request) }
     }
 
-    /// Adds the events of a request to one entry, unless there is no room for its outcome.
+    /// Adds the events of a request to one entry, unless there is no room for them or its outcome.
     pub(super) fn accept(
         &mut self,
         request: &EventsRequest,
         appends: &[StreamEvents],
         first_offset: u64,
     ) -> Result<AppendOutcome, Error> {
+        let tenant_id = request.caller.tenant_id();
+        let usage = self.check_quota(tenant_id, appends)?;
         self.check_space()?;
         // Both may add commands, which end the current entry.
         if request.producer_id != 0 {
@@ -127,6 +129,9 @@ impl CommitGroup<'_> {
             self.add_events(*stream_id, events, writer.as_ref().unwrap_or(&by_number));
         }
         self.bytes += request.payload_len;
+        if let Some(usage) = usage {
+            self.staged.usage.insert(tenant_id, usage);
+        }
         Ok(outcome)
     }
 

@@ -389,6 +389,7 @@ fn position_of(response: &Response) -> Option<u64> {
         Response::RewindReader(done) => Some(done.position),
         Response::DeleteReader(done) => Some(done.position),
         Response::SetView(done) => Some(done.position),
+        Response::SetQuota(done) => Some(done.position),
         Response::SetPolicy(done) => Some(done.position),
         Response::PlaceHold(done) => Some(done.position),
         Response::ReleaseHold(done) => Some(done.position),

@@ -89,6 +89,7 @@ impl MemberCommitter {
         let has_format_3 = catalogue.removals.has_format_3()
             || catalogue.uses_deletion
             || catalogue.has_views
+            || catalogue.has_quotas
             || catalogue.gaps.has_confirmations()
             || catalogue.has_format_3_readers;
         if has_format_3 { 3 } else { 1 + u16::from(self.has_format_2()) }

@@ -19,6 +19,7 @@ mod ledger;
 pub(crate) mod member;
 mod named_readers;
 mod partitions;
+mod quotas;
 mod removal;
 mod retention;
 mod salts;

@@ -5,7 +5,7 @@ use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{CommitResult, RemovalBatch, RemovalChange};
-use crate::state::Command;
+use crate::state::{Command, QuotaChange};
 
 impl CommitGroup<'_> {
     /// Responds like an append of the step's audit record, or with `None` to an outdated batch.
@@ -43,6 +43,7 @@ impl CommitGroup<'_> {
                 }
                 self.push_notes(&batch.notes);
                 if !batch.records.is_empty() {
+                    self.push_release(tenant_id, batch.released_bytes);
                     self.ledger(tenant_id, &batch.records)?;
                     self.staged.removing.insert(tenant_id);
                     self.staged.erasing.extend(batch.records.iter().filter_map(erased_stream));
@@ -89,10 +90,22 @@ impl CommitGroup<'_> {
         }
     }
 
+    /// Every batch of a tenant with a quota states what it frees, even if that is nothing, because
+    /// a crash may have left the statement of an earlier batch without its records.
+    fn push_release(&mut self, tenant_id: u64, bytes: Option<u64>) {
+        if let Some(bytes) = bytes.filter(|_| self.catalogue.quota(tenant_id).is_some()) {
+            self.push_command(&Command::ChangeQuota {
+                tenant_id,
+                change: QuotaChange::Release { bytes },
+            });
+        }
+    }
+
     fn is_outdated(&mut self, tenant_id: u64, batch: &RemovalBatch) -> bool {
         let retention = self.retention(tenant_id);
         self.staged.removing.contains(&tenant_id)
             || self.catalogue.removals.last_of(tenant_id).any > batch.valid_at
+            || (batch.released_bytes.is_none() && self.catalogue.quota(tenant_id).is_some())
             || retention.changed_at > batch.valid_at
             || self.retention_time(tenant_id, &retention).now_ns < batch.time_ns
             || batch.unchanged.iter().any(|end| {

@@ -60,6 +60,8 @@ pub(super) struct CommitGroup<'a> {
     sink: BlockSink,
     pub(super) bytes: usize,
     operations: usize,
+    /// Whether it takes no more operations, however few it has.
+    pub(super) is_ended: bool,
     /// Set while the current operation must not add an entry.
     no_space: Option<Error>,
 }
@@ -91,13 +93,14 @@ impl<'a> CommitGroup<'a> {
             sink: BlockSink::new(buffer, next_entry.timestamp_ns),
             bytes: 0,
             operations: 0,
+            is_ended: false,
             no_space: None,
         }
     }
 
     /// Whether it holds as much as one write should.
     pub(super) fn is_full(&self) -> bool {
-        self.bytes >= GROUP_BYTES || self.operations >= GROUP_OPERATIONS
+        self.is_ended || self.bytes >= GROUP_BYTES || self.operations >= GROUP_OPERATIONS
     }
 
     /// The entries to write, and what the entry after them gets.
@@ -148,6 +151,7 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::AppendIf(write, guards) => self.append_if(write, guards).map(Some),
             WriteOperation::Reader { caller, change } => self.change_reader(caller, change),
             WriteOperation::SetView { caller, view } => self.set_view(caller, view),
+            WriteOperation::Quota { tenant_id, request } => self.change_quota(*tenant_id, request),
             WriteOperation::Retention { caller, change } => {
                 self.change_retention(caller, change).map(Some)
             }

@@ -99,7 +99,7 @@ pub(super) fn create_stream() -> WriteOperation {
     WriteOperation::CreateStream { caller: caller(), name, data_class: DataClass::NonPhi }
 }
 
-fn codes(results: &[CommitResult]) -> Vec<ErrorCode> {
+pub(super) fn codes(results: &[CommitResult]) -> Vec<ErrorCode> {
     let code = |result: &CommitResult| result.as_ref().map_or_else(|e| e.code, |_| ErrorCode::Ok);
     results.iter().map(code).collect()
 }
@@ -327,6 +327,7 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
         notes: Vec::new(),
         later_note: None,
         needs_notes: false,
+        released_bytes: None,
         bytes: 0,
         audit_tenant_id: 1,
         audit: EventBatch::from_events(["{}"]).unwrap(),

@@ -168,6 +168,16 @@ pub(crate) fn check_delete(
     }
 }
 
+/// Whether the caller may see this tenant's usage and quota.
+pub(crate) fn check_usage(
+    catalogue: &Catalogue,
+    caller: &Caller,
+    tenant_id: u64,
+) -> Result<(), Error> {
+    catalogue.live(tenant_id)?;
+    check_role(caller, Operation::TenantUsage, role_on(caller, tenant_id), tenant_id)
+}
+
 /// Whether the database lets anybody delete this tenant.
 pub(crate) fn check_deletions(are_allowed: bool, tenant_id: u64) -> Result<(), Error> {
     if are_allowed {

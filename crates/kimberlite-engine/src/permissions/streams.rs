@@ -27,7 +27,7 @@ pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(
         CreateTenant | DeleteTenant | ListTenants | ReadLog | CopyLog | CopyRemovals
         | ClusterStatus | ChangeCluster | SetPolicy | PlaceHold | ReleaseHold | Erase | Expire
         | ReportBackup | RemovalStatus | PendingReaders | ClockStatus | ConfirmClock
-        | SettleErasure | DeleteStream | SetDeletingPolicy | SetView => {
+        | SettleErasure | DeleteStream | SetDeletingPolicy | SetView | SetQuota | TenantUsage => {
             (false, "an admin token without grants")
         }
     };

@@ -47,6 +47,10 @@ pub(crate) enum WriteOperation {
         caller: Arc<Caller>,
         view: Box<View>,
     },
+    Quota {
+        tenant_id: u64,
+        request: QuotaRequest,
+    },
     Retention {
         caller: Arc<Caller>,
         change: RetentionChange,
@@ -113,6 +117,22 @@ pub(crate) enum RetentionChange {
     ReleaseHold(ReleaseHoldRequest),
 }
 
+/// A step of setting a tenant's quota.
+#[derive(Debug)]
+pub(crate) enum QuotaRequest {
+    /// Starts counting blocks. The response has the position up to which to measure the others.
+    Start,
+    /// `measured` is needed unless the tenant has a quota.
+    Set { caller: Arc<Caller>, max_bytes: u64, measured: Option<MeasuredUsage> },
+}
+
+/// A tenant's usage at a position, according to the index.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MeasuredUsage {
+    pub(crate) position: u64,
+    pub(crate) bytes: u64,
+}
+
 /// A step of an erasure or expiry.
 #[derive(Debug)]
 pub(crate) enum RemovalChange {
@@ -145,6 +165,8 @@ pub(crate) struct RemovalBatch {
     pub(crate) later_note: Option<Box<Command>>,
     /// Whether to fail with VERSION_MISMATCH instead of omitting the notes.
     pub(crate) needs_notes: bool,
+    /// The usage that the records free. They are rejected without it if the tenant has a quota.
+    pub(crate) released_bytes: Option<u64>,
     /// The approximate stored size of the records and notes.
     pub(crate) bytes: usize,
     pub(crate) audit_tenant_id: u64,
@@ -356,7 +378,7 @@ impl CommitJob {
                 // The audit record has two definitions, whose escapes may take six bytes each.
                 WriteOperation::SetView { .. } => 14 * kimberlite_wire::limit::VIEW_BYTES as usize,
                 // The change and its audit record both contain its names.
-                WriteOperation::Retention { .. } => 4 << 10,
+                WriteOperation::Retention { .. } | WriteOperation::Quota { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {
                     write.request.payload_len + guards.bytes()
                 }
@@ -388,6 +410,7 @@ impl CommitJob {
                 | WriteOperation::OwnAudit { .. }
                 | WriteOperation::PassTime { .. }
                 | WriteOperation::Retention { .. }
+                | WriteOperation::Quota { .. }
                 | WriteOperation::Removal { .. }
                 | WriteOperation::LedgerHeads { is_for_receipt: true, .. }
                 | WriteOperation::DeleteTenant { .. }

@@ -11,6 +11,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::removal_path::RemovalPath;
 use super::rules::Rules;
+use super::usage::released_usage;
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::permissions;
@@ -19,7 +20,6 @@ use crate::read::ReadPath;
 use crate::state::Command;
 use crate::sync::lock;
 
-/// Completes the TIMEOUT message.
 const ACTIVITY: &str = "the removal, which continues where it stopped if you repeat the call,";
 
 /// The most that a ledger event adds to its record.
@@ -39,6 +39,8 @@ pub(super) struct Task {
     time_ns: u64,
     /// Whether no client has asked for it, so that it cannot move the log to the clock's time.
     pub(super) is_automatic: bool,
+    /// Completes the TIMEOUT message.
+    pub(super) activity: &'static str,
     turn: Option<OwnedMutexGuard<()>>,
     /// Commands for the next commit.
     pub(super) notes: Vec<Command>,
@@ -60,6 +62,7 @@ impl Task {
             valid_at: 0,
             time_ns: 0,
             is_automatic: false,
+            activity: ACTIVITY,
             turn: None,
             notes: Vec::new(),
             later_note: None,
@@ -91,7 +94,7 @@ impl Task {
             return work(reads);
         }
         let done = reads.on(&reads.pool, &self.caller, move |_| work(&shared));
-        self.deadline.bound(ACTIVITY, done).await
+        self.deadline.bound(self.activity, done).await
     }
 
     /// Waits for the other tasks with this key of [`RemovalPath::turns`].
@@ -128,6 +131,7 @@ impl Task {
         audit: Value,
     ) -> Result<Option<u64>, Error> {
         let is_validated = !records.is_empty();
+        let (records, released_bytes) = self.with_released_usage(records).await?;
         let notes = std::mem::take(&mut self.notes);
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
         let note_sizes = notes.iter().chain(&self.later_note).map(|note| note.encode().len());
@@ -139,6 +143,7 @@ impl Task {
             bytes: sizes.chain(note_sizes).sum(),
             later_note: self.later_note.take().map(Box::new),
             needs_notes: self.needs_notes,
+            released_bytes,
             notes,
             records,
             audit_tenant_id: self.caller.tenant_id(),
@@ -149,6 +154,19 @@ impl Task {
             self.valid_at = done.position;
         }
         Ok(Some(done.first_offset))
+    }
+
+    /// Adds the usage that records free, if the tenant has a quota.
+    async fn with_released_usage(
+        &mut self,
+        records: Vec<LedgerEntry>,
+    ) -> Result<(Vec<LedgerEntry>, Option<u64>), Error> {
+        let has_quota = self.path.reads.applied.catalogue().quota(self.tenant_id).is_some();
+        if !has_quota || records.is_empty() {
+            return Ok((records, None));
+        }
+        self.run(move |reads| released_usage(reads, &records).map(|bytes| (records, Some(bytes))))
+            .await
     }
 
     /// Commits the notes, if there are any, without records.

@@ -33,6 +33,7 @@ impl EngineStateMachine {
             if is_expiry || matches!(record, LedgerEntry::Erase(_)) {
                 if catalogue.removals.last_of(tenant_id).any < position {
                     self.producers.forget_digests(tenant_id);
+                    catalogue.release_usage(tenant_id);
                     if let Some(tenant) = catalogue.tenant(tenant_id) {
                         tenant.changes.subscribers.note_removal(position);
                     }

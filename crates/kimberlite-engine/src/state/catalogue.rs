@@ -9,6 +9,7 @@ use super::ledger::Ledger;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::offset_set::OffsetSet;
 use super::principals::Principals;
+use super::quota::Quota;
 use super::removals::{RemovalState, RemovedEvents};
 use super::retention::Retention;
 use super::stream::{Stream, StreamIdentity};
@@ -40,6 +41,8 @@ pub(crate) struct Catalogue {
     pub(crate) has_format_3_readers: bool,
     /// Whether the log has ever had a view.
     pub(crate) has_views: bool,
+    /// Whether the log has ever had a quota.
+    pub(crate) has_quotas: bool,
 }
 
 /// The state of a tenant's number that was used.
@@ -84,6 +87,8 @@ pub(crate) struct Tenant {
     /// Shared, so that readers need not hold the catalogue's lock.
     pub(crate) retention: Arc<Retention>,
     pub(crate) views: Arc<Views>,
+    /// Set while its blocks are counted: for a quota, or for one that is about to be set.
+    pub(crate) metered: Option<Quota>,
 }
 
 impl Tenant {
@@ -234,6 +239,7 @@ impl Catalogue {
             readers: BTreeMap::new(),
             retention: Arc::default(),
             views: Arc::default(),
+            metered: None,
         };
         self.tenants.insert(tenant_id, TenantState::Live(tenant));
     }

@@ -5,6 +5,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 use super::catalogue::Catalogue;
 use super::deletions;
+use super::tenant_quotas;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
 
@@ -25,6 +26,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 10, encode: encode_groups, decode: decode_groups },
     Section { tag: 12, encode: encode_views, decode: decode_views },
     Section { tag: 13, encode: deletions::encode, decode: deletions::decode },
+    Section { tag: 14, encode: tenant_quotas::encode, decode: tenant_quotas::decode },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {

@@ -9,6 +9,7 @@ use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 
 use super::erasure_notes::ErasureNote;
 use super::named_reader::ReaderRecord;
+use super::quota::QuotaChange;
 use super::retention::Hold;
 use super::views::View;
 use super::worker_group::GroupChanges;
@@ -46,6 +47,8 @@ pub(crate) enum Command {
     SetGroup { tenant_id: u64, name: String, record: ReaderRecord, changes: GroupChanges },
     /// Creates, replaces or drops a view. It needs member format 3.
     SetView { tenant_id: u64, view: View },
+    /// Changes a tenant's quota or its usage. It needs member format 3.
+    ChangeQuota { tenant_id: u64, change: QuotaChange },
     /// Records the progress of an erasure. It needs member format 3.
     NoteErasure { tenant_id: u64, note: ErasureNote },
     /// Replaces what is known about a backup. It needs member format 3.
@@ -129,6 +132,11 @@ impl Command {
                 20u8.put(out_ref);
                 tenant_id.put(out_ref);
                 view.put(out_ref);
+            }
+            Command::ChangeQuota { tenant_id, change } => {
+                21u8.put(out_ref);
+                tenant_id.put(out_ref);
+                change.put(out_ref);
             }
             Command::NoteErasure { tenant_id, note } => {
                 NOTE_ERASURE.put(out_ref);
@@ -220,6 +228,9 @@ impl Command {
                 changes: Field::take(reader)?,
             },
             20 => Command::SetView { tenant_id: u64::take(reader)?, view: Field::take(reader)? },
+            21 => {
+                Command::ChangeQuota { tenant_id: u64::take(reader)?, change: Field::take(reader)? }
+            }
             _ => return Ok(None),
         }))
     }
@@ -249,6 +260,7 @@ mod tests {
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },
             Command::SetReader { tenant_id: 7, name: "a".into(), record: Some(record.clone()) },
             Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes },
+            Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },
         ]
     }
 

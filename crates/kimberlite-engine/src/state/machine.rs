@@ -11,6 +11,7 @@ use super::applied::AppliedState;
 use super::cluster_history::ClusterHistory;
 use super::command::Command;
 use super::producers::Producers;
+use super::quota::block_usage;
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
 use super::stream_names::LEDGER_STREAM;
@@ -189,6 +190,9 @@ impl EngineStateMachine {
                 if stream.is_emptied_at(header.first_offset) {
                     tenant.emptied.fetch_sub(1, Ordering::Relaxed);
                 }
+                if let Some(quota) = tenant.metered.as_ref().filter(|_| !stream.is_internal()) {
+                    quota.add(block_usage(header.body_len as usize, header.count));
+                }
                 if added.previous_index != entry.index && !stream.is_internal() {
                     tenant.changes.note(stream, added.previous_index, entry.index);
                 }
@@ -262,6 +266,9 @@ impl EngineStateMachine {
             }
             Command::NoteErasure { tenant_id, note } => {
                 catalogue.removals.notes.apply(tenant_id, index, note);
+            }
+            Command::ChangeQuota { tenant_id, change } => {
+                catalogue.change_quota(tenant_id, change, index);
             }
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 49] = [
+const OPERATIONS: [(Operation, Role); 50] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -76,12 +76,14 @@ const OPERATIONS: [(Operation, Role); 49] = [
     (Operation::ConfirmClock, Role::Admin),
     (Operation::FollowRetained, Role::Reader),
     (Operation::ListTenants, Role::Admin),
+    (Operation::TenantUsage, Role::Admin),
     (Operation::CreateTenant, Role::Admin),
     (Operation::DeleteTenant, Role::Admin),
 ];
 
 /// The operations about the whole database.
-const FOR_OPERATORS: [Operation; 6] = [
+const FOR_OPERATORS: [Operation; 7] = [
+    Operation::SetQuota,
     Operation::CopyRemovals,
     Operation::ReportBackup,
     Operation::ReadLog,
@@ -197,6 +199,10 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         }),
         Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest { name }),
         Operation::ListTenants => Request::ListTenants(ListTenantsRequest {}),
+        Operation::SetQuota => Request::SetQuota(SetQuotaRequest { tenant_id: 1, quota_bytes: 0 }),
+        Operation::TenantUsage => {
+            Request::TenantUsage(TenantUsageRequest { tenant_id: other_tenant })
+        }
         Operation::CreateTenant => {
             Request::CreateTenant(CreateTenantRequest { tenant_id: other_tenant })
         }
@@ -336,6 +342,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         DeleteTenant => PermissionDenied,
         _ if missing => TenantNotFound,
         _ if role < minimum_role => PermissionDenied,
+        TenantUsage if target == Target::Others => PermissionDenied,
         // The request has no date.
         ConfirmClock => InvalidArgument,
         // No role includes allow_removal.

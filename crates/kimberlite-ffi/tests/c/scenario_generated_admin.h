@@ -275,6 +275,14 @@ static cJSON *json_of_ViewList(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_TenantUsage(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "used_bytes", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "quota_bytes", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  return fields;
+}
+
 static KmbError op_set_policy(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"stream", true},
@@ -608,6 +616,27 @@ static KmbError op_list_views(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_set_quota(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"tenant_id", false},
+      {"quota_bytes", false},
+      {NULL, false}};
+  static const char *const names[] = { "used_bytes", "quota_bytes", "position" };
+  const AdminCall call = {KMB_INVOKE_SET_QUOTA, false, parameters, names,
+                          json_of_TenantUsage};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_tenant_usage(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"tenant_id", false},
+      {NULL, false}};
+  static const char *const names[] = { "used_bytes", "quota_bytes", "position" };
+  const AdminCall call = {KMB_INVOKE_TENANT_USAGE, false, parameters, names,
+                          json_of_TenantUsage};
+  return run_admin(&call, a, result);
+}
+
 #define ADMIN_OPERATIONS \
   {"set_policy", op_set_policy, " stream prefix keep_for_ms locked dry_run expire_after_ms whole_stream pack_blocks replace delete_empty "}, \
   {"place_hold", op_place_hold, " name stream subject "}, \
@@ -637,6 +666,8 @@ static KmbError op_list_views(const cJSON *a, cJSON *result) {
   {"rewind_reader", op_rewind_reader, " name to_position "}, \
   {"create_view", op_create_view, " name sql columns replace "}, \
   {"drop_view", op_drop_view, " name "}, \
-  {"list_views", op_list_views, "  "}
+  {"list_views", op_list_views, "  "}, \
+  {"set_quota", op_set_quota, " tenant_id quota_bytes "}, \
+  {"tenant_usage", op_tenant_usage, " tenant_id "}
 
 #endif

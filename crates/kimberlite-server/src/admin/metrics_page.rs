@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kimberlite_engine::QuotaStats;
 use kimberlite_wire::{ErrorCode, Operation};
 
 use super::cluster_metrics;
@@ -31,6 +32,7 @@ pub(super) fn render(
     encryption(&mut page, shared);
     removal(&mut page, shared);
     super::maintenance_metrics::render(&mut page, &shared.engine);
+    quotas(&mut page, shared);
     clock(&mut page, shared);
     reader_metrics::render(&mut page, readers);
     if let Some(cluster) = &shared.cluster {
@@ -114,6 +116,19 @@ fn removal(page: &mut MetricsPage, shared: &SharedState) {
     page.gauge("kimberlite_expiry_suspended_tenants", help, stats.suspended_tenants);
     let help = "Failures of a tenant's automatic expiry.";
     page.counter("kimberlite_expiry_failures_total", help, stats.expiry_failures);
+}
+
+fn quotas(page: &mut MetricsPage, shared: &SharedState) {
+    let quotas = shared.engine.quotas();
+    let mut gauge = |name, help, value: fn(&QuotaStats) -> u64| {
+        page.metric(name, MetricKind::Gauge, help);
+        for quota in &quotas {
+            page.value(&[("tenant", &quota.tenant_id.to_string())], value(quota));
+        }
+    };
+    gauge("kimberlite_tenant_quota_bytes", "A tenant's storage quota.", |quota| quota.quota_bytes);
+    let help = "Stored size of the retained events of a tenant that has a quota.";
+    gauge("kimberlite_tenant_used_bytes", help, |quota| quota.used_bytes);
 }
 
 fn clock(page: &mut MetricsPage, shared: &SharedState) {

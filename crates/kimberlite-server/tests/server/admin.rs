@@ -8,7 +8,7 @@ use std::time::Duration;
 use kimberlite_testbed::{TIMEOUT, wait_until};
 use kimberlite_wire::{
     ClaimReaderRequest, CommitReaderRequest, CreateStreamRequest, DataClass, ErrorCode,
-    QueryRequest, ReadRequest, Request, Response, SubscribeRequest,
+    QueryRequest, ReadRequest, Request, Response, SetQuotaRequest, SubscribeRequest,
 };
 
 use crate::common::{RawClient, assert_closes, assert_error};
@@ -221,6 +221,20 @@ fn counters_move_with_traffic() {
     }
     for name in ["process_resident_memory_bytes", "process_open_fds", "process_max_fds"] {
         assert!(now[name] > 0.0, "{name}");
+    }
+}
+
+/// Only tenants with a quota have its metrics.
+#[test]
+fn quotas_have_metrics() {
+    let server = ServerProcess::start("");
+    let mut raw = RawClient::open(server.address, 1, TOKEN);
+    let names = ["quota", "used"].map(|n| format!(r#"kimberlite_tenant_{n}_bytes{{tenant="1"}}"#));
+    for (quota_bytes, expected) in [(900, [Some(900.0), Some(0.0)]), (0, [None, None])] {
+        raw.call(&Request::SetQuota(SetQuotaRequest { tenant_id: 1, quota_bytes })).unwrap();
+        server.wait_for_metrics("they show the quota", |now| {
+            names.each_ref().map(|name| now.get(name).copied()) == expected
+        });
     }
 }
 

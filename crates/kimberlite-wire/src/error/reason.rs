@@ -34,6 +34,7 @@ impl ErrorReason {
             | Self::RemovalNotAllowed => ErrorCode::PermissionDenied,
             Self::EventsExpired | Self::EventErased => ErrorCode::Removed,
             Self::QueryTimeLimit => ErrorCode::Timeout,
+            Self::QuotaExceeded => ErrorCode::LimitExceeded,
             Self::UnknownTable => ErrorCode::QuerySyntax,
             Self::DamagedBlock => ErrorCode::Corruption,
             Self::UnknownRelayedWrite => ErrorCode::Protocol,

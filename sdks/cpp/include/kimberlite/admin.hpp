@@ -559,6 +559,16 @@ struct ViewList {
   std::vector<ViewInfo> views{};
 };
 
+/// A tenant's storage usage and quota.
+struct TenantUsage {
+  /// The stored size of its retained events, before compression.
+  std::uint64_t used_bytes{};
+  /// Its quota; 0 for none.
+  std::uint64_t quota_bytes{};
+  /// The position that the result reflects.
+  Position position{};
+};
+
 namespace internal {
 
 inline SetPolicyResult read_set_policy_result(RecordReader r) {
@@ -827,6 +837,14 @@ inline ViewInfo read_view_info(RecordReader r) {
 inline ViewList read_view_list(RecordReader r) {
   ViewList result;
   result.views = r.nested().elements([](RecordReader &e) { return read_view_info(e.nested()); });
+  return result;
+}
+
+inline TenantUsage read_tenant_usage(RecordReader r) {
+  TenantUsage result;
+  result.used_bytes = r.number();
+  result.quota_bytes = r.number();
+  result.position = r.number();
   return result;
 }
 
@@ -1235,6 +1253,31 @@ class AdminCalls {
     internal::RecordWriter arguments;
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_LIST_VIEWS, arguments, options.timeout, internal::read_view_list);
+  }
+
+  /// Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
+  /// Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+  /// @param tenant_id The tenant.
+  /// @param quota_bytes The quota, which may be below the current usage. Zero removes it.
+  /// @param options The options.
+  /// @return `TenantUsage`
+  auto set_quota(std::uint64_t tenant_id, std::uint64_t quota_bytes, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("tenant_id", tenant_id);
+    arguments.add("quota_bytes", quota_bytes);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SET_QUOTA, arguments, options.timeout, internal::read_tenant_usage);
+  }
+
+  /// Returns a tenant's storage usage and quota; requires the admin role.
+  /// @param tenant_id The tenant.
+  /// @param options The options.
+  /// @return `TenantUsage`
+  auto tenant_usage(std::uint64_t tenant_id, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("tenant_id", tenant_id);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_TENANT_USAGE, arguments, options.timeout, internal::read_tenant_usage);
   }
 
   /// Creates a tenant; requires the admin role. Returns whether this call created it.

@@ -127,6 +127,8 @@ enum class ErrorReason : std::uint32_t {
   UnknownType = 13,
   /// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
   InvalidData = 14,
+  /// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+  QuotaExceeded = 15,
 };
 
 /// The name in the contract, the same in every language.
@@ -147,6 +149,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::InsecureListener: return "InsecureListener";
     case ErrorReason::UnknownType: return "UnknownType";
     case ErrorReason::InvalidData: return "InvalidData";
+    case ErrorReason::QuotaExceeded: return "QuotaExceeded";
   }
   return "unknown";
 }

@@ -540,6 +540,46 @@ namespace Kimberlite.Client
                 r => ViewList.Read(r),
                 cancellationToken);
 
+        /// <summary>Limits the stored size of a tenant's retained events; requires the admin role
+        /// on all tenants. Writes that would exceed the quota fail with
+        /// <c>LIMIT_EXCEEDED</c>.</summary>
+        /// <param name="tenantId">The tenant.</param>
+        /// <param name="quotaBytes">The quota, which may be below the current usage. Zero removes
+        /// it.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<TenantUsage> SetQuotaAsync(
+            long tenantId,
+            long quotaBytes,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("set_quota"),
+                73,
+                call =>
+                {
+                    call.Add("tenant_id", (long)Times.Count(tenantId, nameof(tenantId)));
+                    call.Add("quota_bytes", quotaBytes);
+                },
+                r => TenantUsage.Read(r),
+                cancellationToken);
+
+        /// <summary>Returns a tenant's storage usage and quota; requires the admin role.</summary>
+        /// <param name="tenantId">The tenant.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<TenantUsage> TenantUsageAsync(
+            long tenantId,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("tenant_usage"),
+                74,
+                call =>
+                {
+                    call.Add("tenant_id", (long)Times.Count(tenantId, nameof(tenantId)));
+                },
+                r => TenantUsage.Read(r),
+                cancellationToken);
+
         /// <summary>Creates a tenant; requires the admin role. Returns whether this call created
         /// it.</summary>
         /// <param name="tenantId">The tenant.</param>
@@ -2043,6 +2083,26 @@ namespace Kimberlite.Client
         internal static ViewList Read(RecordReader r) => new ViewList
         {
             Views = r.Nested().Elements(r => ViewInfo.Read(r.Nested())),
+        };
+    }
+
+    /// <summary>A tenant's storage usage and quota.</summary>
+    public sealed class TenantUsage
+    {
+        /// <summary>The stored size of its retained events, before compression.</summary>
+        public long UsedBytes { get; init; }
+
+        /// <summary>Its quota; 0 for none.</summary>
+        public long QuotaBytes { get; init; }
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        internal static TenantUsage Read(RecordReader r) => new TenantUsage
+        {
+            UsedBytes = r.Number(),
+            QuotaBytes = r.Number(),
+            Position = r.Number(),
         };
     }
 }

@@ -261,6 +261,9 @@ namespace Kimberlite.Client
         /// failed.</summary>
         internal const uint ReasonInvalidData = 14;
 
+        /// <summary>LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.</summary>
+        internal const uint ReasonQuotaExceeded = 15;
+
         /// <summary>Wait with the ticket, then poll again. If the state is Closed, a bounded
         /// subscription has delivered everything.</summary>
         internal const uint DeliveryWait = 0;

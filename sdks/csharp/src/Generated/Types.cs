@@ -67,6 +67,8 @@ namespace Kimberlite.Client
         /// <summary>INVALID_ARGUMENT: an event's data does not match its type, or an upcaster
         /// failed.</summary>
         InvalidData = 14,
+        /// <summary>LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.</summary>
+        QuotaExceeded = 15,
     }
 
     /// <summary>The severity of a log message.</summary>

@@ -41,6 +41,8 @@ namespace Kimberlite.Client.Tests.Scenarios
             "CreateViewAsync",
             "DropViewAsync",
             "ListViewsAsync",
+            "SetQuotaAsync",
+            "TenantUsageAsync",
         };
 
         private async Task<Result> AdminAsync(string call, ScenarioArguments given)
@@ -307,6 +309,21 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.ListViewsAsync();
                 return NamedFields(result, "views");
             }
+            if (call == "set_quota")
+            {
+                var tenantId = given.Number("tenant");
+                var quotaBytes = given.Number("quota_bytes");
+                given.Done();
+                var result = await client.SetQuotaAsync(tenantId, quotaBytes);
+                return NamedFields(result, "used_bytes", "quota_bytes", "position");
+            }
+            if (call == "tenant_usage")
+            {
+                var tenantId = given.Number("tenant");
+                given.Done();
+                var result = await client.TenantUsageAsync(tenantId);
+                return NamedFields(result, "used_bytes", "quota_bytes", "position");
+            }
             if (call == "create_tenant")
             {
                 var tenantId = given.Number("tenant");
@@ -407,6 +424,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             DropViewResult r => FieldValue(new object[] { r.Dropped, r.Position }),
             ViewInfo r => FieldValue(new object[] { r.Name, r.Sql, r.Columns, r.Version, r.CreatedBy, r.CreatedNs }),
             ViewList r => FieldValue(new object[] { r.Views }),
+            TenantUsage r => FieldValue(new object[] { r.UsedBytes, r.QuotaBytes, r.Position }),
             _ => ScenarioValues.Cell(value),
         };
     }

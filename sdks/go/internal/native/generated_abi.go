@@ -159,6 +159,8 @@ const (
 	ReasonUnknownType = 13
 	// INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
 	ReasonInvalidData = 14
+	// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+	ReasonQuotaExceeded = 15
 )
 
 // What the consumer does after polling a subscription.

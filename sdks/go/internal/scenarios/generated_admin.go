@@ -42,6 +42,8 @@ func init() {
 	operations["create_view"] = operation{"name! sql! columns replace", callCreateView}
 	operations["drop_view"] = operation{"name! ", callDropView}
 	operations["list_views"] = operation{"", callListViews}
+	operations["set_quota"] = operation{"tenant! quota_bytes! ", callSetQuota}
+	operations["tenant_usage"] = operation{"tenant! ", callTenantUsage}
 	operations["create_tenant"] = operation{"tenant! ", callCreateTenant}
 	operations["delete_tenant"] = operation{"tenant! ", callDeleteTenant}
 	operations["list_tenants"] = operation{"", callListTenants}
@@ -453,6 +455,21 @@ func callDropView(r *run, ctx context.Context, client *kimberlite.Client, args a
 func callListViews(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
 	result, err := client.ListViews(ctx)
 	return namedFields(result, "views"), err
+}
+
+func callSetQuota(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.SetQuota(ctx,
+		args.number("tenant", 0),
+		args.number("quota_bytes", 0),
+	)
+	return namedFields(result, "used_bytes", "quota_bytes", "position"), err
+}
+
+func callTenantUsage(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	result, err := client.TenantUsage(ctx,
+		args.number("tenant", 0),
+	)
+	return namedFields(result, "used_bytes", "quota_bytes", "position"), err
 }
 
 func callCreateTenant(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {

@@ -113,6 +113,7 @@ if TYPE_CHECKING:
         RemovalStatus,
         RewindResult,
         SetPolicyResult,
+        TenantUsage,
         TokenIdentity,
         VerifiedCheckpoint,
         ViewInfo,
@@ -142,8 +143,8 @@ else:
             ErasureReaders ErasureReceipt ErasureSettlement EventRange ExpireResult GroupStatus
             HistoryReport IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus
             PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
-            SetPolicyResult TokenIdentity VerifiedCheckpoint ViewInfo ViewList parse_removal_notice
-            verify_checkpoint verify_proof
+            SetPolicyResult TenantUsage TokenIdentity VerifiedCheckpoint ViewInfo ViewList
+            parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -265,6 +266,7 @@ __all__ = [
     "SubscriptionState",
     "SystemEventType",
     "TenantNotFoundError",
+    "TenantUsage",
     "TimedOutError",
     "TokenIdentity",
     "TransactResult",

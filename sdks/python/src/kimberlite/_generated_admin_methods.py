@@ -30,6 +30,7 @@ if TYPE_CHECKING:
         RemovalStatus,
         RewindResult,
         SetPolicyResult,
+        TenantUsage,
         TokenIdentity,
         ViewList,
     )
@@ -748,6 +749,49 @@ class AdminMethods:
         call = Invocation(72)
         operation = call.operation("list_views", self._handle, timeout_ms)
         return read_view_list(self._queue.run(operation))
+
+    def set_quota(
+        self: Any,
+        tenant_id: int,
+        quota_bytes: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> TenantUsage:
+        """Limits the stored size of a tenant's retained events; requires the admin role on all
+        tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
+
+        :param tenant_id:
+            The tenant.
+        :param quota_bytes:
+            The quota, which may be below the current usage. Zero removes it.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_tenant_usage
+
+        call = Invocation(73)
+        call.number("tenant_id", tenant_id)
+        call.number("quota_bytes", quota_bytes)
+        operation = call.operation("set_quota", self._handle, timeout_ms)
+        return read_tenant_usage(self._queue.run(operation))
+
+    def tenant_usage(
+        self: Any,
+        tenant_id: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> TenantUsage:
+        """Returns a tenant's storage usage and quota; requires the admin role.
+
+        :param tenant_id:
+            The tenant.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_tenant_usage
+
+        call = Invocation(74)
+        call.number("tenant_id", tenant_id)
+        operation = call.operation("tenant_usage", self._handle, timeout_ms)
+        return read_tenant_usage(self._queue.run(operation))
 
     def create_tenant(
         self: Any,

@@ -52,6 +52,9 @@ class ErrorReason(enum.IntEnum):
     INVALID_DATA = 14
     """INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed."""
 
+    QUOTA_EXCEEDED = 15
+    """LIMIT_EXCEEDED: the write would exceed the tenant's storage quota."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

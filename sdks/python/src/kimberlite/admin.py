@@ -745,6 +745,26 @@ def read_view_list(r: Reader) -> ViewList:
     )
 
 
+@dataclasses.dataclass(frozen=True)
+class TenantUsage:
+    """A tenant's storage usage and quota."""
+
+    used_bytes: int
+    """The stored size of its retained events, before compression."""
+    quota_bytes: int
+    """Its quota; 0 for none."""
+    position: Position
+    """The position that the result reflects."""
+
+
+def read_tenant_usage(r: Reader) -> TenantUsage:
+    return TenantUsage(
+        used_bytes=r.number(),
+        quota_bytes=r.number(),
+        position=Position(r.number()),
+    )
+
+
 def verify_proof(
     proof: str,
     public_key: str,
@@ -827,6 +847,7 @@ __all__ = [
     "RemovalStatus",
     "RewindResult",
     "SetPolicyResult",
+    "TenantUsage",
     "TokenIdentity",
     "VerifiedCheckpoint",
     "ViewInfo",

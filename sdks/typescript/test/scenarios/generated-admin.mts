@@ -431,6 +431,33 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
       return named(result, ["views"]);
     },
   },
+  set_quota: {
+    required: ["tenant", "quota_bytes"],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).setQuota(
+        Number(given.number("tenant")),
+        Number(given.number("quota_bytes")),
+        {
+          ...given.call,
+        },
+      );
+      return named(result, ["used_bytes", "quota_bytes", "position"]);
+    },
+  },
+  tenant_usage: {
+    required: ["tenant"],
+    optional: [],
+    async run(given) {
+      const result = await this.client(given).tenantUsage(
+        Number(given.number("tenant")),
+        {
+          ...given.call,
+        },
+      );
+      return named(result, ["used_bytes", "quota_bytes", "position"]);
+    },
+  },
   create_tenant: {
     required: ["tenant"],
     optional: [],

@@ -325,6 +325,18 @@ pub const CALLS: &[Shape] = &[
     },
     Shape { name: "list_views", shows: "", arguments: &[], results: &[("views", List(&Record))] },
     Shape {
+        name: "set_quota",
+        shows: "",
+        arguments: &[("tenant", Tenant), ("quota_bytes", Number)],
+        results: &[("used_bytes", Number), ("quota_bytes", Number), ("position", Number)],
+    },
+    Shape {
+        name: "tenant_usage",
+        shows: "",
+        arguments: &[("tenant", Tenant)],
+        results: &[("used_bytes", Number), ("quota_bytes", Number), ("position", Number)],
+    },
+    Shape {
         name: "create_tenant",
         shows: "create_tenant",
         arguments: &[("tenant", Tenant)],

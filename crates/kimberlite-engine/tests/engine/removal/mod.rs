@@ -10,6 +10,7 @@ mod full_disk;
 mod mentions;
 mod model;
 mod notices;
+mod quotas;
 mod reads;
 mod report_files;
 mod requests;

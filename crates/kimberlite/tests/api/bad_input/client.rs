@@ -192,6 +192,8 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     refused!(t, f, create_tenant(0, &NONE), "tenant 0", InvalidArgument, ["tenant_id is 0"]);
     refused!(t, f, delete_tenant(0, &NONE), "tenant 0", InvalidArgument, ["tenant_id is 0"]);
     refused!(t, f, delete_tenant(9, &NONE), "another tenant", TenantNotFound, ["9"]);
+    refused!(t, f, set_quota(9, 1, &NONE), "another tenant", TenantNotFound, ["9"]);
+    refused!(t, f, tenant_usage(9, &NONE), "another tenant", TenantNotFound, ["9"]);
     refused!(t, f, list_tenants(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, list_views(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, clock_status(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);

@@ -128,6 +128,8 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(t, f, stream_by_name("nope"), "another name", StreamNotFound, ["nope"]);
     refused!(t, f, create_tenant(0), "tenant 0", InvalidArgument, ["tenant_id is 0"]);
     refused!(t, f, delete_tenant(9), "another tenant", TenantNotFound, ["9"]);
+    refused!(t, f, set_quota(9, 1), "another tenant", TenantNotFound, ["9"]);
+    refused!(t, f, tenant_usage(9), "another tenant", TenantNotFound, ["9"]);
     let nobody = kimberlite::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody), "tenant 0", InvalidArgument, ["deleted_tenant"]);
     refused!(t, f, copy_log(&Default::default()), "entry 0", InvalidArgument, ["from_index is 0"]);

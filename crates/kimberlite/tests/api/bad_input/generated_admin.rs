@@ -1124,7 +1124,7 @@ fn records(t: &mut Table, client: &Client) {
     }
     for number in [
         6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33, 34,
-        35, 70, 71, 72, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        35, 70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

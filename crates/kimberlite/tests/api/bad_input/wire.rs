@@ -118,6 +118,10 @@ fn messages(table: &mut Table) {
         PendingReadersRequest: [1; 7], "reference";
         SetViewRequest: [1; 7], "name";
         SetViewResponse: [1; 7], "position";
+        SetQuotaRequest: [1; 7], "tenant_id";
+        SetQuotaResponse: [1; 7], "used_bytes";
+        TenantUsageRequest: [1; 7], "tenant_id";
+        TenantUsageResponse: [1; 7], "used_bytes";
         PendingReadersResponse: [1; 7], "readers";
         SettleErasureRequest: [1; 7], "reference";
         SettleErasureResponse: [1; 7], "calls";

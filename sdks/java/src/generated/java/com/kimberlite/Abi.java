@@ -375,6 +375,11 @@ final class Abi {
     static final int REASON_INVALID_DATA = 14;
 
     /**
+     * LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+     */
+    static final int REASON_QUOTA_EXCEEDED = 15;
+
+    /**
      * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
      * delivered everything.
      */

@@ -642,6 +642,47 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
+     * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
+     * Writes that would exceed the quota fail with {@code LIMIT_EXCEEDED}.
+     *
+     * @param tenantId The tenant.
+     * @param quotaBytes The quota, which may be below the current usage. Zero removes it.
+     * @return the result
+     */
+    public TenantUsage setQuota(long tenantId, long quotaBytes) {
+        Invocation call = new Invocation(73);
+        call.add("tenant_id", tenantId);
+        call.add("quota_bytes", quotaBytes);
+        var read = new java.util.function.Function<Invocation.Reader, TenantUsage>() {
+            @Override
+            public TenantUsage apply(Invocation.Reader r) {
+                return TenantUsage.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("set_quota", 0, operations(), read));
+    }
+
+    /**
+     * Returns a tenant's storage usage and quota; requires the admin role.
+     *
+     * @param tenantId The tenant.
+     * @return the result
+     */
+    public TenantUsage tenantUsage(long tenantId) {
+        Invocation call = new Invocation(74);
+        call.add("tenant_id", tenantId);
+        var read = new java.util.function.Function<Invocation.Reader, TenantUsage>() {
+            @Override
+            public TenantUsage apply(Invocation.Reader r) {
+                return TenantUsage.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("tenant_usage", 0, operations(), read));
+    }
+
+    /**
      * Creates a tenant; requires the admin role. Returns whether this call created it.
      *
      * @param tenantId The tenant.

@@ -78,7 +78,12 @@ public enum ErrorReason {
     /**
      * INVALID_ARGUMENT: an event's data does not match its type, or an upcaster failed.
      */
-    INVALID_DATA;
+    INVALID_DATA,
+
+    /**
+     * LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
+     */
+    QUOTA_EXCEEDED;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -96,6 +101,7 @@ public enum ErrorReason {
             case 12 -> INSECURE_LISTENER;
             case 13 -> UNKNOWN_TYPE;
             case 14 -> INVALID_DATA;
+            case 15 -> QUOTA_EXCEEDED;
             default -> UNSPECIFIED;
         };
     }

@@ -332,6 +332,19 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(client, c -> c.listViews(), c -> c.listViews());
                 return named(result, "views");
             }
+            case "set_quota" -> {
+                var tenantId = given.number("tenant");
+                var quotaBytes = given.number("quota_bytes");
+                given.done();
+                var result = scenario.of(client, c -> c.setQuota(tenantId, quotaBytes), c -> c.setQuota(tenantId, quotaBytes));
+                return named(result, "used_bytes", "quota_bytes", "position");
+            }
+            case "tenant_usage" -> {
+                var tenantId = given.number("tenant");
+                given.done();
+                var result = scenario.of(client, c -> c.tenantUsage(tenantId), c -> c.tenantUsage(tenantId));
+                return named(result, "used_bytes", "quota_bytes", "position");
+            }
             case "create_tenant" -> {
                 var tenantId = given.number("tenant");
                 given.done();
@@ -485,6 +498,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (field instanceof ViewList r) {
             return value(List.<Object>of(r.views()));
+        }
+        if (field instanceof TenantUsage r) {
+            return value(List.<Object>of(r.usedBytes(), r.quotaBytes(), r.position()));
         }
         return field instanceof StreamId id ? value(id.value()) : ScenarioValues.cell(field);
     }
