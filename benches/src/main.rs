@@ -8,6 +8,8 @@ mod bare_cluster;
 mod cluster;
 mod context;
 mod coprocess;
+#[cfg(target_os = "linux")]
+mod cpu;
 mod delay;
 mod device;
 mod experiment;
@@ -30,6 +32,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use context::BenchContext;
+use experiment::Experiment;
 
 /// Any error that stops an experiment.
 pub type Failure = Box<dyn std::error::Error>;
@@ -37,7 +40,7 @@ pub type Failure = Box<dyn std::error::Error>;
 #[derive(Parser)]
 struct Arguments {
     /// The experiment to run.
-    experiment: experiment::Experiment,
+    experiment: Experiment,
     /// A folder on the disk to measure.
     #[arg(long)]
     folder: PathBuf,
@@ -76,6 +79,12 @@ struct Arguments {
     /// Limits `everyday` to the overhead of the aggregate helper.
     #[arg(long)]
     only_helper: bool,
+    /// How many days `years` simulates, instead of seven years.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(14..=36_500))]
+    days: Option<u64>,
+    /// Multiplies the daily work of `years`.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    scale: u64,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames
     /// of a web page.
     #[arg(long)]
@@ -109,8 +118,8 @@ fn run() -> Result<(), Failure> {
     }
     let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;
-    if matches!(experiment, experiment::Experiment::Join | experiment::Experiment::Removal) {
-        // Each round of `join` would write 40 GB, and `removal` repeats its own comparisons.
+    if matches!(experiment, Experiment::Join | Experiment::Removal | Experiment::Years) {
+        // Each round of `join` would write 40 GB, and the others repeat their own measurements.
         arguments.rounds = 1;
     }
     let context = BenchContext::new(arguments);

@@ -61,6 +61,8 @@ pub enum Experiment {
     Cluster,
     /// A member that joins a busy cluster with a log of 10 GB; writes 40 GB.
     Join,
+    /// Seven years of expiry, erasure and key rotation on a simulated clock.
+    Years,
     /// All of them.
     All,
 }
@@ -105,6 +107,12 @@ pub struct Options {
     /// Limits `everyday` to the overhead of the aggregate helper.
     #[arg(long, conflicts_with = "write")]
     only_helper: bool,
+    /// How many days `years` simulates. Its years and retention periods shrink in proportion.
+    #[arg(long)]
+    days: Option<u64>,
+    /// Multiplies the daily work of `years`.
+    #[arg(long)]
+    scale: Option<u64>,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
     #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
     profile: String,
@@ -226,12 +234,16 @@ fn measure(
         let names: Vec<String> = options.sdk.iter().map(name_of).collect();
         arguments += &format!(" --sdk {}", names.join(","));
     }
+    let sizes = [("days", options.days), ("scale", options.scale)].into_iter();
+    let sizes = sizes.filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
+    let sizes: Vec<String> = sizes.filter(|_| experiment == "years").collect();
+    arguments.extend(sizes.iter().map(|flag| format!(" {flag}")));
     let rounds = options.rounds.map_or(if is_everyday { 5 } else { 3 }, NonZeroUsize::get);
     let (made_by, rounds) = (made_by(root, &arguments), rounds.to_string());
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
-    bench.args(options.only_helper.then_some("--only-helper"));
+    bench.args(options.only_helper.then_some("--only-helper")).args(sizes);
     if let Some(program) = baseline {
         bench.arg("--baseline").arg(program);
     }

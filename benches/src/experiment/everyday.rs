@@ -3,7 +3,6 @@
 
 pub mod bare;
 pub mod client;
-mod cpu;
 mod dataset;
 mod overhead;
 mod postgres;

@@ -22,6 +22,8 @@ mod sql;
 mod sql_joins;
 mod streams;
 mod workers;
+#[cfg(target_os = "linux")]
+mod years;
 
 use std::fmt;
 
@@ -69,6 +71,8 @@ pub enum Experiment {
     Cluster,
     /// A member that joins a busy cluster with a large log.
     Join,
+    /// Seven years of expiry, erasure and key rotation on a simulated clock.
+    Years,
     /// This build versus that of --baseline.
     Compare,
 }
@@ -86,7 +90,7 @@ impl Experiment {
             #[cfg(target_os = "linux")]
             Experiment::Everyday => everyday::run(context),
             #[cfg(not(target_os = "linux"))]
-            Experiment::Everyday | Experiment::SqlJoins => {
+            Experiment::Everyday | Experiment::SqlJoins | Experiment::Years => {
                 Err("measuring CPU time requires Linux".into())
             }
             Experiment::Base => base::run(context),
@@ -107,6 +111,8 @@ impl Experiment {
             Experiment::Logs => logs::run(context),
             Experiment::Cluster => cluster::run(context),
             Experiment::Join => join::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Years => years::run(context),
             Experiment::Compare => compare::run(context),
         }
     }

@@ -9,13 +9,13 @@ use kimberlite_client::{
 };
 
 use super::client::event;
-use super::cpu::wait_until_idle;
 use super::postgres::Postgres;
 use super::service::{EVENT_TYPE, Kind, Totals};
 use super::turns::{Turn, Turns, balance};
 use super::workload::EVENTS;
 use crate::Failure;
 use crate::context::BenchContext;
+use crate::cpu::wait_until_idle;
 use crate::server::Server;
 
 /// The number of aggregates per write while loading.

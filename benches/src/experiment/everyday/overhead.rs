@@ -2,7 +2,6 @@
 
 use kimberlite_client::block_on;
 
-use super::cpu::wait_until_idle;
 use super::dataset::{load_streams, start_server};
 use super::service::{Kind, MAX_CALLERS};
 use super::side::Side;
@@ -11,6 +10,7 @@ use super::turns::Turns;
 use super::workload::WORKLOADS;
 use crate::Failure;
 use crate::context::{BenchContext, remove};
+use crate::cpu::wait_until_idle;
 use crate::figures::Figures;
 use crate::report::Report;
 

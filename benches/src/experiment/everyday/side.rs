@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use super::cpu::CpuTimer;
 use super::turns::Turn;
 use crate::Failure;
 use crate::coprocess::Coprocess;
+use crate::cpu::CpuTimer;
 use crate::server::TOKEN;
 
 /// A language's program and the server that it is connected to.

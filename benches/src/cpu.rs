@@ -1,4 +1,4 @@
-//! The CPU time of other processes.
+//! The CPU time of processes.
 
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ fn parent(pid: u32) -> Option<u32> {
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
-fn cpu_time(pid: u32) -> Option<Duration> {
+/// The CPU time of a process since its start.
+pub fn cpu_time(pid: u32) -> Option<Duration> {
     let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
     // SAFETY: both pointers are valid for writing.
     let is_read = unsafe {
