@@ -93,7 +93,7 @@ impl Simulation {
         let [carts, single_events, batches, reads] = [80, 20, 2, 10].map(|daily| daily * scale);
         let work = DailyWork { carts, single_events, batches, reads };
         let workload =
-            Workload::new(Database::create(folder)?, retention, PATIENTS_PER_DAY * scale)?;
+            Workload::new(Database::create(folder, scale)?, retention, PATIENTS_PER_DAY * scale)?;
         let [sizes, operations, maintenance] = [(); 3].map(|()| Sweep::new("year", count));
         Ok(Simulation { workload, days, work, retention, sizes, operations, maintenance })
     }
@@ -103,7 +103,7 @@ impl Simulation {
         let (workload, days_ago) = (&mut self.workload, self.retention.phi_days / 2);
         while workload.day < self.days * year / YEARS {
             workload.run_day(self.work)?;
-            if workload.day.is_multiple_of(7) {
+            if workload.day.is_multiple_of(7) && workload.day > days_ago {
                 workload.erase(days_ago, 0)?;
             }
             let stopwatch = Stopwatch::start()?;

@@ -21,6 +21,9 @@ use crate::context::remove;
 pub const DAY_MS: u64 = 24 * 3_600_000;
 const DAY_NS: u64 = DAY_MS * 1_000_000;
 const TENANT: u64 = 1;
+/// Holds a day's work. With the default size, each simulated day would zero-fill 8 MiB that its
+/// compaction then discards.
+const SEGMENT_BYTES: u64 = 1 << 20;
 const CHUNK_BYTES: usize = 1 << 18;
 const VERIFY_TIMEOUT_MS: u64 = 1_200_000;
 
@@ -52,6 +55,7 @@ pub struct Database {
     folder: PathBuf,
     clock: Arc<SimulatedClock>,
     start_ns: u64,
+    scale: u64,
     engine: Engine,
     caller: Arc<Caller>,
     /// The id of today's producer, and its next sequence number.
@@ -60,10 +64,11 @@ pub struct Database {
     pub checkpoint: String,
 }
 
-fn open(folder: &Path, clock: &Arc<SimulatedClock>) -> Result<Engine, Failure> {
+fn open(folder: &Path, clock: &Arc<SimulatedClock>, scale: u64) -> Result<Engine, Failure> {
     let keys = KeyRing::parse(&std::fs::read_to_string(folder.join("keys"))?)?;
     let options = EngineOptions {
         clock: clock.clone(),
+        segment_bytes: (SEGMENT_BYTES * scale).min(EngineOptions::default().segment_bytes),
         // Windows follow the real clock, on which all reads of a month would be repeats.
         audit_window_ms: 0,
         ..EngineOptions::folder(folder.join("data"))
@@ -78,17 +83,17 @@ fn open(folder: &Path, clock: &Arc<SimulatedClock>) -> Result<Engine, Failure> {
 impl Database {
     /// Creates it in an empty folder. The simulation starts at the present, so a server that opens
     /// a copy finds nothing due by the system clock.
-    pub fn create(folder: PathBuf) -> Result<Database, Failure> {
+    pub fn create(folder: PathBuf, scale: u64) -> Result<Database, Failure> {
         remove(&folder)?;
         std::fs::create_dir_all(&folder)?;
         std::fs::write(folder.join("keys"), KeyRing::generate_key()?.as_str())?;
         let start_ns = SystemClock.wall_ns();
         let clock = Arc::new(SimulatedClock(start_ns.into()));
-        let engine = open(&folder, &clock)?;
+        let engine = open(&folder, &clock, scale)?;
         let caller =
             Arc::new(engine.caller("app", TENANT, Role::Admin, true).allowing_removal(true));
         let (producer, checkpoint) = Default::default();
-        Ok(Database { folder, clock, start_ns, engine, caller, producer, checkpoint })
+        Ok(Database { folder, clock, start_ns, scale, engine, caller, producer, checkpoint })
     }
 
     pub fn directory(&self) -> PathBuf {
@@ -106,7 +111,7 @@ impl Database {
     ) -> Result<T, Failure> {
         self.engine.close();
         let result = work(self)?;
-        self.engine = open(&self.folder, &self.clock)?;
+        self.engine = open(&self.folder, &self.clock, self.scale)?;
         Ok(result)
     }
 

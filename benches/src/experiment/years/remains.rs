@@ -19,7 +19,7 @@ const DAYS: u64 = WORK_DAYS + 4;
 const IDLE: DailyWork = DailyWork { carts: 0, single_events: 1, batches: 0, reads: 0 };
 
 fn simulate(folder: &Path, days: u64, work: DailyWork, erasures: u64) -> Result<DiskUse, Failure> {
-    let mut workload = Workload::new(Database::create(folder.into())?, RETENTION, BATCH_EVENTS)?;
+    let mut workload = Workload::new(Database::create(folder.into(), 1)?, RETENTION, BATCH_EVENTS)?;
     for day in 0..days {
         let is_working = day < WORK_DAYS;
         workload.run_day(if is_working { work } else { IDLE })?;

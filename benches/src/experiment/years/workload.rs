@@ -138,7 +138,7 @@ impl Workload {
 
     /// Erases one of the patients whose stay ended `days_ago`. Fails if that finds no event.
     pub fn erase(&mut self, days_ago: u64, number: u64) -> Result<(), Failure> {
-        let patient = (self.day - 1).saturating_sub(days_ago) * self.patients_per_day + number;
+        let patient = (self.day - 1 - days_ago) * self.patients_per_day + number;
         self.erasures += 1;
         match self.database.erase(format!("request-{}", self.erasures), subject(patient))? {
             0 => Err(format!("patient {patient} has no events on day {}", self.day).into()),
