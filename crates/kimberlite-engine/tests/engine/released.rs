@@ -60,6 +60,20 @@ fn released_folders_open_completely() {
     }
 }
 
+/// Rebuilding the footers after an upgrade would read the whole log.
+#[test]
+fn released_footers_are_used_as_they_are() {
+    for version in versions() {
+        let folder = tempfile::tempdir().unwrap();
+        unpack(&version.join("closed"), folder.path());
+        let footers =
+            || [1, 2, 3].map(|n| fs::read(folder.path().join(format!("footer-0-{n:020}"))));
+        let released = footers().map(Result::unwrap);
+        describe(&open_released(folder.path()));
+        assert_eq!(footers().map(Result::unwrap), released, "{version:?}");
+    }
+}
+
 /// Every released directory converts while it is open, and then needs only the key.
 #[test]
 fn released_directories_accept_encryption() {

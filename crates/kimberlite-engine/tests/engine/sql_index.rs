@@ -125,6 +125,11 @@ fn footer(disk: &FaultyDisk, level: u8, number: u64) -> Vec<u8> {
     disk.content(&format!("footer-{level}-{number:020}")).unwrap()
 }
 
+/// The position of the directory of a footer's attribute list.
+fn list_at(footer: &[u8]) -> usize {
+    u32::from_le_bytes(footer[112..116].try_into().unwrap()) as usize
+}
+
 fn replace(disk: &FaultyDisk, name: &str, bytes: &[u8]) {
     disk.remove(name).unwrap();
     disk.create(name).unwrap().write_at(0, bytes).unwrap();
@@ -136,17 +141,16 @@ pub fn remove_list(disk: &FaultyDisk, name: &str) {
 }
 
 /// Makes such a footer one that does not cover times, and perhaps replaces its lists by a state.
-pub fn make_older(disk: &FaultyDisk, name: &str, state: Option<u64>) {
+pub fn make_older(disk: &FaultyDisk, name: &str, state: Option<u8>) {
     let mut bytes = disk.content(name).unwrap();
     let number = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
-    let (root_len, streams) = (number(12), number(112)..number(112) + 80 * number(104));
-    if streams.is_empty() {
+    let (root_len, count) = (number(12), number(104));
+    if count == 0 {
         return;
     }
-    if let Some(state) = state.map(u64::to_le_bytes) {
-        bytes[streams.clone()]
-            .chunks_mut(80)
-            .for_each(|stream| stream[72..].copy_from_slice(&state));
+    let streams = number(144)..number(144) + number(152);
+    if let Some(state) = state {
+        bytes[streams.start..][..count].iter_mut().for_each(|flags| *flags = *flags & !3 | state);
     }
     bytes[140] = 0;
     let crc = crc32c::crc32c(&bytes[streams]);
@@ -247,13 +251,13 @@ fn the_index_gives_what_a_scan_gives() {
             }
             engine.close();
             for name in footers(&disk) {
-                let len = disk.content(&name).unwrap().len();
+                let bytes = disk.content(&name).unwrap();
                 match (round, history.random.below(4)) {
                     (0, 0 | 1) => remove_list(&disk, &name),
                     (1, 0) => disk.remove(&name).unwrap(),
-                    // The list is at the end.
+                    // The list's pages precede its directory.
                     (1, 1 | 2) => {
-                        let at = len - 1 - history.random.below(len.min(80));
+                        let at = (list_at(&bytes) + history.random.below(80)).saturating_sub(60);
                         assert!(disk.flip(&name, at as u64, 1));
                     }
                     _ => {}
@@ -320,7 +324,7 @@ fn a_damaged_list_is_rebuilt_when_it_is_needed() {
     let (name, intact) = (format!("footer-0-{:020}", 20), footer(&disk, 0, 20));
     let segment = String::from_utf8_lossy(&disk.content(&segment_file(20)).unwrap()).into_owned();
     let inside = (0..60).find(|n| segment.contains(&format!("<{n}>xxx"))).unwrap();
-    assert!(disk.flip(&name, intact.len() as u64 - 1, 1));
+    assert!(disk.flip(&name, list_at(&intact) as u64 + 19, 1));
     assert_eq!(ids(&ours, &format!("subject = 'p/{}'", inside + 1)), Ok(vec![inside + 1]));
     assert_ne!(footer(&disk, 0, 20), intact);
     assert_eq!(ids(&ours, &format!("subject = 'p/{inside}'")), Ok(vec![inside]));

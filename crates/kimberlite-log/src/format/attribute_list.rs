@@ -2,7 +2,7 @@
 //!
 //! It is a sorted list of postings, each a key and a number. At level 0 the number counts the
 //! stream's blocks in the segment; above, it counts the sixteen footers of the level below. The
-//! list ends the file, so that all other parts have the same positions with and without it.
+//! list follows the pages, so that they have the same positions with and without it.
 //!
 //! ```text
 //! pages of 2,048 postings, each two varints: the difference from the key before, and the number

@@ -15,36 +15,55 @@
 //!   10 level 2          12 root_len 4
 //!   16 log_id 16       32 number 8 (of the segment, or of the footer within its level, from 1)
 //!   40 first_index 8   48 last_index 8   56 last_timestamp_ns 8   64 end 8 (of the segment's file)
-//!   72 digest 32      104 stream_count 8    112 streams_at 8
+//!   72 digest 32      104 stream_count 8
+//!  112 attribute_list_at 4 (0 without a list)                  116 its crc 4
 //!  120 timestamp pages 4                    124 entry digests 4
-//!  128 per 64 streams: first_stream 8, crc 4, what the list covers 4 (1 times, 2 words)
+//!  128 per 64 streams: first_stream 8, crc 4, what the list covers 4 (1 times, 2 words), at 8, len 4
 //!      per 1,024 entries: first_timestamp 8, at 8, len 4, crc 4
 //!      per entry digest: last_index 8, entry_bytes 8, sha256 32
-//! stream summaries, 80 bytes each, by stream id, at streams_at
+//! pages of block locations and of timestamps, as differences
+//! the attribute list, if a stream has types, subjects, times or audit records
+//! for each chunk of 64 streams, by stream id:
+//!   the page refs of streams that have several, 48 bytes for each page of 256 block locations, or
+//!   for each footer of the level below
+//!      0 first_offset 8   8 first_timestamp 8   16 first_index 8   24 data_bytes before it 8
+//!     32 at 8 (of the page, or the number of the footer below)   40 len 4   44 crc 4
+//!   a byte for each stream: its attributes (0 unknown, 1 nothing to list, 2 not listed, 3 listed),
+//!     plus 4 if it has one page ref, which its summary then contains
+//!   the summaries, as varints: differences from the previous stream in stream, first_offset,
+//!     first_timestamp, first_index and at; then events, last_index - first_index, data_bytes and
+//!     len; then crc 4, unless len is 0
+//! ```
+//! Every stream that ever had events stays in a footer of each level, so summaries are kept small.
+//! Version 1 is only read. Its root has streams_at 8 at byte 112 and omits each chunk's at and len.
+//! Every stream has separate page refs, and a summary of 80 bytes:
+//! ```text
 //!    0 stream 8   8 first_offset 8   16 first_timestamp 8   24 first_index 8   32 end_offset 8
 //!   40 last_index 8   48 data_bytes 8   56 page_refs_at 8   64 page refs 4   68 crc 4
 //!   72 attribute_list_at 4 (0 unknown, 1 nothing to list, 2 not listed)   76 its crc 4
-//! page refs, 48 bytes for each page of 256 block locations, or for each footer of the level below
-//!    0 first_offset 8   8 first_timestamp 8   16 first_index 8   24 data_bytes before it 8
-//!   32 at 8 (of the page, or the number of the footer below)   40 len 4   44 crc 4
-//! pages of block locations and of timestamps, as differences
-//! the attribute list, if a stream has types, subjects, times or audit records
 //! ```
 //! An entry digest covers about 4 MiB of entries without frames and padding: the same bytes on
 //! every member, however its groups were framed. The root's digest is the SHA-256 of all entry
 //! digests. A digest is zero if it covers a redacted or expired block, because copies then differ.
 
-use super::attribute_list::StreamAttributes;
+use kimberlite_wire::varint::{put_varint, take_varint};
+
+use super::attribute_list::{ListRef, StreamAttributes};
 use super::bytes::{u16_at, u32_at, u64_at};
 
-const VERSION: u16 = 1;
+const VERSION: u16 = 2;
+const FIXED_WIDTH_VERSION: u16 = 1;
 const MAGIC: [u8; 4] = *b"KMBF";
 const ROOT_BYTES: usize = 128;
-const STREAM_BYTES: usize = 80;
+const FIXED_STREAM_BYTES: usize = 80;
 const PAGE_REF_BYTES: usize = 48;
-const CHUNK_REF_BYTES: usize = 16;
+const CHUNK_REF_BYTES: usize = 28;
+const FIXED_CHUNK_REF_BYTES: usize = 16;
 const TIMESTAMP_REF_BYTES: usize = 24;
 const DIGEST_BYTES: usize = 48;
+/// The parts of the byte that describes a stream.
+const LISTED: u8 = 3;
+const ONE_PAGE: u8 = 4;
 /// The number of stream summaries that share a checksum and are read together.
 const STREAMS_PER_CHUNK: usize = 64;
 /// The number of block locations in a page.
@@ -104,11 +123,9 @@ pub(crate) struct StreamSummary {
     pub end_offset: u64,
     pub last_index: u64,
     pub data_bytes: u64,
-    /// The position of its page refs in the footer's file.
-    pub page_refs_at: u64,
-    pub page_ref_count: u32,
-    /// The checksum of the page refs.
-    pub crc: u32,
+    /// Its page refs or, if it has only one, what that refers to.
+    pub pages: PartRef,
+    pub has_one_page: bool,
     pub attributes: StreamAttributes,
     /// What else `attributes` applies to. It is stored once for each chunk.
     pub covered: Covered,
@@ -133,6 +150,14 @@ impl Covered {
     }
 }
 
+/// Refers to a part of a footer's file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PartRef {
+    pub at: u64,
+    pub len: u32,
+    pub crc: u32,
+}
+
 /// Refers to a page of block locations or, above level 0, to a footer of the level below.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PageRef {
@@ -150,7 +175,7 @@ pub(crate) struct PageRef {
 pub(crate) struct StreamChunkRef {
     pub first_stream: u64,
     pub covered: Covered,
-    pub crc: u32,
+    pub part: PartRef,
 }
 
 /// Refers to a page of entries' timestamps.
@@ -170,6 +195,15 @@ pub(crate) struct EntryDigest {
     pub sha256: [u8; 32],
 }
 
+/// Leads to the summaries of a footer's streams.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StreamTable {
+    pub chunks: Vec<StreamChunkRef>,
+    count: u64,
+    list: Option<ListRef>,
+    is_fixed_width: bool,
+}
+
 /// The first part of a footer, which leads to all others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FooterRoot {
@@ -180,9 +214,7 @@ pub(crate) struct FooterRoot {
     pub last_timestamp_ns: u64,
     pub end: u64,
     pub digest: [u8; 32],
-    pub stream_count: u64,
-    pub streams_at: u64,
-    pub stream_chunks: Vec<StreamChunkRef>,
+    pub streams: StreamTable,
     pub timestamp_pages: Vec<TimestampPageRef>,
     pub digests: Vec<EntryDigest>,
 }
@@ -210,34 +242,127 @@ impl BlockKey {
 }
 
 impl StreamSummary {
-    fn encode(&self, out: &mut Vec<u8>) {
-        put_u64s([self.stream_id], out);
-        self.first_block.encode(out);
-        put_u64s([self.end_offset, self.last_index, self.data_bytes, self.page_refs_at], out);
-        put_u32s([self.page_ref_count, self.crc], out);
-        put_u32s(self.attributes.encode(), out);
+    /// `before` has the fields of the previous summary that are stored as differences.
+    fn encode(&self, before: &mut [u64; 5], out: &mut Vec<u8>) {
+        let BlockKey { first_offset, timestamp_ns, index } = self.first_block;
+        let fields = [self.stream_id, first_offset, timestamp_ns, index, self.pages.at];
+        for (field, before) in fields.into_iter().zip(before) {
+            let difference = field.wrapping_sub(std::mem::replace(before, field)).cast_signed();
+            put_varint(((difference << 1) ^ (difference >> 63)).cast_unsigned(), out);
+        }
+        let events = self.end_offset.wrapping_sub(first_offset);
+        let entries = self.last_index.wrapping_sub(index);
+        for number in [events, entries, self.data_bytes, self.pages.len.into()] {
+            put_varint(number, out);
+        }
+        if self.pages.len > 0 {
+            put_u32s([self.pages.crc], out);
+        }
     }
 
-    pub(crate) fn decode_all(bytes: &[u8], covered: Covered) -> Vec<StreamSummary> {
-        let decode = |bytes: &[u8]| StreamSummary {
+    fn decode(before: &mut [u64; 5], from: &mut &[u8]) -> Option<StreamSummary> {
+        let mut numbers = [0; 9];
+        for number in &mut numbers {
+            *number = take_varint(from)?;
+        }
+        for (field, zigzag) in before.iter_mut().zip(numbers) {
+            *field = field.wrapping_add((zigzag >> 1) ^ (zigzag & 1).wrapping_neg());
+        }
+        let [stream_id, first_offset, timestamp_ns, index, at] = *before;
+        let [.., events, entries, data_bytes, len] = numbers;
+        let crc = if len > 0 { u32_at(from.split_off(..4)?, 0) } else { 0 };
+        Some(StreamSummary {
+            stream_id,
+            first_block: BlockKey { first_offset, timestamp_ns, index },
+            end_offset: first_offset.wrapping_add(events),
+            last_index: index.wrapping_add(entries),
+            data_bytes,
+            pages: PartRef { at, len: len.try_into().ok()?, crc },
+            has_one_page: false,
+            attributes: StreamAttributes::Unknown,
+            covered: Covered::default(),
+        })
+    }
+
+    fn decode_fixed(bytes: &[u8], covered: Covered) -> StreamSummary {
+        let len = u32_at(bytes, 64).saturating_mul(PAGE_REF_BYTES as u32);
+        StreamSummary {
             stream_id: u64_at(bytes, 0),
             first_block: BlockKey::decode(bytes, 8),
             end_offset: u64_at(bytes, 32),
             last_index: u64_at(bytes, 40),
             data_bytes: u64_at(bytes, 48),
-            page_refs_at: u64_at(bytes, 56),
-            page_ref_count: u32_at(bytes, 64),
-            crc: u32_at(bytes, 68),
+            pages: PartRef { at: u64_at(bytes, 56), len, crc: u32_at(bytes, 68) },
+            has_one_page: false,
             attributes: StreamAttributes::decode(u32_at(bytes, 72), u32_at(bytes, 76)),
             covered,
-        };
-        bytes.chunks_exact(STREAM_BYTES).map(decode).collect()
+        }
     }
 
-    /// The length of its page refs, in bytes.
-    pub(crate) fn page_refs_len(&self) -> usize {
-        (self.page_ref_count as usize).saturating_mul(PAGE_REF_BYTES)
+    /// Its page ref, unless the footer stores them separately.
+    pub(crate) fn only_page(&self) -> Option<PageRef> {
+        let (first_block, PartRef { at, len, crc }) = (self.first_block, self.pages);
+        self.has_one_page.then_some(PageRef { first_block, data_bytes_before: 0, at, len, crc })
     }
+}
+
+impl StreamTable {
+    /// The only chunk that may have the summary of a stream.
+    pub(crate) fn chunk_of(&self, stream_id: u64) -> Option<usize> {
+        self.chunks.partition_point(|chunk| chunk.first_stream <= stream_id).checked_sub(1)
+    }
+
+    fn count_in(&self, chunk: usize) -> usize {
+        let rest = self.count.saturating_sub((chunk * STREAMS_PER_CHUNK) as u64);
+        rest.min(STREAMS_PER_CHUNK as u64) as usize
+    }
+
+    /// `None` if the bytes are not a valid chunk.
+    pub(crate) fn decode_chunk(&self, chunk: usize, bytes: &[u8]) -> Option<Vec<StreamSummary>> {
+        let covered = self.chunks.get(chunk)?.covered;
+        if self.is_fixed_width {
+            let rows = bytes.chunks_exact(FIXED_STREAM_BYTES);
+            return Some(rows.map(|row| StreamSummary::decode_fixed(row, covered)).collect());
+        }
+        let (flags, mut rest) = bytes.split_at_checked(self.count_in(chunk))?;
+        let (mut streams, mut before) = (Vec::with_capacity(flags.len()), [0; 5]);
+        for flags in flags {
+            let attributes = match flags & LISTED {
+                LISTED => StreamAttributes::Listed(self.list?),
+                state => StreamAttributes::decode(state.into(), 0),
+            };
+            let stream = StreamSummary::decode(&mut before, &mut rest)?;
+            let has_one_page = flags & ONE_PAGE != 0;
+            streams.push(StreamSummary { attributes, covered, has_one_page, ..stream });
+        }
+        rest.is_empty().then_some(streams)
+    }
+
+    /// `refs` is the part of `root` that refers to the chunks.
+    fn decode(root: &[u8], refs: &[u8], is_fixed_width: bool) -> StreamTable {
+        let list = StreamAttributes::decode(u32_at(root, 112), u32_at(root, 116)).list();
+        let (count, list) = (u64_at(root, 104), list.filter(|_| !is_fixed_width));
+        let mut table = StreamTable { chunks: Vec::new(), count, list, is_fixed_width };
+        for (number, bytes) in refs.chunks_exact(chunk_ref_bytes(is_fixed_width)).enumerate() {
+            let (at, len) = if is_fixed_width {
+                let skipped = (number * STREAMS_PER_CHUNK * FIXED_STREAM_BYTES) as u64;
+                let len = table.count_in(number) * FIXED_STREAM_BYTES;
+                (u64_at(root, 112).wrapping_add(skipped), len as u32)
+            } else {
+                (u64_at(bytes, 16), u32_at(bytes, 24))
+            };
+            table.chunks.push(StreamChunkRef {
+                first_stream: u64_at(bytes, 0),
+                covered: Covered(u32_at(bytes, 12)),
+                part: PartRef { at, len, crc: u32_at(bytes, 8) },
+            });
+        }
+        table
+    }
+}
+
+fn chunk_ref_bytes(is_fixed_width: bool) -> usize {
+    if is_fixed_width { FIXED_CHUNK_REF_BYTES } else { CHUNK_REF_BYTES }
 }
 
 impl PageRef {
@@ -268,16 +393,17 @@ pub(crate) enum FooterRootError {
 }
 
 impl FooterRoot {
-    fn len_of(chunks: usize, timestamp_pages: usize, digests: usize) -> usize {
+    fn len_of(chunk_ref_bytes: usize, timestamp_pages: usize, digests: usize) -> usize {
         ROOT_BYTES
-            + chunks * CHUNK_REF_BYTES
+            + chunk_ref_bytes
             + timestamp_pages * TIMESTAMP_REF_BYTES
             + digests * DIGEST_BYTES
     }
 
     fn encode(&self) -> Vec<u8> {
         let (timestamp_pages, digests) = (self.timestamp_pages.len(), self.digests.len());
-        let len = FooterRoot::len_of(self.stream_chunks.len(), timestamp_pages, digests);
+        let StreamTable { chunks, count, list, .. } = &self.streams;
+        let len = FooterRoot::len_of(chunks.len() * CHUNK_REF_BYTES, timestamp_pages, digests);
         let mut out = Vec::with_capacity(len);
         out.extend_from_slice(&MAGIC);
         put_u32s([0], &mut out);
@@ -288,11 +414,14 @@ impl FooterRoot {
         put_u64s([self.id.number, self.first_index, self.last_index], &mut out);
         put_u64s([self.last_timestamp_ns, self.end], &mut out);
         out.extend_from_slice(&self.digest);
-        put_u64s([self.stream_count, self.streams_at], &mut out);
+        put_u64s([*count], &mut out);
+        put_u32s(list.map_or([0; 2], |list| StreamAttributes::Listed(list).encode()), &mut out);
         put_u32s([timestamp_pages as u32, digests as u32], &mut out);
-        for chunk in &self.stream_chunks {
+        for chunk in chunks {
             put_u64s([chunk.first_stream], &mut out);
-            put_u32s([chunk.crc, chunk.covered.0], &mut out);
+            put_u32s([chunk.part.crc, chunk.covered.0], &mut out);
+            put_u64s([chunk.part.at], &mut out);
+            put_u32s([chunk.part.len], &mut out);
         }
         for page in &self.timestamp_pages {
             put_u64s([page.first_timestamp_ns, page.at], &mut out);
@@ -310,23 +439,28 @@ impl FooterRoot {
     /// Decodes the root at the start of `bytes`. A root of an unknown version counts as damaged,
     /// because the footer can be rebuilt.
     pub(crate) fn decode(bytes: &[u8]) -> Result<FooterRoot, FooterRootError> {
-        if bytes.len() < ROOT_BYTES || bytes[..4] != MAGIC || u16_at(bytes, 8) != VERSION {
+        if bytes.len() < ROOT_BYTES || bytes[..4] != MAGIC {
             return Err(FooterRootError::Damaged);
         }
+        let is_fixed_width = match u16_at(bytes, 8) {
+            VERSION => false,
+            FIXED_WIDTH_VERSION => true,
+            _ => return Err(FooterRootError::Damaged),
+        };
         let len = u32_at(bytes, 12) as usize;
         let Some(bytes) = bytes.get(..len) else { return Err(FooterRootError::Truncated(len)) };
         if len < ROOT_BYTES || u32_at(bytes, 4) != crc32c::crc32c(&bytes[8..]) {
             return Err(FooterRootError::Damaged);
         }
-        let stream_count = u64_at(bytes, 104);
-        let chunks = stream_count.div_ceil(STREAMS_PER_CHUNK as u64) as usize;
+        let chunks = u64_at(bytes, 104).div_ceil(STREAMS_PER_CHUNK as u64) as usize;
+        let ref_bytes = chunks.saturating_mul(chunk_ref_bytes(is_fixed_width));
         let (timestamp_pages, digests) = (u32_at(bytes, 120) as usize, u32_at(bytes, 124) as usize);
         let level = u8::try_from(u16_at(bytes, 10)).map_err(|_| FooterRootError::Damaged)?;
-        // `chunks` is compared first so that the sum cannot overflow.
-        if chunks > len || FooterRoot::len_of(chunks, timestamp_pages, digests) != len {
+        // `ref_bytes` is compared first so that the sum cannot overflow.
+        if ref_bytes > len || FooterRoot::len_of(ref_bytes, timestamp_pages, digests) != len {
             return Err(FooterRootError::Damaged);
         }
-        let (chunk_part, rest) = bytes[ROOT_BYTES..].split_at(chunks * CHUNK_REF_BYTES);
+        let (chunk_part, rest) = bytes[ROOT_BYTES..].split_at(ref_bytes);
         let (timestamp_part, digest_part) = rest.split_at(timestamp_pages * TIMESTAMP_REF_BYTES);
         let timestamp_refs = timestamp_part.chunks_exact(TIMESTAMP_REF_BYTES);
         Ok(FooterRoot {
@@ -337,31 +471,11 @@ impl FooterRoot {
             last_timestamp_ns: u64_at(bytes, 56),
             end: u64_at(bytes, 64),
             digest: array_at(bytes, 72),
-            stream_count,
-            streams_at: u64_at(bytes, 112),
-            stream_chunks: chunk_part.chunks_exact(CHUNK_REF_BYTES).map(decode_chunk_ref).collect(),
+            streams: StreamTable::decode(bytes, chunk_part, is_fixed_width),
             timestamp_pages: timestamp_refs.map(decode_timestamp_ref).collect(),
             digests: digest_part.chunks_exact(DIGEST_BYTES).map(decode_digest).collect(),
         })
     }
-
-    /// The position and length of a chunk of stream summaries.
-    pub(crate) fn stream_chunk_range(&self, chunk: usize) -> (u64, usize) {
-        let first = (chunk * STREAMS_PER_CHUNK) as u64;
-        let count = self.stream_count.saturating_sub(first).min(STREAMS_PER_CHUNK as u64);
-        (self.streams_at + first * STREAM_BYTES as u64, count as usize * STREAM_BYTES)
-    }
-
-    /// The only chunk that may have the summary of a stream.
-    pub(crate) fn chunk_of_stream(&self, stream_id: u64) -> Option<usize> {
-        let after = self.stream_chunks.partition_point(|chunk| chunk.first_stream <= stream_id);
-        after.checked_sub(1)
-    }
-}
-
-fn decode_chunk_ref(bytes: &[u8]) -> StreamChunkRef {
-    let covered = Covered(u32_at(bytes, 12));
-    StreamChunkRef { first_stream: u64_at(bytes, 0), covered, crc: u32_at(bytes, 8) }
 }
 
 fn decode_timestamp_ref(bytes: &[u8]) -> TimestampPageRef {
@@ -393,8 +507,7 @@ pub(crate) fn assemble(
     streams: Vec<(StreamSummary, Vec<PageRef>)>,
     pages: Vec<u8>,
 ) -> Vec<u8> {
-    let page_ref_count = streams.iter().map(|(_, page_refs)| page_refs.len()).sum();
-    let mut encoder = FooterEncoder::new(root, streams.len(), page_ref_count, pages);
+    let mut encoder = FooterEncoder::new(root, streams.len(), pages);
     streams.into_iter().for_each(|(stream, page_refs)| encoder.push(stream, &page_refs));
     encoder.finish()
 }
@@ -404,69 +517,69 @@ pub(crate) fn assemble(
 pub(crate) struct FooterEncoder {
     root: FooterRoot,
     out: Vec<u8>,
-    stream_count: usize,
-    next_page_ref_at: usize,
     pages_at: u64,
-    scratch: Vec<u8>,
+    /// The streams of the next chunk.
+    pending: Vec<StreamSummary>,
 }
 
 impl FooterEncoder {
-    /// Reserves space for exactly this many streams and page refs.
-    pub(crate) fn new(
-        mut root: FooterRoot,
-        stream_count: usize,
-        page_ref_count: usize,
-        mut pages: Vec<u8>,
-    ) -> FooterEncoder {
-        let chunks = stream_count.div_ceil(STREAMS_PER_CHUNK);
-        let root_len = FooterRoot::len_of(chunks, root.timestamp_pages.len(), root.digests.len());
-        let streams_at = root_len.next_multiple_of(8);
-        let next_page_ref_at = streams_at + stream_count * STREAM_BYTES;
-        let pages_at = next_page_ref_at + page_ref_count * PAGE_REF_BYTES;
-        pages.reserve_exact(pages_at);
+    /// Reserves space in the root for exactly this many streams.
+    pub(crate) fn new(mut root: FooterRoot, stream_count: usize, mut pages: Vec<u8>) -> Self {
+        let ref_bytes = stream_count.div_ceil(STREAMS_PER_CHUNK) * CHUNK_REF_BYTES;
+        let pages_at =
+            FooterRoot::len_of(ref_bytes, root.timestamp_pages.len(), root.digests.len());
         pages.splice(..0, std::iter::repeat_n(0, pages_at));
-        let (pages_at, scratch) = (pages_at as u64, Vec::new());
-        (root.stream_count, root.streams_at) = (stream_count as u64, streams_at as u64);
-        root.stream_chunks = Vec::with_capacity(chunks);
+        let pages_at = pages_at as u64;
+        root.streams = StreamTable { count: stream_count as u64, ..StreamTable::default() };
         root.timestamp_pages.iter_mut().for_each(|page| page.at += pages_at);
-        FooterEncoder { root, out: pages, stream_count: 0, next_page_ref_at, pages_at, scratch }
+        FooterEncoder { root, out: pages, pages_at, pending: Vec::new() }
     }
 
-    /// Adds the stream with the next higher id.
+    /// Adds the stream with the next higher id. All streams must refer to the same attribute list.
     pub(crate) fn push(&mut self, mut stream: StreamSummary, page_refs: &[PageRef]) {
         let base = if self.root.id.level == 0 { self.pages_at } else { 0 };
-        self.scratch.clear();
-        for page_ref in page_refs {
-            PageRef { at: base + page_ref.at, ..*page_ref }.encode(&mut self.scratch);
-        }
-        stream.page_refs_at = self.next_page_ref_at as u64;
-        stream.page_ref_count = page_refs.len() as u32;
-        stream.crc = crc32c::crc32c(&self.scratch);
-        self.out[self.next_page_ref_at..][..self.scratch.len()].copy_from_slice(&self.scratch);
-        self.next_page_ref_at += self.scratch.len();
-
+        stream.has_one_page = page_refs.len() == 1;
+        stream.pages = if let [page] = page_refs {
+            PartRef { at: base + page.at, len: page.len, crc: page.crc }
+        } else {
+            let at = self.out.len();
+            for page_ref in page_refs {
+                PageRef { at: base + page_ref.at, ..*page_ref }.encode(&mut self.out);
+            }
+            self.part_from(at)
+        };
         if let StreamAttributes::Listed(list) = &mut stream.attributes {
             list.at += self.pages_at;
+            self.root.streams.list = Some(*list);
         }
-        self.scratch.clear();
-        stream.encode(&mut self.scratch);
-        let at = self.root.streams_at as usize + self.stream_count * STREAM_BYTES;
-        self.out[at..at + STREAM_BYTES].copy_from_slice(&self.scratch);
-        if self.stream_count.is_multiple_of(STREAMS_PER_CHUNK) {
-            let chunk =
-                StreamChunkRef { first_stream: stream.stream_id, covered: Covered::ALL, crc: 0 };
-            self.root.stream_chunks.push(chunk);
+        self.pending.push(stream);
+        if self.pending.len() == STREAMS_PER_CHUNK {
+            self.finish_chunk();
         }
-        let chunk = &mut self.root.stream_chunks[self.stream_count / STREAMS_PER_CHUNK];
-        chunk.covered.restrict(stream.covered);
-        chunk.crc = crc32c::crc32c_append(chunk.crc, &self.scratch);
-        self.stream_count += 1;
+    }
+
+    fn part_from(&self, at: usize) -> PartRef {
+        let bytes = &self.out[at..];
+        PartRef { at: at as u64, len: bytes.len() as u32, crc: crc32c::crc32c(bytes) }
+    }
+
+    fn finish_chunk(&mut self) {
+        let Some(first_stream) = self.pending.first().map(|first| first.stream_id) else { return };
+        let (at, mut before, mut covered) = (self.out.len(), [0; 5], Covered::ALL);
+        for stream in &self.pending {
+            let state = stream.attributes.encode()[0].min(LISTED.into()) as u8;
+            self.out.push(state | if stream.has_one_page { ONE_PAGE } else { 0 });
+            covered.restrict(stream.covered);
+        }
+        self.pending.drain(..).for_each(|stream| stream.encode(&mut before, &mut self.out));
+        let part = self.part_from(at);
+        self.root.streams.chunks.push(StreamChunkRef { first_stream, covered, part });
     }
 
     pub(crate) fn finish(mut self) -> Vec<u8> {
-        debug_assert_eq!(self.stream_count as u64, self.root.stream_count);
-        debug_assert_eq!(self.next_page_ref_at as u64, self.pages_at);
+        self.finish_chunk();
         let root = self.root.encode();
+        debug_assert_eq!(root.len() as u64, self.pages_at);
         self.out[..root.len()].copy_from_slice(&root);
         self.out
     }
@@ -486,9 +599,7 @@ mod tests {
             last_timestamp_ns: 1 << 60,
             end: 4096,
             digest: [5; 32],
-            stream_count: 0,
-            streams_at: 0,
-            stream_chunks: Vec::new(),
+            streams: StreamTable::default(),
             timestamp_pages: vec![timestamp_page],
             digests: vec![EntryDigest { last_index: 99, entry_bytes: 1 << 40, sha256: [8; 32] }],
         }
@@ -503,12 +614,61 @@ mod tests {
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            let is_padding = bit / 8 >= u32_at(&bytes, 12) as usize;
-            assert_eq!(FooterRoot::decode(&flipped).is_ok(), is_padding, "bit {bit}");
+            assert!(FooterRoot::decode(&flipped).is_err(), "bit {bit}");
         }
         for end in 0..u32_at(&bytes, 12) as usize {
             assert!(FooterRoot::decode(&bytes[..end]).is_err(), "truncated at {end}");
         }
+    }
+
+    fn summary(stream_id: u64, number: u64) -> (StreamSummary, Vec<PageRef>) {
+        let first_block = BlockKey { first_offset: number, timestamp_ns: !number, index: number };
+        let page = PageRef { first_block, data_bytes_before: 0, at: 40, len: 30, crc: 77 };
+        let summary = StreamSummary {
+            stream_id,
+            first_block,
+            end_offset: number.saturating_add(2),
+            last_index: number.saturating_add(1),
+            data_bytes: number,
+            pages: PartRef::default(),
+            has_one_page: false,
+            attributes: StreamAttributes::decode(stream_id as u32 % 4, 9),
+            covered: Covered::ALL,
+        };
+        (summary, vec![page])
+    }
+
+    /// Summaries and page refs survive a round trip across chunks, with extreme values in any order.
+    #[test]
+    fn summaries_round_trip() {
+        let numbers = [0, u64::MAX, 1 << 63, 300, 7].into_iter().cycle();
+        let mut streams: Vec<_> = (1..=150).zip(numbers).map(|(id, n)| summary(id, n)).collect();
+        streams.iter_mut().step_by(3).for_each(|(_, page_refs)| page_refs.push(page_refs[0]));
+        let bytes = assemble(root(), streams.clone(), Vec::new());
+        let (table, pages_at) = (FooterRoot::decode(&bytes).unwrap().streams, u32_at(&bytes, 12));
+        let read = |part: PartRef| &bytes[part.at as usize..][..part.len as usize];
+        for (mut expected, mut page_refs) in streams {
+            let chunk = table.chunk_of(expected.stream_id).unwrap();
+            let encoded = read(table.chunks[chunk].part);
+            assert_eq!(table.decode_chunk(chunk, &encoded[..encoded.len() - 1]), None);
+            let decoded = table.decode_chunk(chunk, encoded).unwrap();
+            let found = decoded[(expected.stream_id - 1) as usize % STREAMS_PER_CHUNK];
+            if let StreamAttributes::Listed(list) = &mut expected.attributes {
+                list.at += u64::from(pages_at);
+            }
+            page_refs.iter_mut().for_each(|page| page.at += u64::from(pages_at));
+            let StreamSummary { pages, has_one_page, .. } = found;
+            assert_eq!(found, StreamSummary { pages, has_one_page, ..expected });
+            let only = found.only_page().map(|page| vec![page]);
+            assert_eq!(only.unwrap_or_else(|| PageRef::decode_all(read(pages))), page_refs);
+        }
+    }
+
+    /// Deleted streams stay in the footers, so a short stream must cost little.
+    #[test]
+    fn short_streams_take_few_bytes() {
+        let streams = (1..=6400).map(|id| summary(id, id * 10)).collect();
+        assert!(assemble(root(), streams, Vec::new()).len() < 6400 * 20);
     }
 
     /// A footer covers sixteen of the level below, and the last of these completes it.

@@ -14,7 +14,7 @@ impl SegmentIndex {
     pub(super) fn cache_new_footer(&self, footer: &[u8]) -> Result<(), DamagedFooter> {
         let reader = FooterReader { read: &read_from(footer) };
         let (root, mut searched_list) = (reader.root()?, None);
-        for chunk in 0..root.stream_chunks.len() {
+        for chunk in 0..root.streams.chunks.len() {
             for stream in reader.streams(&root, chunk)? {
                 let pages = reader.page_refs(&stream)?;
                 if let [page] = &pages[..] {
@@ -27,7 +27,11 @@ impl SegmentIndex {
                     for page in pages.iter().take_while(|_| self.cache.has_room()) {
                         let rows = LocationPage::new(&reader.blocks(root.id.number, page)?);
                         let cached = CachedPart::Locations(Arc::new(rows.ok_or(DamagedFooter)?));
-                        self.cache.insert(root.id, FooterPart::Locations(page.at), cached);
+                        self.cache.insert(
+                            root.id,
+                            FooterPart::Locations(page.at, page.crc),
+                            cached,
+                        );
                     }
                 }
             }

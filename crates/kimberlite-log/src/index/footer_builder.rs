@@ -179,9 +179,7 @@ impl FooterBuilder {
             last_timestamp_ns: summary.last_timestamp_ns,
             end: summary.end,
             digest: digest.finish(),
-            stream_count: 0,
-            streams_at: 0,
-            stream_chunks: Vec::new(),
+            streams: Default::default(),
             timestamp_pages: timestamp_pages.collect(),
             digests: self.digests,
         };
@@ -224,9 +222,8 @@ fn summarize(
         end_offset: last.end_offset(),
         last_index: last.index,
         data_bytes,
-        page_refs_at: 0,
-        page_ref_count: 0,
-        crc: 0,
+        pages: Default::default(),
+        has_one_page: false,
         attributes: StreamAttributes::Unknown,
         covered: Covered::ALL,
     };

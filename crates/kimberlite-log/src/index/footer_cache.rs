@@ -14,24 +14,24 @@ use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 /// The memory that a part takes beside its elements.
 const OVERHEAD_BYTES: usize = 80;
 
-/// A part of a footer.
+/// A part of a footer. A position comes with the part's checksum, because parts move when a footer
+/// is rewritten, and a concurrent lookup may still refer to the previous file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum FooterPart {
     Root,
     /// A chunk of stream summaries, by its number.
     Streams(usize),
     /// The page refs of a stream, by their position in the file.
-    PageRefs(u64),
+    PageRefs(u64, u32),
     /// A page of block locations, by its position in the file.
-    Blocks(u64),
+    Blocks(u64, u32),
     /// The same page, for a search that needs few of its locations.
-    Locations(u64),
+    Locations(u64, u32),
     /// A page of timestamps, by its number.
     Timestamps(usize),
     /// The directory of the attribute list.
     PostingPages(ListRef),
-    /// A page of that list, by its position and checksum: a footer that is merged again may list
-    /// more streams.
+    /// A page of that list, by its position.
     Postings(u64, u32),
     /// The lists of a stream in a segment without a footer, by stream id. Writing the footer
     /// removes them.
@@ -71,7 +71,7 @@ impl CachedPart {
             + match self {
                 CachedPart::Root(root) => {
                     size_of::<FooterRoot>()
-                        + root.stream_chunks.len() * 16
+                        + size_of_val(&root.streams.chunks[..])
                         + root.timestamp_pages.len() * 24
                         + root.digests.len() * 48
                 }

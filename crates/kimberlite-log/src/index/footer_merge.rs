@@ -20,7 +20,7 @@ struct MergeCursor<'a> {
 impl MergeCursor<'_> {
     fn advance(&mut self) -> Result<(), DamagedFooter> {
         self.next = self.chunk.next();
-        if self.next.is_none() && self.next_chunk < self.root.stream_chunks.len() {
+        if self.next.is_none() && self.next_chunk < self.root.streams.chunks.len() {
             self.chunk = self.reader.streams(self.root, self.next_chunk)?.into_iter();
             self.next_chunk += 1;
             self.next = self.chunk.next();
@@ -41,10 +41,9 @@ pub(super) fn merge(
         return Ok(None);
     };
     // The streams are read twice, because holding them takes several times the footer's size.
-    let (mut stream_count, mut page_ref_count, mut has_list) = (0, 0, false);
-    let lists = merge_streams(children, |stream, page_refs| {
+    let (mut stream_count, mut has_list) = (0, false);
+    let lists = merge_streams(children, |stream, _| {
         stream_count += 1;
-        page_ref_count += page_refs.len();
         has_list |= stream.attributes.list().is_some();
     })?;
     let list = if has_list { merge_lists(&lists, throttle)? } else { MergedList::Omitted };
@@ -61,13 +60,11 @@ pub(super) fn merge(
         last_timestamp_ns: last.last_timestamp_ns,
         end: last.end,
         digest: [0; 32],
-        stream_count: 0,
-        streams_at: 0,
-        stream_chunks: Vec::new(),
+        streams: Default::default(),
         timestamp_pages: Vec::new(),
         digests: Vec::new(),
     };
-    let mut encoder = FooterEncoder::new(root, stream_count, page_ref_count, pages);
+    let mut encoder = FooterEncoder::new(root, stream_count, pages);
     merge_streams(children, |mut stream, page_refs| {
         if stream.attributes.list().is_some() {
             stream.attributes = attributes;
@@ -136,5 +133,5 @@ fn joined(a: StreamAttributes, b: StreamAttributes) -> StreamAttributes {
 
 /// The summary to which a stream's blocks are added, beginning with those of `first`.
 fn empty(first: &StreamSummary) -> StreamSummary {
-    StreamSummary { data_bytes: 0, page_refs_at: 0, page_ref_count: 0, crc: 0, ..*first }
+    StreamSummary { data_bytes: 0, ..*first }
 }

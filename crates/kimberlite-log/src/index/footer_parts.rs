@@ -71,7 +71,7 @@ impl SegmentIndex {
         stream_id: u64,
     ) -> FooterResult<Option<StreamSummary>> {
         let root = self.root(footer)?;
-        let Some(chunk) = root.chunk_of_stream(stream_id) else { return Ok(None) };
+        let Some(chunk) = root.streams.chunk_of(stream_id) else { return Ok(None) };
         let streams = self.stream_chunk(footer, &root, chunk)?;
         let at = streams.binary_search_by_key(&stream_id, |stream| stream.stream_id);
         Ok(at.ok().map(|at| streams[at]))
@@ -92,7 +92,10 @@ impl SegmentIndex {
         footer: FooterId,
         stream: &StreamSummary,
     ) -> FooterResult<Arc<Vec<PageRef>>> {
-        let part = FooterPart::PageRefs(stream.page_refs_at);
+        if let Some(page) = stream.only_page() {
+            return Ok(Arc::new(vec![page]));
+        }
+        let part = FooterPart::PageRefs(stream.pages.at, stream.pages.crc);
         cached!(self, footer, part, PageRefs, |reader| reader.page_refs(stream))
     }
 
@@ -101,7 +104,7 @@ impl SegmentIndex {
         footer: FooterId,
         page: &PageRef,
     ) -> FooterResult<Arc<Vec<BlockLocation>>> {
-        let part = FooterPart::Blocks(page.at);
+        let part = FooterPart::Blocks(page.at, page.crc);
         cached!(self, footer, part, Blocks, |reader| reader.blocks(footer.number, page))
     }
 
@@ -110,7 +113,7 @@ impl SegmentIndex {
         footer: FooterId,
         page: &PageRef,
     ) -> FooterResult<Arc<LocationPage>> {
-        cached!(self, footer, FooterPart::Locations(page.at), Locations, |reader| {
+        cached!(self, footer, FooterPart::Locations(page.at, page.crc), Locations, |reader| {
             LocationPage::new(&reader.blocks(footer.number, page)?).ok_or(DamagedFooter)
         })
     }

@@ -5,7 +5,7 @@ use crate::format::attribute_list::{
     visit_postings,
 };
 use crate::format::block_location::{BlockLocation, decode_block_locations, decode_timestamps};
-use crate::format::footer::{FooterRoot, FooterRootError, PageRef, StreamSummary};
+use crate::format::footer::{FooterRoot, FooterRootError, PageRef, PartRef, StreamSummary};
 
 /// The first read of a footer; most roots are shorter.
 const ROOT_READ_BYTES: usize = 4096;
@@ -69,14 +69,16 @@ impl FooterReader<'_> {
         root: &FooterRoot,
         chunk: usize,
     ) -> Result<Vec<StreamSummary>, DamagedFooter> {
-        let found = root.stream_chunks.get(chunk).ok_or(DamagedFooter)?;
-        let (at, len) = root.stream_chunk_range(chunk);
-        Ok(StreamSummary::decode_all(&self.checked(at, len, found.crc)?, found.covered))
+        let PartRef { at, len, crc } = root.streams.chunks.get(chunk).ok_or(DamagedFooter)?.part;
+        root.streams.decode_chunk(chunk, &self.checked(at, len as usize, crc)?).ok_or(DamagedFooter)
     }
 
     /// The page refs of a stream; at least one.
     pub(crate) fn page_refs(&self, stream: &StreamSummary) -> Result<Vec<PageRef>, DamagedFooter> {
-        let bytes = self.checked(stream.page_refs_at, stream.page_refs_len(), stream.crc)?;
+        if let Some(page) = stream.only_page() {
+            return Ok(vec![page]);
+        }
+        let bytes = self.checked(stream.pages.at, stream.pages.len as usize, stream.pages.crc)?;
         if bytes.is_empty() { Err(DamagedFooter) } else { Ok(PageRef::decode_all(&bytes)) }
     }
 

@@ -105,7 +105,7 @@ impl SegmentIndex {
         let check = |reader: &FooterReader<'_>| {
             let root = self.read_root(footer, reader)?;
             let mut list = None;
-            for chunk in 0..root.stream_chunks.len() {
+            for chunk in 0..root.streams.chunks.len() {
                 for stream in reader.streams(&root, chunk)? {
                     list = list.or(stream.attributes.list());
                     let page_refs = reader.page_refs(&stream)?;

@@ -25,7 +25,7 @@ impl ListCoverage {
         root: &FooterRoot,
     ) -> Result<ListCoverage, DamagedFooter> {
         let mut coverage = ListCoverage::default();
-        for chunk in 0..root.stream_chunks.len() {
+        for chunk in 0..root.streams.chunks.len() {
             for stream in reader.streams(root, chunk)? {
                 coverage.lacks_times |= !stream.covered.includes(Covered::TIMES);
                 match stream.attributes {

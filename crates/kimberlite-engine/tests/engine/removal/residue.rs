@@ -28,10 +28,10 @@ fn number(bytes: &[u8], at: usize, len: usize) -> usize {
 
 /// The keys in a footer's attribute list.
 fn footer_keys(footer: &[u8]) -> Vec<u32> {
-    let summaries = (0..number(footer, 104, 8)).map(|n| number(footer, 112, 8) + 80 * n);
-    let Some(directory) = summaries.map(|at| number(footer, at + 72, 4)).find(|at| *at > 2) else {
+    let directory = number(footer, 112, 4);
+    if directory == 0 {
         return Vec::new();
-    };
+    }
     assert_eq!(number(footer, directory, 4), 1, "the list has one page");
     let page = &footer[directory - number(footer, directory + 12, 4)..directory];
     let varints = page.split_inclusive(|byte| *byte < 0x80);
