@@ -58,7 +58,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         simulation.run_year(year)?;
         simulation.measure_servers(context, year)?;
     }
-    let (mut report, stopwatch) = (Report::default(), Stopwatch::start()?);
+    let (mut report, stopwatch) = (Report::default(), Stopwatch::start());
     let verified = simulation.workload.database.verify()?.events;
     let seconds = stopwatch.read().wall_ms / 1e3;
     let Simulation { workload, retention, sizes, operations, maintenance, .. } = simulation;
@@ -106,18 +106,18 @@ impl Simulation {
             if workload.day.is_multiple_of(7) && workload.day > days_ago {
                 workload.erase(days_ago, 0)?;
             }
-            let stopwatch = Stopwatch::start()?;
+            let stopwatch = Stopwatch::start();
             workload.database.maintain()?;
             add_timing(&mut self.maintenance, "daily maintenance", year, stopwatch.read());
         }
         for number in 1..=REPEATS {
-            let stopwatch = Stopwatch::start()?;
+            let stopwatch = Stopwatch::start();
             workload.erase(days_ago, number)?;
             add_timing(&mut self.operations, "erase", year, stopwatch.read());
             workload.database.compact()?;
             add_timing(&mut self.operations, "compacted", year, stopwatch.read());
         }
-        let stopwatch = Stopwatch::start()?;
+        let stopwatch = Stopwatch::start();
         workload.database.rotate_key()?;
         add_timing(&mut self.maintenance, "key rotation", year, stopwatch.read());
         self.measure_sizes(year)

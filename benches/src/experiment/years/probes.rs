@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kimberlite_client::{At, CallOptions, ClusterChange};
 use kimberlite_proof::Checkpoint;
@@ -26,16 +26,20 @@ pub struct Timing {
 }
 
 /// Times work in this process, including its background threads.
-pub struct Stopwatch(Instant, CpuTimer);
+pub struct Stopwatch(Instant, Duration);
+
+fn own_cpu_time() -> Duration {
+    cpu_time(std::process::id()).expect("this process is running")
+}
 
 impl Stopwatch {
-    pub fn start() -> Result<Stopwatch, Failure> {
-        let cpu = CpuTimer::start(std::process::id())?;
-        Ok(Stopwatch(Instant::now(), cpu))
+    pub fn start() -> Stopwatch {
+        Stopwatch(Instant::now(), own_cpu_time())
     }
 
     pub fn read(&self) -> Timing {
-        let [wall_ms, cpu_ms] = [self.0.elapsed(), self.1.elapsed()].map(|t| t.as_secs_f64() * 1e3);
+        let [wall_ms, cpu_ms] =
+            [self.0.elapsed(), own_cpu_time() - self.1].map(|t| t.as_secs_f64() * 1e3);
         Timing { wall_ms, cpu_ms }
     }
 }
