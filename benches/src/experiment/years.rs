@@ -74,7 +74,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     sweeps.iter().for_each(|sweep| report.text(&sweep.markdown()));
     let remains = remains::measure(&context.path("years"), context.amount(200, 20));
     let remains = remains.map(|table| report.text(&table));
-    report.part("what remains", remains);
+    report.part("the cost of each unit", remains);
     for (name, title, unit, lines) in PLOTS {
         let axis = || Axis { label: unit.into(), log: false, format_value: count, ticks: vec![] };
         let mut plots = sweeps.iter().map(|sweep| sweep.plot(title, lines, axis()));
