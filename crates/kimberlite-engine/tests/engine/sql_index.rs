@@ -135,26 +135,28 @@ fn replace(disk: &FaultyDisk, name: &str, bytes: &[u8]) {
     disk.create(name).unwrap().write_at(0, bytes).unwrap();
 }
 
-/// Makes a footer of at most 64 streams one whose writer knew no attribute lists.
+/// Makes a footer one whose writer knew no attribute lists.
 pub fn remove_list(disk: &FaultyDisk, name: &str) {
     make_older(disk, name, Some(0));
 }
 
-/// Makes such a footer one that does not cover times, and perhaps replaces its lists by a state.
+/// Makes a footer one that does not cover times, and perhaps replaces its lists by a state.
 pub fn make_older(disk: &FaultyDisk, name: &str, state: Option<u8>) {
     let mut bytes = disk.content(name).unwrap();
-    let number = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
+    let stored = bytes.clone();
+    let number = |at: usize| u32::from_le_bytes(stored[at..at + 4].try_into().unwrap()) as usize;
     let (root_len, count) = (number(12), number(104));
-    if count == 0 {
-        return;
+    for (first, at) in (0..count).step_by(64).zip((128..).step_by(28)) {
+        let chunk = &mut bytes[number(at + 16)..][..number(at + 24)];
+        if let Some(state) = state {
+            chunk[..64.min(count - first)]
+                .iter_mut()
+                .for_each(|flags| *flags = *flags & !3 | state);
+        }
+        let crc = crc32c::crc32c(chunk);
+        bytes[at + 8..at + 12].copy_from_slice(&crc.to_le_bytes());
+        bytes[at + 12] = 0;
     }
-    let streams = number(144)..number(144) + number(152);
-    if let Some(state) = state {
-        bytes[streams.start..][..count].iter_mut().for_each(|flags| *flags = *flags & !3 | state);
-    }
-    bytes[140] = 0;
-    let crc = crc32c::crc32c(&bytes[streams]);
-    bytes[136..140].copy_from_slice(&crc.to_le_bytes());
     let crc = crc32c::crc32c(&bytes[8..root_len]);
     bytes[4..8].copy_from_slice(&crc.to_le_bytes());
     replace(disk, name, &bytes);
