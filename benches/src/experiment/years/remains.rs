@@ -53,14 +53,14 @@ pub fn measure(folder: &Path, daily: u64) -> Result<String, Failure> {
     let batches = DailyWork { batches: daily.div_ceil(10), ..IDLE };
     let run = |work, erasures| simulate(folder, DAYS, EXPIRING, work, erasures);
     let retain = |work| simulate(folder, DAYS, RETAINING, work, 0);
-    let (idle, batched) = (run(IDLE, 0)?, run(batches, 0)?);
+    let (idle, single, batched) = (run(IDLE, 0)?, run(singles, 0)?, run(batches, 0)?);
     let (count, events) = (WORK_DAYS * daily, WORK_DAYS * batches.phi_events());
     add_row("a retained event, appended alone", retain(singles)?, idle, count)?;
     add_row("a retained event, appended in a batch", retain(batches)?, idle, events)?;
-    add_row("an expired event, appended alone", run(singles, 0)?, idle, count)?;
+    add_row("an expired event, appended alone", single, idle, count)?;
     add_row("an expired event, appended in a batch", batched, idle, events)?;
     add_row("a deleted cart", run(DailyWork { carts: 1 + daily, ..IDLE }, 0)?, idle, count)?;
-    add_row("an audited read", run(DailyWork { reads: daily, ..IDLE }, 0)?, idle, count)?;
+    add_row("an audited read", run(DailyWork { reads: daily, ..singles }, 0)?, single, count)?;
     add_row("an erasure", run(batches, batches.batches)?, batched, WORK_DAYS * batches.batches)?;
     let longer = simulate(folder, DAYS + WORK_DAYS, EXPIRING, IDLE, 0)?;
     add_row("a day with one cart and a signed checkpoint", longer, idle, WORK_DAYS)?;

@@ -80,7 +80,7 @@ impl Workload {
     pub fn run_day(&mut self, work: DailyWork) -> Result<(), Failure> {
         self.database.connect()?;
         let steps = 1 + work.carts + work.single_events + work.batches + work.reads;
-        let mornings = self.wards.clone();
+        let mut appended = Vec::new();
         for first in (0..work.carts).step_by(CONCURRENT_CARTS as usize) {
             self.fill_carts(CONCURRENT_CARTS.min(work.carts - first), steps)?;
         }
@@ -92,14 +92,17 @@ impl Workload {
                 self.event("VitalsRecorded", "pulse").subject(subject(patient))
             });
             let batch = EventBatch::from_events(events)?;
+            let first_patient = self.patient(visits);
             let (stream_id, next_offset) = &mut self.wards[(number % WARDS) as usize];
+            appended.push((*stream_id, *next_offset, first_patient));
             (*next_offset, visits) = (*next_offset + size, visits + size);
             self.database.pass_time(steps);
             self.database.append(&[(*stream_id, batch)])?;
         }
-        for (read, (stream_id, offset)) in (0..work.reads).zip(mornings.into_iter().cycle()) {
+        // A read that finds no events would not be audited.
+        for (stream_id, offset, patient) in appended.into_iter().cycle().take(work.reads as usize) {
             self.database.pass_time(steps);
-            self.database.read(stream_id, offset, subject(self.patient(read)))?;
+            self.database.read(stream_id, offset, subject(patient))?;
         }
         self.day += 1;
         self.database.pass_days(self.day);
