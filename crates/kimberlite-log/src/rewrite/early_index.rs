@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use crate::disk::Disk;
 use crate::disk::atomic_write::unthrottled;
 use crate::disk::open_files::OpenFiles;
+use crate::disk::packing::PackingDisk;
 use crate::format::segment::LogIdentity;
 use crate::format::segment_summary::SegmentSummary;
 use crate::index::segment_index::SegmentIndex;
@@ -29,12 +29,12 @@ pub(super) struct EarlyIndex {
 
 impl EarlyIndex {
     pub(super) fn new(
-        disk: Arc<dyn Disk>,
+        disk: &PackingDisk,
         identity: LogIdentity,
         database: Arc<dyn Database>,
     ) -> EarlyIndex {
         let LogOptions { index_cache_bytes, segment_bytes, .. } = LogOptions::DEFAULT;
-        let (files, merged) = (Arc::new(OpenFiles::new(disk)), BTreeSet::new());
+        let (files, merged) = (Arc::new(OpenFiles::new(Arc::new(disk.clone()))), BTreeSet::new());
         let index = SegmentIndex::new(files, identity, index_cache_bytes, Vec::new(), 0, merged);
         let index = Arc::new(index);
         let indexer = SegmentIndexer::new(index.clone(), database, Vec::new(), 0, segment_bytes);

@@ -8,3 +8,4 @@ mod remains;
 pub(crate) mod repair;
 pub(crate) mod restore;
 mod segment_file;
+mod segment_output;

@@ -30,7 +30,7 @@ use crate::scan::{SegmentEnd, SegmentScanner};
 /// after it, and without them the log opens only if all other segments are whole.
 #[derive(Debug)]
 pub struct LogRepair {
-    disk: Arc<dyn Disk>,
+    disk: PackingDisk,
     identity: LogIdentity,
     lineage: Lineage,
     is_member: bool,
@@ -77,20 +77,20 @@ impl LogRepair {
     /// Locks the folder of a single node or of a member. STORAGE if it is in use or has no log,
     /// CORRUPTION if nothing is left that says which log it is.
     pub fn open(disk: Arc<dyn Disk>) -> Result<LogRepair, Error> {
-        let disk: Arc<dyn Disk> = Arc::new(PackingDisk::new(disk));
+        let disk = PackingDisk::new(disk);
         let folder = disk.description();
-        if !list(&*disk)?.iter().any(|name| file_names::is_data(name)) {
+        if !list(&disk)?.iter().any(|name| file_names::is_data(name)) {
             let detail = format!("there is no database in {folder}; check the path, or restore it");
             return Err(Error::new(ErrorCode::Storage, detail));
         }
-        check_all_decrypted(&*disk)?;
+        check_all_decrypted(&disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
-        let listed = list(&*disk)?;
+        let listed = list(&disk)?;
         let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
-        let mut headers: Vec<SegmentHeader> = numbers.filter_map(|n| header(&*disk, n)).collect();
+        let mut headers: Vec<SegmentHeader> = numbers.filter_map(|n| header(&disk, n)).collect();
         kimberlite_wire::sorting::sort_by_key(&mut headers, |header| header.segment);
         let indexes = checkpoint_files::indexes(&listed).into_iter().rev();
-        let checkpoints = indexes.filter_map(|index| checkpoint_files::read(&*disk, index));
+        let checkpoints = indexes.filter_map(|index| checkpoint_files::read(&disk, index));
         let mut checkpoints: Vec<CheckpointHeader> =
             checkpoints.filter_map(|bytes| Some(CheckpointHeader::decode(&bytes)?.0)).collect();
         let identity = headers.first().map(|header| header.identity);
@@ -103,7 +103,7 @@ impl LogRepair {
             is_member: listed.iter().any(|name| name == file_names::VOTE),
             last_segment: headers.last().map_or(1, |header| header.segment),
             checkpoint: checkpoints.into_iter().next(),
-            lineage: Lineage::load(&*disk, identity.log_id)?,
+            lineage: Lineage::load(&disk, identity.log_id)?,
             is_end_lost: false,
             last_complete: 0,
             segment: 1,
@@ -182,7 +182,7 @@ impl LogRepair {
         let (segment, identity) = (self.segment, self.identity);
         let file = self.file()?.ok_or_else(|| damaged("the file is missing"))?;
         let expected = SegmentHeader { identity, segment, first_index: cursor.next_index };
-        let has_header = header(&*self.disk, segment) == Some(expected);
+        let has_header = header(&self.disk, segment) == Some(expected);
         let mut scanner = SegmentScanner { identity, cursor, visit: &mut |_, _| Ok(()) };
         let end = scanner.scan(segment, &file, SEGMENT_HEADER_BYTES).map_err(|e| match e.code {
             // A bad sector is damage, too.
@@ -330,7 +330,7 @@ impl LogRepair {
     /// The last entry of the segment, if it was complete and anything still says where it ended.
     fn known_last_index(&self, footer: Option<&FooterRoot>, remains: &Remains) -> Option<u64> {
         let summaries = self.checkpoint.as_ref().map_or(&[][..], |c| &c.complete);
-        let next = header(&*self.disk, self.segment + 1).filter(|h| h.identity == self.identity);
+        let next = header(&self.disk, self.segment + 1).filter(|h| h.identity == self.identity);
         (footer.map(|footer| footer.last_index))
             .or(summaries.get(self.segment as usize - 1).map(|summary| summary.last_index))
             .or(remains.seal.map(|seal| seal.last_index))
@@ -390,7 +390,7 @@ impl LogRepair {
     ) -> Result<LogCursor, Error> {
         self.rewritten.push((self.segment, self.cursor.next_index - 1));
         let (name, place) = (temporary_name(self.segment), (self.identity, self.segment));
-        let mut file = SegmentFile::create(&*self.disk, &name, place, self.cursor, framing)?;
+        let mut file = SegmentFile::create(&self.disk, &name, place, self.cursor, framing)?;
         file.append(entries)?;
         let next_exists = self.segment < self.last_segment;
         let written = if is_complete { file.seal(next_exists)? } else { file.shut_down()? };
@@ -405,7 +405,7 @@ impl LogRepair {
         if let Some(DamagedSegment { segment, .. }) = self.next_damaged()? {
             return Err(Error::invalid(format!("segment {segment} is still damaged")));
         }
-        let (disk, failed) = (&*self.disk, |e| storage("replace the damaged segments", &e));
+        let (disk, failed) = (&self.disk, |e| storage("replace the damaged segments", &e));
         if self.is_end_lost {
             Lineage::branch(disk, self.identity.log_id, self.cursor.next_index - 1)?;
         }

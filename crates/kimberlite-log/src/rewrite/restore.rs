@@ -8,7 +8,6 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::early_index::EarlyIndex;
 use super::segment_file::{Framing, SegmentFile};
-use crate::disk::packed_writer::PackedWriter;
 use crate::disk::packing::PackingDisk;
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::encryption::probe::check_all_decrypted;
@@ -16,7 +15,6 @@ use crate::errors::{lock_failed, storage};
 use crate::format::entry::{EntryDraft, EntryKind};
 use crate::format::file_names;
 use crate::format::log_entry::LogEntry;
-use crate::format::packed::CHUNK_BYTES;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::{LogCursor, SegmentSummary};
 use crate::index::state_machine::Database;
@@ -29,17 +27,18 @@ const MAX_SEGMENT_STEP: u64 = 1024;
 
 /// Writes a new log from given entries. It has their indexes, times and segments, but an id of its
 /// own, and nothing of the cluster that they may come from: every term is 1, and membership entries
-/// become blank ones.
+/// become blank ones. Segments with compacted blocks are packed.
 ///
 /// Before [`RestoredLog::finish`] has returned, the folder holds a part of the log that may open,
 /// so give it its name only afterwards.
 #[derive(Debug)]
 pub struct RestoredLog {
-    disk: Arc<dyn Disk>,
+    disk: PackingDisk,
     identity: LogIdentity,
     active: SegmentFile,
-    /// Whether the active segment has redacted or expired blocks.
-    is_sparse: bool,
+    /// The segment that the last entry named. If `finish` sealed that one before the restore was
+    /// interrupted, its remaining entries go into the active segment.
+    last_segment: u64,
     /// Syncs the previous segment while the next is written.
     syncing: Option<JoinHandle<io::Result<()>>>,
     /// Declared before the lock, so that its thread ends first.
@@ -54,7 +53,7 @@ impl RestoredLog {
         disk: Arc<dyn Disk>,
         database: Option<Arc<dyn Database>>,
     ) -> Result<RestoredLog, Error> {
-        let disk: Arc<dyn Disk> = Arc::new(PackingDisk::new(disk));
+        let disk = PackingDisk::new(disk);
         let folder = disk.description();
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         let listed = disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?;
@@ -65,14 +64,14 @@ impl RestoredLog {
         let identity = random_identity()?;
         disk.create(file_names::COMPRESS)
             .map_err(|e| storage(format_args!("write to {folder}"), &e))?;
-        let active = begin_segment(&*disk, identity, 1, LogCursor::START)?;
-        let index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
+        let active = begin_segment(&disk, identity, 1, LogCursor::START)?;
+        let index = database.map(|database| EarlyIndex::new(&disk, identity, database));
         Ok(RestoredLog {
             disk,
             identity,
             active,
+            last_segment: 1,
             syncing: None,
-            is_sparse: false,
             index,
             _lock: lock,
         })
@@ -85,13 +84,17 @@ impl RestoredLog {
         database: Option<Arc<dyn Database>>,
         visit: &mut dyn FnMut(LogEntry) -> Result<(), Error>,
     ) -> Result<RestoredLog, Error> {
-        let disk: Arc<dyn Disk> = Arc::new(PackingDisk::new(disk));
+        let disk = PackingDisk::new(disk);
         let folder = disk.description();
         let failed = |e| storage(format_args!("resume the restore in {folder}"), &e);
-        check_all_decrypted(&*disk)?;
+        check_all_decrypted(&disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
-        let identity = open_segment(&*disk, 1).map_err(failed)?.1.identity;
-        let (complete, active) = scan_prefix(&*disk, identity, visit)?;
+        let identity = open_segment(&disk, 1).map_err(failed)?.1.identity;
+        let mut last_segment = 1;
+        let (complete, active) = scan_prefix(&disk, identity, &mut |entry| {
+            last_segment = entry.segment;
+            visit(entry)
+        })?;
         // Footers and checkpoints may describe discarded entries, so they are rebuilt.
         for name in disk.list().map_err(failed)? {
             let is_kept = file_names::segment_number(&name).is_some_and(|n| n <= active.number());
@@ -99,19 +102,12 @@ impl RestoredLog {
                 disk.remove(&name).map_err(failed)?;
             }
         }
-        let mut index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
+        disk.create(file_names::COMPRESS).map_err(failed)?;
+        let mut index = database.map(|database| EarlyIndex::new(&disk, identity, database));
         if let Some(index) = &mut index {
             complete.into_iter().for_each(|summary| index.add(summary));
         }
-        Ok(RestoredLog {
-            disk,
-            identity,
-            active,
-            syncing: None,
-            is_sparse: false,
-            index,
-            _lock: lock,
-        })
+        Ok(RestoredLog { disk, identity, active, syncing: None, last_segment, index, _lock: lock })
     }
 
     /// The id of the new log.
@@ -123,26 +119,17 @@ impl RestoredLog {
     /// the log. After an error the folder is of no use.
     pub fn append(&mut self, entries: &[LogEntry]) -> Result<(), Error> {
         for run in entries.chunk_by(|a, b| a.segment == b.segment) {
-            let (LogEntry { index, segment, .. }, current) = (&run[0], self.active.number());
-            if !(current..=current + MAX_SEGMENT_STEP).contains(segment) {
+            let (LogEntry { index, segment, .. }, last) = (&run[0], self.last_segment);
+            if !(last..=last + MAX_SEGMENT_STEP).contains(segment) {
                 let detail = format!(
-                    "entry {index} is in segment {segment}, which cannot follow segment {current}"
+                    "entry {index} is in segment {segment}, which cannot follow segment {last}"
                 );
                 return Err(Error::new(ErrorCode::Corruption, detail));
             }
-            for next in current + 1..=*segment {
-                let complete = self.active.seal(true)?;
-                if std::mem::take(&mut self.is_sparse) {
-                    self.pack_active().map_err(|e| storage("pack a restored segment", &e))?;
-                }
-                self.start_sync(complete)?;
-                if let Some(index) = &mut self.index {
-                    index.add(self.active.summary());
-                }
-                self.active =
-                    begin_segment(&*self.disk, self.identity, next, self.active.cursor())?;
+            while self.active.number() < *segment {
+                self.roll()?;
             }
-            self.is_sparse = self.is_sparse || run.iter().any(LogEntry::is_compacted);
+            self.last_segment = *segment;
             self.active.append(&run.iter().map(without_cluster).collect::<Vec<_>>())?;
         }
         Ok(())
@@ -155,11 +142,15 @@ impl RestoredLog {
             return Err(Error::invalid("an ancestor must have the id of another log"));
         }
         ancestors.iter().for_each(|ancestor| lineage.push(*ancestor));
-        lineage.store(&*self.disk)
+        lineage.store(&self.disk)
     }
 
     /// Makes the log durable and releases the folder.
     pub fn finish(mut self) -> Result<(), Error> {
+        if self.active.is_packing() {
+            // Only a complete segment can be packed.
+            self.roll()?;
+        }
         let last = self.active.shut_down()?;
         self.start_sync(last)?;
         self.finish_sync()?;
@@ -167,18 +158,16 @@ impl RestoredLog {
         self.disk.sync_names().map_err(|e| storage("sync the restored directory", &e))
     }
 
-    /// Without this, a restore would need space for all events that have ever expired.
-    fn pack_active(&self) -> io::Result<()> {
-        let (file, header) = open_segment(&*self.disk, self.active.number())?;
-        let (disk, end) = (PackingDisk::new(self.disk.clone()), self.active.summary().end);
-        let mut packed = PackedWriter::create(&disk, header, end, 0)?;
-        for start in (SEGMENT_HEADER_BYTES..end).step_by(CHUNK_BYTES) {
-            let mut bytes = vec![0; CHUNK_BYTES.min((end - start) as usize)];
-            let count = file.read_at(start, &mut bytes)?;
-            packed.push(&bytes[..count])?;
+    /// Completes the active segment, and begins the next.
+    fn roll(&mut self) -> Result<(), Error> {
+        let complete = self.active.seal(true)?;
+        self.start_sync(complete)?;
+        if let Some(index) = &mut self.index {
+            index.add(self.active.summary());
         }
-        packed.finish()?;
-        packed.commit()
+        let (next, cursor) = (self.active.number() + 1, self.active.cursor());
+        self.active = begin_segment(&self.disk, self.identity, next, cursor)?;
+        Ok(())
     }
 
     fn start_sync(&mut self, file: Arc<dyn DiskFile>) -> Result<(), Error> {
@@ -206,7 +195,7 @@ fn open_segment(disk: &dyn Disk, number: u64) -> io::Result<(Arc<dyn DiskFile>, 
 
 /// Returns the complete segments at the start of the log, and the segment to write next.
 fn scan_prefix(
-    disk: &dyn Disk,
+    disk: &PackingDisk,
     identity: LogIdentity,
     visit: &mut dyn FnMut(LogEntry) -> Result<(), Error>,
 ) -> Result<(Vec<SegmentSummary>, SegmentFile), Error> {
@@ -225,7 +214,7 @@ fn scan_prefix(
         }
         .scan(segment, &file, SEGMENT_HEADER_BYTES)?;
         if !end.sealed {
-            return Ok((complete, SegmentFile::reopen(file, header, cursor, end.end)?));
+            return Ok((complete, SegmentFile::reopen(disk, file, header, cursor, end.end)?));
         }
         // The interrupted process may not have synced it.
         file.sync_data().map_err(|e| storage("sync a restored segment", &e))?;
@@ -234,7 +223,7 @@ fn scan_prefix(
 }
 
 fn begin_segment(
-    disk: &dyn Disk,
+    disk: &PackingDisk,
     identity: LogIdentity,
     number: u64,
     cursor: LogCursor,

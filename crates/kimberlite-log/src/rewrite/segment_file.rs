@@ -1,12 +1,15 @@
-//! Writes one segment from start to end.
+//! Writes one segment from start to end. A complete one with compacted blocks is packed.
 
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::segment_output::SegmentOutput;
+use crate::disk::packing::PackingDisk;
 use crate::disk::{Disk, DiskFile};
 use crate::errors::storage;
 use crate::format::entry::EntryDraft;
+use crate::format::file_names;
 use crate::format::group::{self, GroupBuffer, GroupContext, GroupLayout};
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::{
@@ -32,7 +35,7 @@ pub(super) enum Framing {
 /// everything before it is.
 #[derive(Debug)]
 pub(super) struct SegmentFile {
-    file: Arc<dyn DiskFile>,
+    output: SegmentOutput,
     header: SegmentHeader,
     framing: Framing,
     cursor: LogCursor,
@@ -43,7 +46,7 @@ pub(super) struct SegmentFile {
 impl SegmentFile {
     /// Creates the file `name` for the segment that begins at `cursor`.
     pub(super) fn create(
-        disk: &dyn Disk,
+        disk: &PackingDisk,
         name: &str,
         (identity, segment): (LogIdentity, u64),
         cursor: LogCursor,
@@ -53,8 +56,8 @@ impl SegmentFile {
         let file =
             file.map_err(|e| storage(format_args!("create {name} in {}", disk.description()), &e))?;
         let header = SegmentHeader { identity, segment, first_index: cursor.next_index };
-        let buffer = GroupBuffer::default();
-        let mut created = SegmentFile { file, header, framing, cursor, end: 0, buffer };
+        let (output, buffer) = (SegmentOutput::new(disk, name, file, 0), GroupBuffer::default());
+        let mut created = SegmentFile { output, header, framing, cursor, end: 0, buffer };
         created.write(&header.encode())?;
         Ok(created)
     }
@@ -62,6 +65,7 @@ impl SegmentFile {
     /// Continues a single node's segment at `end`. Later bytes are zeroed, so that the remains of a
     /// torn write cannot be mistaken for a frame.
     pub(super) fn reopen(
+        disk: &PackingDisk,
         file: Arc<dyn DiskFile>,
         header: SegmentHeader,
         cursor: LogCursor,
@@ -69,9 +73,10 @@ impl SegmentFile {
     ) -> Result<SegmentFile, Error> {
         let len = file.len().map_err(|e| storage("get the length of a segment", &e))?;
         let cleared = file.clear(end..len.max(end));
-        cleared.map_err(|e| storage(format_args!("write segment {}", header.segment), &e))?;
+        cleared.map_err(|e| write_failed(header.segment, &e))?;
+        let output = SegmentOutput::new(disk, &file_names::segment(header.segment), file, end);
         let (framing, buffer) = (Framing::Alone, GroupBuffer::default());
-        Ok(SegmentFile { file, header, framing, cursor, end, buffer })
+        Ok(SegmentFile { output, header, framing, cursor, end, buffer })
     }
 
     pub(super) fn number(&self) -> u64 {
@@ -82,6 +87,11 @@ impl SegmentFile {
         self.cursor
     }
 
+    /// Whether sealing it will pack it.
+    pub(super) fn is_packing(&self) -> bool {
+        self.output.is_packing()
+    }
+
     /// What the index needs to know of it once it is sealed.
     pub(super) fn summary(&self) -> SegmentSummary {
         self.cursor.summary(self.header.first_index, self.end)
@@ -89,6 +99,9 @@ impl SegmentFile {
 
     /// Appends the next entries. CORRUPTION if they do not continue the log.
     pub(super) fn append(&mut self, entries: &[LogEntry]) -> Result<(), Error> {
+        if entries.iter().any(LogEntry::is_compacted) {
+            self.output.start_packing();
+        }
         entries.chunk_by(|a, b| a.term == b.term).try_for_each(|run| self.append_of_term(run))
     }
 
@@ -126,8 +139,8 @@ impl SegmentFile {
             first_index: self.cursor.next_index,
         };
         self.buffer.fill(&[], &drafts, &layout, &context, &mut Vec::new());
-        let written = self.file.write_parts_at(self.end, &self.buffer.parts(&drafts));
-        written.map_err(|e| storage(format_args!("write segment {}", self.number()), &e))?;
+        let written = self.output.write(&self.buffer.parts(&drafts));
+        written.map_err(|e| write_failed(self.number(), &e))?;
         (self.end, self.cursor) = (end, after);
         Ok(())
     }
@@ -142,7 +155,7 @@ impl SegmentFile {
             next_segment: if next_exists { self.number() + 1 } else { 0 },
         };
         self.write(&seal.encode(self.end, self.committed(), self.header.identity.salt))?;
-        Ok(self.file.clone())
+        self.output.complete(self.header, self.end).map_err(|e| write_failed(self.number(), &e))
     }
 
     /// Ends the last segment of a log as a clean shutdown does, and returns its file, which is not
@@ -159,7 +172,7 @@ impl SegmentFile {
             self.write(&frame.encode())?;
         }
         self.write(&[0; ROOM_BYTES + SEAL_BYTES as usize])?;
-        Ok(self.file.clone())
+        self.output.flush().map_err(|e| write_failed(self.number(), &e))
     }
 
     fn committed(&self) -> u64 {
@@ -171,9 +184,12 @@ impl SegmentFile {
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        let written = self.file.write_at(self.end, bytes);
-        written.map_err(|e| storage(format_args!("write segment {}", self.number()), &e))?;
+        self.output.write(&[bytes]).map_err(|e| write_failed(self.number(), &e))?;
         self.end += bytes.len() as u64;
         Ok(())
     }
+}
+
+fn write_failed(segment: u64, error: &std::io::Error) -> Error {
+    storage(format_args!("write segment {segment}"), error)
 }

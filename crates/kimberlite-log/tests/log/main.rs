@@ -21,6 +21,7 @@ mod member;
 mod member_model;
 mod model;
 mod redaction;
+mod rewrite;
 mod rotation_after_removal;
 mod scrub;
 mod sectors;
