@@ -21,6 +21,15 @@ use crate::state::SharedState;
 /// A section's name, and whether it was applied.
 type PartResult = (&'static str, Result<(), Error>);
 
+/// What a reload applies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReloadScope {
+    Everything,
+    /// Only the files that the previous configuration names, because the new one is invalid. That
+    /// is not reported as a successful reload, since a revocation may be among what was rejected.
+    Files,
+}
+
 /// What the reloads of a server share.
 #[derive(Debug)]
 pub(crate) struct Reloader {
@@ -38,6 +47,7 @@ pub(crate) struct Reloader {
 pub(crate) struct PendingReload {
     reloader: Arc<Reloader>,
     number: u64,
+    scope: ReloadScope,
     config: ServerSettings,
     results: Vec<PartResult>,
 }
@@ -68,6 +78,7 @@ impl Reloader {
     pub(crate) fn begin(
         self: &Arc<Reloader>,
         config: &ServerSettings,
+        scope: ReloadScope,
         member: Option<&MemberThread>,
         create_tenants: impl FnOnce() -> Result<(), Error>,
     ) -> PendingReload {
@@ -80,8 +91,9 @@ impl Reloader {
             ("cluster", member.map_or(Ok(()), |member| self.replace_link_tls(config, member))),
             ("tenants", create_tenants()),
         ];
-        drop(self.publish(&newest.1, Some(AdminAct::Reloaded)));
-        PendingReload { reloader: self.clone(), number, config: config.clone(), results }
+        let occasion = (scope == ReloadScope::Everything).then_some(AdminAct::Reloaded);
+        drop(self.publish(&newest.1, occasion));
+        PendingReload { reloader: self.clone(), number, scope, config: config.clone(), results }
     }
 
     /// Tokens, rules and revocations apply even if a provider's files are unusable. A new provider
@@ -164,7 +176,9 @@ impl PendingReload {
             shared.metrics.failed_reloads.add(1);
             return Err(error);
         }
-        shared.metrics.reloads.add(1);
+        if self.scope == ReloadScope::Everything {
+            shared.metrics.reloads.add(1);
+        }
         Ok(self.config.differences(started_with))
     }
 

@@ -22,7 +22,7 @@ use crate::console::Console;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
 use crate::oidc_refresh::refresh_keys;
-use crate::reload::{PendingReload, Reloader, set_signing_keys};
+use crate::reload::{PendingReload, ReloadScope, Reloader, set_signing_keys};
 use crate::state::{Credentials, ServerStage, SharedState};
 
 /// How long connections may take to send their last responses and close after the grace period.
@@ -255,7 +255,7 @@ impl Server {
     /// [`Server::reload`] with the complete configuration. Returns the changed options that need a
     /// restart.
     pub fn reload_with(&self, config: &ServerSettings) -> Result<Vec<String>, Error> {
-        self.begin_reload(config)?.finish()
+        self.begin_reload(config, ReloadScope::Everything)?.finish()
     }
 
     /// [`Server::reload_with`] without waiting for the keys, whose commands may hang. Unless this
@@ -265,7 +265,24 @@ impl Server {
         config: &ServerSettings,
         done: impl FnOnce(Result<Vec<String>, Error>) + Send + 'static,
     ) -> Result<(), Error> {
-        let pending = self.begin_reload(config)?;
+        self.finish_in_background(self.begin_reload(config, ReloadScope::Everything)?, done)
+    }
+
+    /// [`Server::start_reload`] with the last valid configuration, after a newer one was rejected.
+    /// It applies rotated certificates and keys, but does not count as a successful reload.
+    pub fn start_file_reload(
+        &self,
+        last_valid: &ServerSettings,
+        done: impl FnOnce(Result<Vec<String>, Error>) + Send + 'static,
+    ) -> Result<(), Error> {
+        self.finish_in_background(self.begin_reload(last_valid, ReloadScope::Files)?, done)
+    }
+
+    fn finish_in_background(
+        &self,
+        pending: PendingReload,
+        done: impl FnOnce(Result<Vec<String>, Error>) + Send + 'static,
+    ) -> Result<(), Error> {
         let thread = std::thread::Builder::new().name("kimberlite-keys".to_string());
         thread.spawn(move || done(pending.finish())).map(drop).map_err(|error| {
             self.reloader.note_failure("keys");
@@ -273,7 +290,11 @@ impl Server {
         })
     }
 
-    fn begin_reload(&self, config: &ServerSettings) -> Result<PendingReload, Error> {
+    fn begin_reload(
+        &self,
+        config: &ServerSettings,
+        scope: ReloadScope,
+    ) -> Result<PendingReload, Error> {
         config.check().inspect_err(|_| self.note_failed_reload())?;
         self.console.iter().for_each(|console| console.reload(config));
         log_notes(config);
@@ -281,7 +302,7 @@ impl Server {
         // A cluster's leader creates them in the background.
         let create_tenants =
             || if member.is_some() { Ok(()) } else { ensure_tenants(self.engine(), config) };
-        Ok(self.reloader.begin(config, member, create_tenants))
+        Ok(self.reloader.begin(config, scope, member, create_tenants))
     }
 
     /// The options of this configuration that have changed since startup but that a reload does not

@@ -6,6 +6,7 @@ mod file_watch;
 mod line_limit;
 mod logging;
 mod process_signal;
+mod reloads;
 mod run;
 #[cfg(windows)]
 mod service;

@@ -1,7 +1,6 @@
 //! Runs the server until a signal stops it.
 
 use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -13,8 +12,9 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tracing::{error, info, warn};
 
 use super::args::Args;
-use super::file_watch::{FileSnapshot, FileWatch, sync_key_file};
+use super::file_watch::FileWatch;
 use super::process_signal::ProcessSignal;
+use super::reloads::Reloads;
 #[cfg(windows)]
 use super::service_manager::{report_running, report_stopping};
 use super::signals::Signals;
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         .build()
         .map_err(|e| Error::new(ErrorCode::Internal, format!("cannot listen for signals: {e}")))?;
     let mut signals = runtime.block_on(async { Signals::new() })?;
-    let mut files = FileWatch::new(args.config.clone());
+    let files = FileWatch::new(args.config.clone());
     let start = || {
         let (development, before) = (development(args), files.snapshot());
         let config = configuration(args, development.as_ref(), Purpose::Start)?;
@@ -63,8 +63,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     };
     let ((server, config, development), pending) =
         startup::with_signals(&runtime, &mut signals, start)?;
+    let read_config = || configuration(args, Ok(&development), Purpose::Reload);
+    let mut reloads = Reloads { files, read_config: &read_config, last_valid: config.clone() };
     match pending {
-        Some(ProcessSignal::Reload) => reload(&server, args, &development, &files, None),
+        Some(ProcessSignal::Reload) => reloads.run(&server, None),
         Some(ProcessSignal::End(name)) => {
             info!(signal = name, "shutting down");
             return runtime.block_on(shut_down(signals, server, &config));
@@ -72,7 +74,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         None => {}
     }
     if !args.no_auto_reload {
-        files.start()?;
+        reloads.files.start()?;
     }
     if config.console.enabled
         && let Err(error) = server.console_url()
@@ -86,7 +88,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         write_port(file, server.local_addr().port())?;
     }
     report_running();
-    runtime.block_on(serve(signals, files, server, args, &config, &development))
+    runtime.block_on(serve(signals, reloads, server, &config))
 }
 
 /// Raises the limit of open files to what the user may have: the default is often low, for the sake
@@ -213,28 +215,26 @@ fn write_port(file: &Path, port: u16) -> Result<(), Error> {
 /// Handles signals until one stops the server. Returns an error if the server has failed.
 async fn serve(
     mut signals: Signals,
-    mut files: FileWatch,
+    mut reloads: Reloads<'_>,
     server: Server,
-    args: &Args,
     config: &ServerSettings,
-    development: &Option<DevelopmentToken>,
 ) -> Result<(), Error> {
     let (mut upkeep, mut watch) = (interval(UPKEEP_INTERVAL), interval(FAILURE_CHECK_INTERVAL));
     let failure = loop {
         tokio::select! {
             signal = signals.next() => match signal {
-                ProcessSignal::Reload => reload(&server, args, development, &files, None),
+                ProcessSignal::Reload => reloads.run(&server, None),
                 ProcessSignal::End(name) => {
                     info!(signal = name, "shutting down");
                     break None;
                 }
             },
-            changed = files.changed() => reload(&server, args, development, &files, Some(changed)),
+            changed = reloads.files.changed() => reloads.run(&server, Some(changed)),
             _ = upkeep.tick() => {
                 kimberlite_engine::release_free_memory();
                 line_limit::report_left_out();
-                if let Some(failed) = files.due_retry() {
-                    reload(&server, args, development, &files, Some(failed));
+                if let Some(failed) = reloads.files.due_retry() {
+                    reloads.run(&server, Some(failed));
                 }
             }
             _ = watch.tick() => if let Some(failure) = server.failure() {
@@ -288,60 +288,4 @@ fn interval(period: Duration) -> Interval {
     let mut interval = tokio::time::interval_at((Instant::now() + period).into(), period);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     interval
-}
-
-/// Reloads the configuration, after a signal or because the files have `changed`. If it is invalid,
-/// the server keeps the previous one.
-fn reload(
-    server: &Server,
-    args: &Args,
-    development: &Option<DevelopmentToken>,
-    files: &FileWatch,
-    changed: Option<FileSnapshot>,
-) {
-    let before = files.snapshot();
-    let config = configuration(args, Ok(development), Purpose::Reload);
-    if let Some(changed) = changed {
-        config.iter().for_each(|config| sync_key_file(&config.encryption.key_file));
-        // Another write has begun, and a later poll reports its result.
-        if changed != before || changed != before.reread() {
-            return;
-        }
-        if files.has_failed.load(Ordering::Relaxed) {
-            info!("reloading again after a failure");
-        } else {
-            info!("files have changed; reloading");
-        }
-    }
-    files.mark_loaded(before, config.as_ref().ok());
-    let config = config.inspect_err(|_| server.note_failed_reload());
-    for note in config.iter().flat_map(|config| &config.notes) {
-        warn!("{note}");
-    }
-    let has_failed = files.has_failed.clone();
-    let done = move |reloaded: Result<Vec<String>, Error>| {
-        has_failed.fetch_or(reloaded.is_err(), Ordering::Relaxed);
-        log_reload(reloaded);
-    };
-    if let Err(e) = config.and_then(|config| server.start_reload(&config, done)) {
-        error!(detail = e.detail, "reload failed; the previous configuration stays in force");
-    }
-}
-
-fn log_reload(reloaded: Result<Vec<String>, Error>) {
-    match reloaded {
-        Ok(left_out) => {
-            info!("reloaded tokens and certificates");
-            if !left_out.is_empty() {
-                let options = left_out.join(", ");
-                warn!(
-                    options,
-                    "other options have changed as well; restart the server to apply them"
-                );
-            }
-        }
-        Err(e) => {
-            error!(detail = e.detail, "reload failed in part; everything else was applied")
-        }
-    }
 }

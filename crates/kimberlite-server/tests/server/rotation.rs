@@ -5,7 +5,9 @@ use std::path::Path;
 
 use kimberlite_proof::Signer;
 use kimberlite_server::{Tenants, TokenConfig};
-use kimberlite_wire::{ErrorCode, Role};
+use kimberlite_testbed::wait_until;
+use kimberlite_wire::rows::RowBatch;
+use kimberlite_wire::{ErrorCode, QueryRequest, Request, Role, Value};
 use rustls_pki_types::CertificateDer;
 
 use crate::binary::ServerProcess;
@@ -35,6 +37,7 @@ fn project(directory: &Path, version: u8, config: &str) -> (CertificateDer<'stat
 }
 
 /// A rotated secret replaces certificates and keys without closing connections, and revokes tokens.
+/// While the configuration is invalid, the files of the last valid one are still reloaded.
 #[test]
 fn a_rotated_secret_needs_no_signal() {
     let config = |token| {
@@ -64,4 +67,16 @@ fn a_rotated_secret_needs_no_signal() {
     client.create_stream("visits");
     login(rotate(3, &config("new")), "new");
     assert_eq!(client.last_error().code, ErrorCode::AuthFailed);
+
+    login(rotate(4, "[[token"), "new");
+    server.wait_for_log("reload failed; the previous configuration stays in force");
+    let mut client = login(rotate(5, "[[token"), "new");
+    let mut count = |event: &str| {
+        let sql = format!("SELECT count(*) FROM _audit WHERE event = '{event}'");
+        let query = Request::Query(QueryRequest { sql, ..QueryRequest::default() });
+        let (_, rows) = client.call(&query).unwrap();
+        RowBatch::parse(&rows).unwrap().unwrap().0.cell(0, 0).unwrap().to_value()
+    };
+    wait_until("both rejections are audited", || count("reload_failed") == Value::Int64(2));
+    assert_eq!(count("config_reloaded"), Value::Int64(2));
 }

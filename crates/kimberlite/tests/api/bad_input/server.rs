@@ -125,6 +125,9 @@ fn servers(t: &mut Table) {
         let (config, token) = (ServerConfig::development("secret").into(), "a".repeat(1 << 20));
         kimberlite::core::block_on(kimberlite_server::explain_token(&config, &token, 1))
     });
+    t.refused("Server::start_file_reload", "no token", invalid, &["token"], || {
+        running.start_file_reload(&ServerSettings::default(), drop)
+    });
     t.refused("Server::start_reload", "no token", invalid, &["token"], || {
         running.start_reload(&ServerSettings::default(), drop)
     });

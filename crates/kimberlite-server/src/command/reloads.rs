@@ -1,0 +1,79 @@
+//! Reloads the configuration file and the files that it names, and logs the outcome.
+
+use std::sync::atomic::Ordering;
+
+use kimberlite_server::{Server, ServerSettings};
+use kimberlite_wire::Error;
+use tracing::{error, info, warn};
+
+use super::file_watch::{FileSnapshot, FileWatch, sync_key_file};
+
+pub(super) struct Reloads<'a> {
+    pub(super) files: FileWatch,
+    pub(super) read_config: &'a dyn Fn() -> Result<ServerSettings, Error>,
+    pub(super) last_valid: ServerSettings,
+}
+
+impl Reloads<'_> {
+    /// Reloads after a signal or because the files have `changed`. If the configuration is invalid,
+    /// the server keeps the previous one and reads its certificates and keys again.
+    pub(super) fn run(&mut self, server: &Server, changed: Option<FileSnapshot>) {
+        let (files, before) = (&self.files, self.files.snapshot());
+        let config = (self.read_config)();
+        if let Some(changed) = changed {
+            sync_key_file(&config.as_ref().unwrap_or(&self.last_valid).encryption.key_file);
+            // Another write has begun, and a later poll reports its result.
+            if changed != before || changed != before.reread() {
+                return;
+            }
+            if files.has_failed.load(Ordering::Relaxed) {
+                info!("reloading again after a failure");
+            } else {
+                info!("files have changed; reloading");
+            }
+        }
+        files.mark_loaded(before, config.as_ref().ok());
+        let (has_failed, is_valid) = (files.has_failed.clone(), config.is_ok());
+        let done = move |reloaded: Result<Vec<String>, Error>| {
+            has_failed.fetch_or(reloaded.is_err(), Ordering::Relaxed);
+            log_outcome(reloaded, is_valid);
+        };
+        let started = match config {
+            Ok(config) => {
+                config.notes.iter().for_each(|note| warn!("{note}"));
+                self.last_valid = config;
+                server.start_reload(&self.last_valid, done)
+            }
+            Err(error) => {
+                server.note_failed_reload();
+                log_rejection(error);
+                server.start_file_reload(&self.last_valid, done)
+            }
+        };
+        started.unwrap_or_else(log_rejection);
+    }
+}
+
+fn log_rejection(error: Error) {
+    error!(detail = error.detail, "reload failed; the previous configuration stays in force");
+}
+
+fn log_outcome(reloaded: Result<Vec<String>, Error>, is_valid: bool) {
+    match reloaded {
+        Ok(left_out) if is_valid => {
+            info!("reloaded tokens and certificates");
+            if !left_out.is_empty() {
+                let options = left_out.join(", ");
+                warn!(
+                    options,
+                    "other options have changed as well; restart the server to apply them"
+                );
+            }
+        }
+        Err(e) if is_valid => {
+            error!(detail = e.detail, "reload failed in part; everything else was applied")
+        }
+        Ok(_) => info!("reloaded the certificates and keys of the previous configuration"),
+        Err(e) => error!(detail = e.detail, "cannot reload a file of the previous configuration"),
+    }
+}
