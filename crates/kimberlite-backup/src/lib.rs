@@ -32,6 +32,7 @@ mod identity;
 mod inventory;
 mod layout;
 mod object;
+mod payload;
 mod recovery_clock;
 mod removal_marker;
 mod renewal;

@@ -70,21 +70,37 @@ fn encode_entry(entry: &LogEntry, out: &mut Vec<u8>) {
     entry.encode(out);
 }
 
-/// Decodes entries that each follow their segment's number, as objects and `read_log` have them.
-pub(crate) fn decode_entries(mut bytes: &[u8], first: u64) -> Result<Vec<LogEntry>, Error> {
+fn decode_entries(mut bytes: &[u8], first: u64) -> Result<Vec<LogEntry>, Error> {
     let mut entries = Vec::new();
     while !bytes.is_empty() {
-        let (segment, rest) = bytes.split_first_chunk().unwrap_or((&[0; 8], &[]));
-        let (entry, len) = LogEntry::decode(u64::from_le_bytes(*segment), rest)?;
-        let next = first.saturating_add(entries.len() as u64);
-        if entry.index != next {
-            let detail = format!("it has entry {} where {next} is expected", entry.index);
-            return Err(Error::new(ErrorCode::Corruption, detail));
-        }
-        entries.push(entry);
-        bytes = &rest[len..];
+        take_entry(take_segment(&mut bytes)?, &mut bytes, first, &mut entries)?;
     }
     Ok(entries)
+}
+
+/// Takes the number of a segment off the front of `bytes`.
+pub(crate) fn take_segment(bytes: &mut &[u8]) -> Result<u64, Error> {
+    let number = bytes.split_off(..8).and_then(|number| number.try_into().ok());
+    let truncated = || Error::new(ErrorCode::Corruption, "an entry is truncated");
+    number.map(u64::from_le_bytes).ok_or_else(truncated)
+}
+
+/// Moves an entry from the front of `bytes` to `entries`, which start at the index `first`.
+pub(crate) fn take_entry(
+    segment: u64,
+    bytes: &mut &[u8],
+    first: u64,
+    entries: &mut Vec<LogEntry>,
+) -> Result<(), Error> {
+    let (entry, len) = LogEntry::decode(segment, bytes)?;
+    let next = first.saturating_add(entries.len() as u64);
+    if entry.index != next {
+        let detail = format!("it has entry {} where {next} is expected", entry.index);
+        return Err(Error::new(ErrorCode::Corruption, detail));
+    }
+    entries.push(entry);
+    *bytes = &bytes[len..];
+    Ok(())
 }
 
 /// What to do about an object that is damaged or missing and begins with this entry.

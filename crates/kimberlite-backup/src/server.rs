@@ -25,7 +25,8 @@ pub(crate) struct ServerLog {
 }
 
 impl ServerLog {
-    /// Like [`Client::copy_log`], but CORRUPTION only if no reachable member has the first entry.
+    /// Like [`Client::copy_log`], but the entries may be packed. CORRUPTION only if no reachable
+    /// member has the first entry.
     pub(crate) async fn read(
         &self,
         request: CopyLogRequest,
@@ -64,7 +65,7 @@ async fn copy_log(
     client: &Client,
     request: &CopyLogRequest,
 ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
-    match client.copy_log(request).await {
+    match client.copy_packed_log(request).await {
         Err(error) if error.code == ErrorCode::VersionMismatch => {
             let read = client.read_log(request.from_index, request.max_bytes, request.wait_ms);
             let LogEntries { log_id, position, bytes } = read.await?;

@@ -18,7 +18,7 @@ use crate::directory::{DataDirectory, inspect};
 use crate::erasures::ErasureObjects;
 use crate::inventory::Inventory;
 use crate::layout::{LogId, hex};
-use crate::object::decode_entries;
+use crate::payload::decode_payload;
 use crate::server::{MemberAccess, ServerLog};
 use crate::store::Store;
 
@@ -178,7 +178,7 @@ impl Source {
             SourceKind::Server(server, latest) => {
                 let (read, bytes) = server.read(request(from_index, READ_BYTES, 0)).await?;
                 self.is_encrypted |= read.is_encrypted;
-                let entries = blocking(move || decode_entries(&bytes, from_index)).await?;
+                let entries = blocking(move || decode_payload(&bytes, from_index)).await?;
                 *latest = read;
                 (latest.log_id, Batch { position: latest.position, entries })
             }

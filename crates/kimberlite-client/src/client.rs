@@ -624,8 +624,28 @@ impl Client {
         request: &CopyLogRequest,
         options: &CallOptions,
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
+        self.copy_log_with(request, Bytes::new(), options).await
+    }
+
+    /// Like [`Client::copy_log`], but lets the server pack entries that have lost events. The
+    /// protocol reference describes both encodings; older servers never pack.
+    pub async fn copy_packed_log(
+        &self,
+        request: &CopyLogRequest,
+        options: &CallOptions,
+    ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
+        let flags = Bytes::from_static(&[CopyLogRequest::ACCEPTS_PACKED_RUNS]);
+        self.copy_log_with(request, flags, options).await
+    }
+
+    async fn copy_log_with(
+        &self,
+        request: &CopyLogRequest,
+        flags: Bytes,
+        options: &CallOptions,
+    ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
         let request = Request::CopyLog(request.clone());
-        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
+        let answer = self.backend.call(request, flags, options, None).await?;
         match answer.body {
             Response::CopyLog(body) => Ok((body, answer.payload.concat())),
             other => Err(unexpected_response(&other)),

@@ -269,6 +269,15 @@ impl Client {
         block_on(self.inner.copy_log(request, options))
     }
 
+    /// See [`crate::Client::copy_packed_log`].
+    pub fn copy_packed_log(
+        &self,
+        request: &CopyLogRequest,
+        options: &CallOptions,
+    ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
+        block_on(self.inner.copy_packed_log(request, options))
+    }
+
     /// See [`crate::Client::cluster_status`].
     pub fn cluster_status(&self, options: &CallOptions) -> Result<ClusterStatusResponse, Error> {
         block_on(self.inner.cluster_status(options))

@@ -615,10 +615,10 @@ impl Engine {
             Request::DescribePermissions(_) => ready(read::describe_permissions(reads, caller)),
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
             Request::ReadLog(request) => {
-                self.read_log(caller, (Operation::ReadLog, read::as_copy_log(&request)), deadline)
+                self.read_log(caller, (operation, read::as_copy_log(&request), payload), deadline)
             }
             Request::CopyLog(request) => {
-                self.read_log(caller, (Operation::CopyLog, request), deadline)
+                self.read_log(caller, (operation, request, payload), deadline)
             }
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
                 ready(caller.check_admin_of_all(operation).and(Err(no_cluster(operation))))
@@ -632,7 +632,7 @@ impl Engine {
     fn read_log(
         &self,
         caller: &Arc<Caller>,
-        request: (Operation, kimberlite_wire::CopyLogRequest),
+        request: (Operation, kimberlite_wire::CopyLogRequest, Bytes),
         deadline: Deadline,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
         let wait = Some(Duration::from_millis(request.1.wait_ms));

@@ -1,7 +1,7 @@
 //! What clients and servers must know of an operation to carry it.
 
 use crate::generated_contract::Operation;
-use crate::generated_messages::Request;
+use crate::generated_messages::{CopyLogRequest, Request};
 
 impl Operation {
     /// Whether its request has events as its payload, and its producer's numbers.
@@ -9,9 +9,10 @@ impl Operation {
         matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
     }
 
-    /// Whether its request's payload may be the position before the call's first attempt.
-    pub const fn has_call_start(self) -> bool {
-        matches!(self, Operation::Erase | Operation::Expire)
+    /// Whether its request may have a payload that servers before protocol version 4 do without:
+    /// the position before the call's first attempt, or the flags of `copy_log`.
+    pub const fn has_optional_payload(self) -> bool {
+        matches!(self, Operation::Erase | Operation::Expire | Operation::CopyLog)
     }
 
     /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
@@ -32,6 +33,11 @@ impl Operation {
                 | Operation::FollowWith
         )
     }
+}
+
+impl CopyLogRequest {
+    /// A flag in the first byte of the request's payload: the response may contain packed runs.
+    pub const ACCEPTS_PACKED_RUNS: u8 = 1;
 }
 
 impl Request {

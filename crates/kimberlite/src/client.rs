@@ -402,6 +402,15 @@ impl Client {
         self.core.copy_log(request, &self.options).await
     }
 
+    /// The same with fewer bytes for removed events: see
+    /// [`kimberlite_client::Client::copy_packed_log`].
+    pub async fn copy_packed_log(
+        &self,
+        request: &crate::CopyLogRequest,
+    ) -> Result<(crate::CopyLogResponse, Vec<u8>), Error> {
+        self.core.copy_packed_log(request, &self.options).await
+    }
+
     /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
     pub async fn cluster_status(&self) -> Result<ClusterStatusResponse, Error> {
         self.core.cluster_status(&self.options).await

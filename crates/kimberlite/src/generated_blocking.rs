@@ -229,6 +229,14 @@ impl Client {
         block_on(self.inner.copy_log(request))
     }
 
+    /// See [`crate::Client::copy_packed_log`].
+    pub fn copy_packed_log(
+        &self,
+        request: &crate::CopyLogRequest,
+    ) -> Result<(crate::CopyLogResponse, Vec<u8>), Error> {
+        block_on(self.inner.copy_packed_log(request))
+    }
+
     /// See [`crate::Client::cluster_status`].
     pub fn cluster_status(&self) -> Result<ClusterStatusResponse, Error> {
         block_on(self.inner.cluster_status())

@@ -1,13 +1,15 @@
 //! Backups of real servers.
 
 use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kimberlite::{Client, Config, DataClass, ErrorCode, StreamId};
+use kimberlite::{Client, Config, CopyLogRequest, DataClass, ErrorCode, StreamId};
 use kimberlite_backup::RestorePoint::Latest;
 use kimberlite_backup::*;
 use kimberlite_server::{Server, ServerConfig};
-use kimberlite_testbed::{TIMEOUT, reserve_address};
+use kimberlite_testbed::{Filter, Relay, TIMEOUT, reserve_address};
 
 use crate::common::*;
 
@@ -42,6 +44,57 @@ fn the_largest_appends_are_backed_up() {
     assert_eq!(server.engine().backup_progress().unwrap().position, report.position);
     let restored = place.restored(Latest).unwrap();
     assert!(restored == entries(&place.path("db"))[..report.position as usize]);
+}
+
+/// Expired events cost a backup, its restore and a repair almost no transfer and no space. Clients
+/// that do not ask for packed entries get them at full length.
+#[test]
+fn expired_events_are_neither_sent_nor_stored() {
+    const EXPIRED_BYTES: usize = 100 * 30_000;
+    let place = Place::new();
+    Database::open(&place.path("db")).append(100, 30_000).expire(100);
+    let server = serve(&place, "db", "127.0.0.1:0");
+    let (target, transferred) = (server.local_addr(), Arc::<AtomicUsize>::default());
+    let counter = transferred.clone();
+    let count: Filter = Arc::new(move |_, bytes| {
+        counter.fetch_add(bytes, Ordering::SeqCst);
+        true
+    });
+    let relay = Relay::start(move |_| Some((target, count.clone()))).unwrap();
+    let check_transfer = || {
+        let bytes = transferred.swap(0, Ordering::SeqCst);
+        assert!((1..EXPIRED_BYTES / 50).contains(&bytes), "{bytes} bytes");
+    };
+    let check_space = |name: &str| {
+        let mut segments = files(&place.path(name));
+        segments.retain(|file| file.to_string_lossy().contains("segment-"));
+        // The active segment is preallocated.
+        segments.pop();
+        let bytes: u64 = segments.iter().map(|file| file.metadata().unwrap().len()).sum();
+        assert!(bytes < EXPIRED_BYTES as u64 / 50, "{bytes} bytes");
+        verified(&place.path(name));
+    };
+    block_on(async {
+        let config = Config::new([relay.address.to_string()]).token("secret");
+        let client = Client::connect(config).await.unwrap();
+        let mut source = Source::server(client.clone()).await.unwrap();
+        back_up(&mut source, &place.store(), Default::default(), &mut |_, _| {}).await.unwrap();
+        check_transfer();
+
+        server.engine().compact_now().unwrap();
+        place.copy("db", "damaged");
+        std::fs::remove_file(place.path("damaged").join(kimberlite_log::segment_file(9))).unwrap();
+        assert_eq!(repair(&place.path("damaged"), &mut source).await.unwrap().len(), 1);
+        check_transfer();
+
+        let request = CopyLogRequest { from_index: 1, ..Default::default() };
+        assert!(client.copy_log(&request).await.unwrap().1.len() > EXPIRED_BYTES);
+    });
+    let position = place.restore("restored", Latest).unwrap().position as usize;
+    let [restored, damaged, original] = ["restored", "damaged", "db"]
+        .map(|name| entries(&place.path(name)).into_iter().take(position).collect::<Vec<_>>());
+    assert!(restored == original && damaged == original);
+    ["restored", "damaged"].into_iter().for_each(check_space);
 }
 
 /// A follower keeps up, outlasts a store that is away, and stops when its server comes back with

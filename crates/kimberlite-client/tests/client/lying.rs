@@ -69,6 +69,7 @@ fn serve(mut socket: TcpStream, welcome: &HelloResponse, reply_to: &ReplyTo) {
                     producer_id: 5,
                     position: 5,
                 })),
+                _ if !operation.has_events() && !frame.payload.is_empty() => error(22),
                 other => reply_to(other),
             };
             let header = FrameHeader {
@@ -354,6 +355,22 @@ fn an_old_server_gets_no_ledger_operations() {
             assert!(code == ErrorCode::VersionMismatch && detail.contains("upgrade"), "{detail}");
         }
     }
+}
+
+/// A server of version 3 would reject the flag that asks for packed entries.
+#[test]
+fn an_old_server_is_not_asked_to_pack() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    thread::spawn(move || {
+        while let Ok((socket, _)) = listener.accept() {
+            let welcome = HelloResponse { protocol_version: 3, ..welcome() };
+            let copied = |_: &Request| reply(&Response::CopyLog(Default::default()));
+            thread::spawn(move || serve(socket, &welcome, &copied));
+        }
+    });
+    let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
+    client.copy_packed_log(&Default::default(), &NONE).expect("sent without the flag");
 }
 
 /// A column that is short, or has no text, is an error: wrappers trust a page's values.

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use kimberlite_log::{CommittedEntries, Compactor, LogEntry, LogReader, Redactor, SegmentDamage};
+use kimberlite_log::{
+    CommittedEntries, Compactor, ENTRY_HEADER_BYTES, LogEntry, LogReader, Redactor, SegmentDamage,
+    packed_bytes,
+};
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{
     CopyLogRequest, CopyLogResponse, Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse,
@@ -20,6 +23,9 @@ use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult, PayloadStream};
 use crate::state::Catalogue;
 use crate::sync::{Mutex, lock};
+
+/// About how much is encoded at a time, unless an entry is longer.
+const RUN_BYTES: usize = 256 << 10;
 
 /// How far a backup has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +93,7 @@ fn outdated(state: &str, risk: &str) -> Error {
 pub(crate) async fn read_log(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
-    (operation, request): (Operation, CopyLogRequest),
+    (operation, request, flags): (Operation, CopyLogRequest, Bytes),
     (is_encrypted, compactor): (bool, Arc<Compactor>),
     mut wait: Deadline,
     mut deadline: Deadline,
@@ -155,7 +161,9 @@ pub(crate) async fn read_log(
             compacted_through,
         }),
     };
-    let payload = EntriesPayload { entries: entries.into_iter(), encoded: Bytes::new() };
+    let may_pack = operation == Operation::CopyLog
+        && flags.first().is_some_and(|flags| flags & CopyLogRequest::ACCEPTS_PACKED_RUNS != 0);
+    let payload = EntriesPayload { entries, encoded_count: 0, encoded: Bytes::new(), may_pack };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
 }
 
@@ -185,11 +193,49 @@ fn audited_tenants(
     tenants.into_iter().map(with_trail).collect()
 }
 
-/// Each entry after the number of its segment.
+/// Each entry after the number of its segment, or in a packed run.
 struct EntriesPayload {
-    entries: std::vec::IntoIter<LogEntry>,
+    entries: Vec<LogEntry>,
+    encoded_count: usize,
     /// What is encoded and not sent yet.
     encoded: Bytes,
+    may_pack: bool,
+}
+
+impl EntriesPayload {
+    /// Encodes the next entries of one segment.
+    fn encode_run(&mut self) -> Vec<u8> {
+        let (rest, mut len) = (&self.entries[self.encoded_count..], 0);
+        let belongs = |entry: &&LogEntry| {
+            let has_room = len < RUN_BYTES;
+            len += ENTRY_HEADER_BYTES + entry.draft.command.len() + entry.draft.blocks.len();
+            has_room && entry.segment == rest[0].segment
+        };
+        let run = &rest[..rest.iter().take_while(belongs).count()];
+        self.encoded_count += run.len();
+        if self.may_pack
+            && run.iter().any(LogEntry::is_compacted)
+            && let Some(packed) = pack_run(run)
+        {
+            return packed;
+        }
+        let mut encoded = Vec::new();
+        for entry in run {
+            encoded.extend_from_slice(&entry.segment.to_le_bytes());
+            entry.encode(&mut encoded);
+        }
+        encoded
+    }
+}
+
+/// `None` if that would save too little.
+fn pack_run(run: &[LogEntry]) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    run.iter().for_each(|entry| entry.encode(&mut bytes));
+    let stored = packed_bytes::pack(&bytes)?;
+    let segments = [0, run.first()?.segment].map(u64::to_le_bytes);
+    let numbers = [bytes.len() as u32, crc32c::crc32c(&bytes), stored.len() as u32];
+    Some([segments.as_flattened(), numbers.map(u32::to_le_bytes).as_flattened(), &stored].concat())
 }
 
 impl PayloadStream for EntriesPayload {
@@ -200,14 +246,7 @@ impl PayloadStream for EntriesPayload {
     ) -> Poll<Option<Result<Bytes, Error>>> {
         let max_bytes = max_bytes.max(1);
         if self.encoded.is_empty() {
-            let mut encoded = Vec::new();
-            while encoded.len() < max_bytes
-                && let Some(entry) = self.entries.next()
-            {
-                encoded.extend_from_slice(&entry.segment.to_le_bytes());
-                entry.encode(&mut encoded);
-            }
-            self.encoded = encoded.into();
+            self.encoded = self.encode_run().into();
         }
         let chunk = self.encoded.split_to(self.encoded.len().min(max_bytes));
         Poll::Ready((!chunk.is_empty()).then_some(Ok(chunk)))

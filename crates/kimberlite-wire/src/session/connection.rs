@@ -172,10 +172,13 @@ impl Connection {
                 format!("this server is too old for {what}; nothing was done: upgrade the server");
             return Err(Error::new(ErrorCode::VersionMismatch, detail));
         }
-        // An older server would reject the call's start, and does the same work without it.
+        // An older server would reject this payload, and does the same work without it.
         let is_older = self.version < CLOCK_PROTOCOL_VERSION.into();
-        let payload =
-            if is_older && request.operation().has_call_start() { &Bytes::new() } else { payload };
+        let payload = if is_older && request.operation().has_optional_payload() {
+            &Bytes::new()
+        } else {
+            payload
+        };
         let request_id = self.next_request;
         let header = FrameHeader {
             operation: request.operation().number(),

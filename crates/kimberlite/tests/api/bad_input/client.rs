@@ -203,6 +203,7 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     let nobody = kimberlite_client::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody, &NO_TIME), "tenant 0", InvalidArgument, ["deleted_tenant"]);
     refused!(t, f, copy_log(&zero, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
+    refused!(t, f, copy_packed_log(&zero, &NONE), "entry 0", InvalidArgument, ["from_index is 0"]);
     refused!(t, f, read_log(1, 0, 0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, ledger_size(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, consistency_proof(2, 1, &NONE), "shrinking", InvalidArgument, ["old_size 2"]);

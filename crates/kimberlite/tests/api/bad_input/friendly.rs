@@ -133,6 +133,7 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     let nobody = kimberlite::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody), "tenant 0", InvalidArgument, ["deleted_tenant"]);
     refused!(t, f, copy_log(&Default::default()), "entry 0", InvalidArgument, ["from_index is 0"]);
+    refused!(t, f, copy_packed_log(&Default::default()), "entry 0", InvalidArgument, ["is 0"]);
     refused!(t, f, read_log(0, 0, 0), "entry 0", InvalidArgument, ["from_index is 0"]);
     let remove = kimberlite::ClusterChange::Remove;
     refused!(t, f, change_cluster(remove, ""), "nobody", InvalidArgument, ["member is empty"]);
