@@ -234,7 +234,7 @@ async fn open_copiers(
     let (mut newest, longest) = (inventory.newest.clone(), inventory.longest());
     let store = &longest.store;
     newest.codec()?;
-    let renews = renewal::is_required(store, &newest)
+    let renews = renewal::is_required(source, store, &newest).await?
         || (renewal::is_due(source, store, &newest.header).await?
             && !renewal::is_in_progress(&inventory));
     let mut previous = None;

@@ -14,11 +14,19 @@ use crate::source::Source;
 use crate::store::Store;
 
 /// Whether the newest generation lacks the key or the format that the store's settings require.
-pub(crate) fn is_required(store: &Store, newest: &Catalogue) -> bool {
+///
+/// Format 1 would store expired events at full length, for the sake of releases that reject any
+/// backup with removals.
+pub(crate) async fn is_required(
+    source: &mut Source,
+    store: &Store,
+    newest: &Catalogue,
+) -> Result<bool, Error> {
     let is_new_backup = newest.generation.is_format_1() && newest.end() == 0;
     let wants_format_2 =
         store.renewal.is_some() || !matches!(store.encryption, Encryption::Unspecified);
-    newest.header.key != store.current_key() || (is_new_backup && wants_format_2)
+    Ok(newest.header.key != store.current_key()
+        || (is_new_backup && (wants_format_2 || !source.removals(0).await?.is_empty())))
 }
 
 /// Whether the generation is older than the renewal period, and the source has compacted the

@@ -80,6 +80,8 @@ fn expired_events_are_neither_sent_nor_stored() {
         let mut source = Source::server(client.clone()).await.unwrap();
         back_up(&mut source, &place.store(), Default::default(), &mut |_, _| {}).await.unwrap();
         check_transfer();
+        let stored = contents(&place.path("backup")).into_iter().map(|(_, bytes)| bytes.len());
+        assert!(stored.sum::<usize>() < EXPIRED_BYTES / 50);
 
         server.engine().compact_now().unwrap();
         place.copy("db", "damaged");
