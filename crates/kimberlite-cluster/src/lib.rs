@@ -23,6 +23,7 @@ mod storage;
 mod thread;
 mod tls;
 mod types;
+mod write_times;
 
 pub use environment::{Connection, Environment};
 pub use member::{ClusterView, Member};

@@ -1,12 +1,16 @@
 //! A member's links, and openraft's messages over them. Entries have a connection of their own to
 //! each member, so that heartbeats and votes never wait behind them.
+//!
+//! openraft sets no deadline for entries, so they fail only when their link does.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::{Either, join};
 use futures_util::stream::unfold;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture, BoxStream};
@@ -14,11 +18,11 @@ use openraft::entry::RaftEntry;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::environment::{Environment, lock, unavailable};
 use crate::link::client::Link;
@@ -28,14 +32,18 @@ use crate::members::{MemberInfo, Membership};
 use crate::stalls::Stalls;
 use crate::storage::apply::no_snapshots;
 use crate::storage::tail::Tail;
-use crate::types::{RaftTypes, RaftVote};
+use crate::types::{RaftLogEntry, RaftTypes, RaftVote};
 
 /// Entries are sent while fewer bytes than this are unanswered, which bounds a follower's memory.
 const WINDOW_BYTES: usize = 16 << 20;
 const WINDOW_MESSAGES: usize = 64;
 const COMMIT_DELAY: Duration = Duration::from_millis(1);
+/// Entries of this size are worth a round trip to find out whether the member needs them.
+const CHECKED_BYTES: usize = 16 << 10;
 
 type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
+type Append = AppendEntriesRequest<RaftTypes>;
+type Appended = StreamAppendResult<RaftTypes>;
 
 /// The highest index that a member has acknowledged to this one, behind the term in which it did.
 type Acknowledged = Arc<Mutex<(u64, u64)>>;
@@ -124,7 +132,7 @@ impl Links {
     fn peer(&self, member_id: u64, info: &MemberInfo, entries: Link) -> Peer {
         let acknowledged = lock(&self.acknowledged).entry(member_id).or_default().clone();
         let (shared, links) = (self.to(member_id, info), Arc::new(self.clone()));
-        Peer { member_id, links, shared, entries, acknowledged }
+        Peer { member_id, links, shared, entries, acknowledged, late: None }
     }
 }
 
@@ -137,7 +145,7 @@ impl RaftNetworkFactory<RaftTypes> for Links {
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, info: &MemberInfo) -> Peer {
-        self.peer(target, info, self.to(target, info))
+        Peer { late: Some(Arc::default()), ..self.peer(target, info, self.to(target, info)) }
     }
 }
 
@@ -149,7 +157,12 @@ pub(crate) struct Peer {
     shared: Link,
     entries: Link,
     acknowledged: Acknowledged,
+    /// Set if it carries heartbeats, which openraft sends for one term.
+    late: Option<Arc<LateReply>>,
 }
+
+/// The last reply that came after its heartbeat had timed out, and its time of arrival.
+type LateReply = Mutex<Option<(Instant, Appended)>>;
 
 fn unreachable(error: Error) -> RPCError<RaftTypes> {
     RPCError::Unreachable(Unreachable::new(&error))
@@ -171,34 +184,129 @@ where
     Some(timeout(COMMIT_DELAY, requests.next()).await.ok().flatten().unwrap_or(request))
 }
 
-/// Sends entries once the window has room; the result waits for the reply.
-async fn send_entries(
+impl Peer {
+    /// Queues a message before it returns.
+    fn send(&self, request: Append) -> impl Future<Output = RpcResult<Appended>> + use<> {
+        let (peer, before) = (self.clone(), request.prev_log_id);
+        let last = request.entries.last().map(RaftEntry::log_id).or(before);
+        let (term, (known_term, known)) = (request.vote.leader_id.term, *lock(&peer.acknowledged));
+        let mark = peer.links.tail.lock().mark();
+        let request = Request::Append(request, if known_term == term { known } else { 0 }, mark);
+        let is_stalled = peer.links.stalls.includes(term, peer.member_id);
+        let reply = (!is_stalled).then(|| peer.entries.call(request));
+        async move {
+            let reply =
+                reply.ok_or_else(|| unreachable(unavailable("its next entry is damaged")))?;
+            let reply =
+                reply.await.inspect_err(|error| peer.links.note_error(peer.member_id, error));
+            let AppendReply(reply) = reply.map_err(unreachable)?;
+            if reply.is_conflict() && before.is_none() {
+                return Err(unreachable(Error::protocol("a conflict before the first entry")));
+            }
+            let result = reply.into_stream_result(before, last);
+            if let Ok(Some(last)) = &result {
+                let mut acknowledged = lock(&peer.acknowledged);
+                *acknowledged = (term, last.index()).max(*acknowledged);
+            }
+            Ok(result)
+        }
+    }
+
+    /// Finds out with empty messages how many of the entries the member has already, for example
+    /// from an attempt whose reply was lost. The error is the result of sending them.
+    async fn count_stored(&self, request: &Append) -> Result<usize, RpcResult<Appended>> {
+        let Append { vote, prev_log_id, leader_commit, ref entries } = *request;
+        let ask =
+            |prev_log_id| self.send(Append { vote, prev_log_id, entries: vec![], leader_commit });
+        let ask_for = |at: usize| {
+            ask(Some(entries[at].log_id())).map(|result| match result {
+                Ok(Ok(_)) => Ok(true),
+                Ok(Err(StreamAppendError::Conflict(_))) => Ok(false),
+                failure => Err(failure),
+            })
+        };
+        let (before, has_first) = join(ask(prev_log_id), ask_for(0)).await;
+        if !matches!(before, Ok(Ok(_))) {
+            return Err(before);
+        }
+        let (mut least, mut most) = if has_first? { (1, entries.len()) } else { (0, 0) };
+        while least < most {
+            let middle = (least + most) / 2;
+            if ask_for(middle).await? { least = middle + 1 } else { most = middle }
+        }
+        Ok(least)
+    }
+
+    /// openraft waits only one interval for a heartbeat's reply, so a leader would lose its majority
+    /// whenever entries fill a slow network's queues. A late reply therefore counts for the next
+    /// heartbeat. This extends only openraft's lease, on which no read or write relies for safety.
+    async fn heartbeat(
+        self,
+        late: Arc<LateReply>,
+        request: Append,
+        interval: Duration,
+    ) -> RpcResult<Appended> {
+        let (before, patience) = (request.prev_log_id, self.links.patience);
+        let mut reply = Box::pin(self.send(request));
+        if let Ok(result) = timeout(interval * 3 / 4, &mut reply).await {
+            return result;
+        }
+        let earlier = lock(&late).take().filter(|(at, result)| match result {
+            // openraft would take it for a conflict with this heartbeat's entry.
+            Err(StreamAppendError::Conflict(id)) if Some(*id) != before => false,
+            _ => at.elapsed() < interval * 2,
+        });
+        tokio::spawn(async move {
+            if let Ok(Ok(result)) = timeout(patience, reply).await {
+                *lock(&late) = Some((Instant::now(), result));
+            }
+        });
+        earlier.map(|(_, result)| result).ok_or_else(|| unreachable(unavailable("no reply yet")))
+    }
+}
+
+/// The messages that openraft sends to a member until one of them fails.
+struct Session {
     peer: Peer,
     window: Arc<Semaphore>,
-    request: AppendEntriesRequest<RaftTypes>,
-) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> {
-    let before = request.prev_log_id;
-    let last = request.entries.last().map(RaftEntry::log_id).or(before);
-    let (term, (known_term, known)) = (request.vote.leader_id.term, *lock(&peer.acknowledged));
-    let mark = peer.links.tail.lock().mark();
-    let request = Request::Append(request, if known_term == term { known } else { 0 }, mark);
-    let room = window.acquire_many_owned(request.bytes().min(WINDOW_BYTES) as u32).await;
-    let is_stalled = peer.links.stalls.includes(term, peer.member_id);
-    let reply = (!is_stalled).then(|| peer.entries.call(request));
-    async move {
-        let reply = reply.ok_or_else(|| unreachable(unavailable("its next entry is damaged")))?;
-        let reply = reply.await.inspect_err(|error| peer.links.note_error(peer.member_id, error));
-        let AppendReply(reply) = reply.map_err(unreachable)?;
-        drop(room);
-        if reply.is_conflict() && before.is_none() {
-            return Err(unreachable(Error::protocol("a conflict before the first entry")));
+    /// Whether the member was found to need the entries. Until then, openraft may be searching for
+    /// the end of its log, or repeating a message.
+    is_needed: AtomicBool,
+}
+
+impl Session {
+    fn new(peer: &Peer) -> Arc<Session> {
+        let window = Arc::new(Semaphore::new(WINDOW_BYTES));
+        Arc::new(Session { peer: peer.clone(), window, is_needed: false.into() })
+    }
+
+    /// Sends entries once the window has room; the result waits for the reply.
+    async fn send(
+        self: Arc<Self>,
+        mut request: Append,
+    ) -> impl Future<Output = RpcResult<Appended>> {
+        let bytes: usize = request.entries.iter().map(RaftLogEntry::bytes).sum();
+        let mut stored = 0;
+        if bytes >= CHECKED_BYTES && !self.is_needed.load(Ordering::Relaxed) {
+            stored = match self.peer.count_stored(&request).await {
+                Ok(stored) => stored,
+                Err(result) => return Either::Left(std::future::ready(result)),
+            };
+            let last_stored = request.entries.drain(..stored).next_back();
+            request.prev_log_id = last_stored.map(|last| last.log_id()).or(request.prev_log_id);
+            self.is_needed.store(!request.entries.is_empty(), Ordering::Relaxed);
         }
-        let result = reply.into_stream_result(before, last);
-        if let Ok(Some(last)) = &result {
-            let mut acknowledged = lock(&peer.acknowledged);
-            *acknowledged = (term, last.index()).max(*acknowledged);
-        }
-        Ok(result)
+        let room = self.window.clone().acquire_many_owned(bytes.min(WINDOW_BYTES) as u32).await;
+        Either::Right(self.peer.send(request).map(move |result| {
+            drop(room);
+            match result {
+                // openraft expects a conflict only before the entries that it has chosen.
+                Ok(Err(StreamAppendError::Conflict(_))) if stored > 0 => {
+                    Err(unreachable(unavailable("it has lost entries")))
+                }
+                result => result,
+            }
+        }))
     }
 }
 
@@ -210,24 +318,28 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         request: AppendEntriesRequest<RaftTypes>,
         _: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<RaftTypes>> {
-        let window = Arc::new(Semaphore::new(WINDOW_BYTES));
-        send_entries(self.clone(), window, request).await.await.map(Into::into)
+        Session::new(self).send(request).await.await.map(Into::into)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,
-        _: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<RaftTypes>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + Unpin + 'static,
     {
-        let (peer, window) = (self.clone(), Arc::new(Semaphore::new(WINDOW_BYTES)));
+        if let Some(late) = self.late.clone() {
+            let (peer, interval) = (self.clone(), option.hard_ttl());
+            let send = move |request| peer.clone().heartbeat(late.clone(), request, interval);
+            let replies: BoxStream<'s, _> = Box::pin(requests.then(send));
+            return Box::pin(std::future::ready(Ok(replies)));
+        }
+        let session = Session::new(self);
         let requests = unfold((requests.fuse(), true), |(mut requests, is_first)| async move {
             Some((next_request(&mut requests, is_first).await?, (requests, false)))
         });
-        let sent =
-            requests.then(move |request| send_entries(peer.clone(), window.clone(), request));
+        let sent = requests.then(move |request| session.clone().send(request));
         let replies: BoxStream<'s, _> = Box::pin(sent.buffered(WINDOW_MESSAGES));
         Box::pin(std::future::ready(Ok(replies)))
     }

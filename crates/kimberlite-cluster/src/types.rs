@@ -135,4 +135,8 @@ impl RaftLogEntry {
     pub(crate) fn bytes(&self) -> usize {
         entry_bytes(&self.draft)
     }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        LogEntry::from(self.clone()).is_compacted()
+    }
 }

@@ -1,5 +1,8 @@
 //! The asking end of a link. A task of its own connects, so that a caller who gives up early, as
 //! heartbeats do, does not interrupt a handshake that the next caller needs.
+//!
+//! Only bytes from the peer count as progress, because a completed write may still be in a kernel
+//! buffer, whether or not the peer is alive.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -11,21 +14,25 @@ use bytes::Bytes;
 use kimberlite_wire::Error;
 use kimberlite_wire::codec::Field;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::frame::{FrameReader, frame};
+use super::frame::{FrameReader, HELLO_ID, frame};
 use super::reply;
 use super::request::{Addressee, Request};
 use crate::environment::{Environment, lock, unavailable};
 
-/// The slowest network that a link waits for, beyond its patience.
+/// A large request extends the patience at this rate. The peer is silent while it decodes the
+/// request, and an older release also while it receives and stores it.
 const MIN_BYTES_PER_MS: usize = 1_000;
+/// This makes pulses as frequent as heartbeats.
+const PULSES_PER_PATIENCE: u32 = 30;
 
 /// Sends requests to one address, in the order of the calls. Its task ends with the last clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     calls: mpsc::UnboundedSender<Call>,
+    unanswered: Arc<Mutex<Unanswered>>,
 }
 
 #[derive(Debug)]
@@ -35,7 +42,7 @@ struct Call {
 }
 
 impl Link {
-    /// A connection on which requests wait for `patience` without any reply is given up.
+    /// A connection on which requests wait for `patience` without any byte from the peer is given up.
     pub(crate) fn new(
         environment: Arc<dyn Environment>,
         address: &str,
@@ -57,8 +64,14 @@ impl Link {
 
     fn start(task: LinkTask, connects_again: bool) -> Link {
         let (calls, receiver) = mpsc::unbounded_channel();
-        tokio::spawn(task.run(receiver, connects_again));
-        Link { calls }
+        let unanswered = task.unanswered.clone();
+        tokio::spawn(task.run(receiver, calls.downgrade(), connects_again));
+        Link { calls, unanswered }
+    }
+
+    /// Whether bytes have come from the peer within this time.
+    pub(crate) fn has_heard_within(&self, bound: Duration) -> bool {
+        lock(&self.unanswered).heard_at.is_some_and(|at| at.elapsed() < bound)
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -94,15 +107,17 @@ struct LinkTask {
     address: String,
     to: Addressee,
     patience: Duration,
-    unanswered: Mutex<Unanswered>,
+    unanswered: Arc<Mutex<Unanswered>>,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Unanswered {
     /// By id: who waits, and for how many bytes.
     calls: BTreeMap<u64, (oneshot::Sender<Result<Bytes, Error>>, usize)>,
-    /// The last reply, or the first request since all were answered.
+    /// The first request since all were answered.
     since: Option<Instant>,
+    /// The last bytes from the peer.
+    heard_at: Option<Instant>,
 }
 
 impl LinkTask {
@@ -112,14 +127,20 @@ impl LinkTask {
         to: Addressee,
         patience: Duration,
     ) -> LinkTask {
-        let (address, unanswered) = (address.to_string(), Mutex::default());
+        let (address, unanswered) = (address.to_string(), Arc::default());
         LinkTask { environment, address, to, patience, unanswered }
     }
 
-    async fn run(self, mut calls: mpsc::UnboundedReceiver<Call>, connects_again: bool) {
+    async fn run(
+        self,
+        mut calls: mpsc::UnboundedReceiver<Call>,
+        links: mpsc::WeakUnboundedSender<Call>,
+        connects_again: bool,
+    ) {
         while let Some(first) = calls.recv().await {
             let mut next = Some(first);
-            let Err(why) = self.connect_and_send(&mut next, &mut calls).await else { return };
+            let sent = self.connect_and_send(&mut next, &mut calls, &links).await;
+            let Err(why) = sent else { return };
             let error = unavailable(format!("cannot reach the member at {}: {why}", self.address));
             let sent = std::mem::take(&mut *lock(&self.unanswered)).calls.into_values();
             let unsent = next.into_iter().chain(std::iter::from_fn(|| calls.try_recv().ok()));
@@ -137,14 +158,17 @@ impl LinkTask {
         &self,
         next: &mut Option<Call>,
         calls: &mut mpsc::UnboundedReceiver<Call>,
+        links: &mpsc::WeakUnboundedSender<Call>,
     ) -> io::Result<()> {
         let connection = timeout(self.patience, self.environment.connect(&self.address)).await??;
         let (reading, writing) = tokio::io::split(connection);
+        // Each connection negotiates, because the peer may have been replaced by another release.
+        let accepts_packed = watch::Sender::new(None);
         tokio::select! {
             biased;
-            sent = self.send(writing, next, calls) => sent,
-            Err(error) = self.receive(reading) => Err(error),
-            error = self.stalled() => Err(error),
+            sent = self.send(writing, next, calls, accepts_packed.subscribe()) => sent,
+            Err(error) = self.receive(reading, &accepts_packed) => Err(error),
+            ended = self.supervise(links) => ended,
         }
     }
 
@@ -153,8 +177,13 @@ impl LinkTask {
         mut connection: impl AsyncWrite + Unpin,
         next: &mut Option<Call>,
         calls: &mut mpsc::UnboundedReceiver<Call>,
+        mut accepts_packed: watch::Receiver<Option<bool>>,
     ) -> io::Result<()> {
-        for id in 1.. {
+        let hello = Request::Hello(self.patience / PULSES_PER_PATIENCE);
+        let hello = frame(HELLO_ID, hello.bytes(), |out| hello.encode(self.to, false, out));
+        connection.write_all(&hello).await?;
+        connection.flush().await?;
+        for id in HELLO_ID + 1.. {
             if next.is_none() {
                 *next = calls.recv().await;
             }
@@ -163,39 +192,60 @@ impl LinkTask {
             if reply.is_closed() && !matches!(request, Request::Relay(_)) {
                 continue;
             }
-            let frame = frame(id, request.bytes(), |out| request.encode(self.to, out));
+            let bytes = request.bytes();
             {
                 let mut unanswered = lock(&self.unanswered);
-                unanswered.calls.insert(id, (reply, frame.len()));
+                unanswered.calls.insert(id, (reply, bytes));
                 unanswered.since.get_or_insert_with(Instant::now);
             }
+            let is_packed = request.is_worth_packing()
+                && accepts_packed.wait_for(Option::is_some).await.is_ok_and(|a| *a == Some(true));
+            let frame = frame(id, bytes, |out| request.encode(self.to, is_packed, out));
             connection.write_all(&frame).await?;
             connection.flush().await?;
         }
         Ok(())
     }
 
-    async fn receive(&self, mut connection: impl AsyncRead + Unpin) -> io::Result<Infallible> {
+    async fn receive(
+        &self,
+        mut connection: impl AsyncRead + Unpin,
+        accepts_packed: &watch::Sender<Option<bool>>,
+    ) -> io::Result<Infallible> {
         let mut frames = FrameReader::default();
         loop {
-            let (id, body) = frames.next(&mut connection).await?;
+            let frame = frames.next(&mut connection).await?;
             let mut unanswered = lock(&self.unanswered);
+            unanswered.heard_at = Some(Instant::now());
+            let Some((id, body)) = frame else { continue };
+            if id == HELLO_ID {
+                accepts_packed.send_replace(Some(reply::decode(&body).unwrap_or(false)));
+                continue;
+            }
             let Some((reply, _)) = unanswered.calls.remove(&id) else {
                 return Err(io::Error::other(format!("reply to unknown request {id}")));
             };
-            unanswered.since = (!unanswered.calls.is_empty()).then(Instant::now);
+            if unanswered.calls.is_empty() {
+                unanswered.since = None;
+            }
             let _ = reply.send(Ok(body));
         }
     }
 
-    async fn stalled(&self) -> io::Error {
+    /// Fails if the peer is silent for too long. Succeeds if the link was dropped during a long
+    /// write, which would otherwise compete with a new leader's.
+    async fn supervise(&self, links: &mpsc::WeakUnboundedSender<Call>) -> io::Result<()> {
         loop {
             sleep(self.patience / 4).await;
+            if links.strong_count() == 0 {
+                return Ok(());
+            }
             let unanswered = lock(&self.unanswered);
             let largest = unanswered.calls.values().map(|(_, bytes)| *bytes).max().unwrap_or(0);
             let bound = self.patience + Duration::from_millis((largest / MIN_BYTES_PER_MS) as u64);
-            if unanswered.since.is_some_and(|since| since.elapsed() > bound) {
-                return io::Error::other(format!("no reply within {} ms", bound.as_millis()));
+            let silent_since = unanswered.since.and(unanswered.since.max(unanswered.heard_at));
+            if silent_since.is_some_and(|since| since.elapsed() > bound) {
+                return Err(io::Error::other(format!("no reply within {} ms", bound.as_millis())));
             }
         }
     }

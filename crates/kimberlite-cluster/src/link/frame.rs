@@ -1,13 +1,17 @@
 //! Frames: `length 4 | id 8 | body`. A reply has the id of its request.
+//!
+//! A connection begins with `Request::Hello`, which has the id 0. Its reply is repeated as a pulse
+//! while a request is still arriving or being stored. Older releases reject it, once.
 
 use std::io;
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
+pub(crate) const HELLO_ID: u64 = 0;
 const HEADER_BYTES: usize = 12;
 /// Room for the longest entry that a log takes, and for those that share its message.
-const MAX_BODY_BYTES: usize = 260 << 20;
+pub(super) const MAX_BODY_BYTES: usize = 260 << 20;
 /// The buffer grows by no more than this at a time, whatever length a peer announces.
 const MAX_READ_BYTES: usize = 8 << 20;
 const MIN_READ_BYTES: usize = 16 << 10;
@@ -29,29 +33,34 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
-    /// The next frame's id and body. Nothing is lost if the wait is cancelled.
+    /// The next frame's id and body, or `None` if only a part of it has arrived. Nothing is lost if
+    /// the wait is cancelled.
     pub(crate) async fn next(
         &mut self,
         connection: &mut (impl AsyncRead + Unpin),
-    ) -> io::Result<(u64, Bytes)> {
-        loop {
-            let length = self.buffer.first_chunk().map_or(0, |bytes| u32::from_le_bytes(*bytes));
-            let length = length as usize;
-            if length > MAX_BODY_BYTES {
-                let why =
-                    format!("a frame has {length} bytes; at most {MAX_BODY_BYTES} are allowed");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, why));
-            }
-            let missing = (HEADER_BYTES + length).saturating_sub(self.buffer.len());
-            if missing == 0 {
-                self.buffer.advance(4);
-                let id = self.buffer.get_u64_le();
-                return Ok((id, self.buffer.split_to(length).freeze()));
-            }
+    ) -> io::Result<Option<(u64, Bytes)>> {
+        let missing = self.missing()?;
+        if missing > 0 {
             self.buffer.reserve(missing.clamp(MIN_READ_BYTES, MAX_READ_BYTES));
             if connection.read_buf(&mut self.buffer).await? == 0 {
                 return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection ended"));
             }
+            if self.missing()? > 0 {
+                return Ok(None);
+            }
         }
+        let (length, id) = (self.buffer.get_u32_le(), self.buffer.get_u64_le());
+        Ok(Some((id, self.buffer.split_to(length as usize).freeze())))
+    }
+
+    /// How many bytes the next frame lacks, as far as is known.
+    fn missing(&self) -> io::Result<usize> {
+        let length = self.buffer.first_chunk().map_or(0, |bytes| u32::from_le_bytes(*bytes));
+        let length = length as usize;
+        if length > MAX_BODY_BYTES {
+            let why = format!("a frame has {length} bytes; at most {MAX_BODY_BYTES} are allowed");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        Ok((HEADER_BYTES + length).saturating_sub(self.buffer.len()))
     }
 }

@@ -4,6 +4,7 @@
 //! gains fields at its end, so that releases can mix.
 
 pub(crate) mod client;
+mod entries;
 pub(crate) mod frame;
 pub(crate) mod log_report;
 pub(crate) mod repair;

@@ -6,11 +6,13 @@ use kimberlite_log::LogEntry;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{Error, ErrorCode, VerifyResponse};
 
+use super::entries;
 use super::request::Request;
 
 pub(crate) enum RepairRequest {
     /// Returns an `EntriesReply` with the first intact entries of the range, committed or not.
-    Entries(Range<u64>),
+    /// Older releases neither send nor read the flag.
+    Entries { indexes: Range<u64>, may_pack: bool },
     /// Continues a verification, and returns a `VerifyReply`.
     Verify { stream_id: u64, from: VerifyResponse },
 }
@@ -19,10 +21,11 @@ impl RepairRequest {
     pub(crate) fn encode(&self) -> Request {
         let mut out = Vec::new();
         match self {
-            RepairRequest::Entries(indexes) => {
+            RepairRequest::Entries { indexes, may_pack } => {
                 out.push(1);
                 indexes.start.put(&mut out);
                 indexes.end.put(&mut out);
+                may_pack.put(&mut out);
             }
             RepairRequest::Verify { stream_id, from } => {
                 out.push(2);
@@ -36,7 +39,10 @@ impl RepairRequest {
     pub(crate) fn decode(body: &[u8]) -> Result<RepairRequest, Error> {
         let reader = &mut Reader::new(body);
         match reader.required::<u8>("kind")? {
-            1 => Ok(RepairRequest::Entries(reader.required("start")?..reader.required("end")?)),
+            1 => Ok(RepairRequest::Entries {
+                indexes: reader.required("start")?..reader.required("end")?,
+                may_pack: reader.field("may_pack")?,
+            }),
             2 => Ok(RepairRequest::Verify {
                 stream_id: reader.required("stream_id")?,
                 from: VerifyResponse::decode(reader.take(reader.len())?)?,
@@ -49,28 +55,21 @@ impl RepairRequest {
     }
 }
 
-/// Each entry follows the number of its segment. Decoding validates all checksums.
-pub(crate) struct EntriesReply(pub Vec<LogEntry>);
+pub(crate) struct EntriesReply {
+    pub entries: Vec<LogEntry>,
+    /// Whether the receiver accepts the packed form.
+    pub may_pack: bool,
+}
 
 impl Field for EntriesReply {
     fn put(&self, out: &mut Vec<u8>) {
-        for entry in &self.0 {
-            entry.segment.put(out);
-            entry.encode(out);
-        }
+        let is_packed = self.may_pack && self.entries.iter().any(LogEntry::is_compacted);
+        entries::put(&self.entries, is_packed, out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<EntriesReply, DecodeError> {
-        let invalid = || DecodeError::new("contains an invalid entry");
-        let (mut rest, mut entries) = (reader.take(reader.len())?, Vec::new());
-        while !rest.is_empty() {
-            let reader = &mut Reader::new(rest);
-            let (segment, bytes) = (u64::take(reader)?, reader.take(reader.len())?);
-            let (entry, len) = LogEntry::decode(segment, bytes).map_err(|_| invalid())?;
-            entries.push(entry);
-            rest = &bytes[len..];
-        }
-        Ok(EntriesReply(entries))
+        let invalid = |_| DecodeError::new("contains an invalid entry");
+        Ok(EntriesReply { entries: entries::take(reader, None).map_err(invalid)?, may_pack: true })
     }
 }
 

@@ -1,5 +1,7 @@
 //! What members answer: `0 | fields`, or `1 | error`.
 
+use std::time::Duration;
+
 use kimberlite_engine::ReportFile;
 use kimberlite_log::LogSpace;
 use kimberlite_wire::Error;
@@ -9,6 +11,7 @@ use openraft::raft::{AppendEntriesResponse, VoteResponse};
 use super::request::{put_log_id, put_vote, take_log_id, take_vote};
 use crate::members::MemberInfo;
 use crate::types::RaftTypes;
+use crate::write_times::DiskLatency;
 
 pub(crate) fn encode<T: Field>(result: Result<T, Error>) -> Vec<u8> {
     let mut out = vec![u8::from(result.is_err())];
@@ -59,6 +62,8 @@ pub(crate) struct Report {
     pub settings: Vec<String>,
     /// Whether its clock is ahead of what it can prove, as after a restart.
     pub is_clock_unproven: bool,
+    /// `None` without recent writes, and from older releases.
+    pub latency: Option<DiskLatency>,
 }
 
 /// What a member thinks of its clock.
@@ -95,6 +100,10 @@ impl Field for Report {
         self.is_incomplete.put(out);
         self.settings.put(out);
         self.is_clock_unproven.put(out);
+        self.latency.is_some().put(out);
+        if let Some(DiskLatency { low, high }) = self.latency {
+            [low, high].iter().for_each(|time| (time.as_micros() as u64).put(out));
+        }
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -122,6 +131,10 @@ impl Field for Report {
             is_incomplete: reader.field("is_incomplete")?,
             settings: reader.field("settings")?,
             is_clock_unproven: reader.field("is_clock_unproven")?,
+            latency: reader
+                .field::<bool>("has_latency")?
+                .then(|| take_latency(reader))
+                .transpose()?,
         })
     }
 }
@@ -129,6 +142,11 @@ impl Field for Report {
 fn take_space(reader: &mut Reader<'_>) -> Result<(u64, LogSpace), DecodeError> {
     let (index, bytes) = (reader.required("index")?, reader.required("bytes")?);
     Ok((index, LogSpace { bytes, bytes_with_reserve: reader.required("bytes_with_reserve")? }))
+}
+
+fn take_latency(reader: &mut Reader<'_>) -> Result<DiskLatency, DecodeError> {
+    let mut time = |name| reader.required(name).map(Duration::from_micros);
+    Ok(DiskLatency { low: time("low_us")?, high: time("high_us")? })
 }
 
 /// The backup reports in a member's directory.

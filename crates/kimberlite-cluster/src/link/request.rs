@@ -10,13 +10,14 @@ use kimberlite_wire::{
     Actor, ChangeClusterRequest, Error, ErrorCode, ErrorReason, Operation,
     Request as ClientRequest, Role,
 };
+use openraft::entry::RaftEntry;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
+use super::entries;
 use crate::members::{self, MemberInfo};
 use crate::storage::trust::HistoryMark;
 use crate::types::{
-    LogId, RaftLogEntry, RaftTypes, RaftVote, UNPLACED, from_raft_vote, log_id, term_of,
-    to_raft_vote,
+    LogId, RaftLogEntry, RaftTypes, RaftVote, from_raft_vote, log_id, term_of, to_raft_vote,
 };
 
 /// A database is one Raft group; the number leaves room for more.
@@ -98,6 +99,8 @@ pub(crate) enum Request {
         position: u64,
         obsolete: Vec<String>,
     },
+    /// Asks for pulses at this interval. Returns whether the member accepts packed entries.
+    Hello(Duration),
 }
 
 impl Request {
@@ -111,7 +114,17 @@ impl Request {
         }
     }
 
-    pub(crate) fn encode(self, to: Addressee, out: &mut Vec<u8>) {
+    /// Whether it has entries with compacted blocks.
+    pub(crate) fn is_worth_packing(&self) -> bool {
+        let Request::Append(append, ..) = self else { return false };
+        // Only committed entries are compacted, so new ones need no inspection.
+        let is_old = |entry: &&RaftLogEntry| {
+            append.leader_commit.is_none_or(|committed| entry.index() <= committed.index())
+        };
+        append.entries.iter().take_while(is_old).any(RaftLogEntry::is_compacted)
+    }
+
+    pub(crate) fn encode(self, to: Addressee, is_packed: bool, out: &mut Vec<u8>) {
         GROUP.put(out);
         to.cluster_id.put(out);
         to.member_id.put(out);
@@ -119,7 +132,7 @@ impl Request {
             Request::Describe => out.push(1),
             Request::MeasureSpace => true.put(kind(1, out)),
             Request::Append(append, acknowledged, mark) => {
-                put_append(append, kind(2, out));
+                put_append(append, is_packed, kind(2, out));
                 acknowledged.put(out);
                 if let Some(HistoryMark { last, applied, digest }) = mark {
                     [term_of(&last), last.index(), applied, digest].iter().for_each(|n| n.put(out));
@@ -155,6 +168,7 @@ impl Request {
                 position.put(kind(17, out));
                 obsolete.put(out);
             }
+            Request::Hello(pulse) => (pulse.as_millis() as u32).put(kind(18, out)),
         }
     }
 
@@ -205,6 +219,9 @@ impl Request {
                 position: reader.required("position")?,
                 obsolete: reader.required("obsolete")?,
             },
+            (GROUP, 18) => {
+                Request::Hello(Duration::from_millis(reader.required::<u32>("pulse_ms")?.into()))
+            }
             (group, kind) => {
                 let detail =
                     format!("request {kind} of group {group} is unknown; upgrade this member");
@@ -220,31 +237,24 @@ fn kind(number: u8, out: &mut Vec<u8>) -> &mut Vec<u8> {
     out
 }
 
-fn put_append(append: AppendEntriesRequest<RaftTypes>, out: &mut Vec<u8>) {
+fn put_append(append: AppendEntriesRequest<RaftTypes>, is_packed: bool, out: &mut Vec<u8>) {
     put_vote(&append.vote, out);
     put_log_id(append.prev_log_id.as_ref(), out);
     put_log_id(append.leader_commit.as_ref(), out);
     (append.entries.len() as u64).put(out);
-    for entry in append.entries.into_iter().map(LogEntry::from) {
-        entry.segment.put(out);
-        entry.encode(out);
-    }
+    entries::put(&Vec::from_iter(append.entries.into_iter().map(LogEntry::from)), is_packed, out);
 }
 
 fn take_append(reader: &mut Reader<'_>) -> Result<AppendEntriesRequest<RaftTypes>, Error> {
     let vote = take_vote(reader)?;
     let (prev_log_id, leader_commit) = (take_log_id(reader)?, take_log_id(reader)?);
     let count: u64 = reader.required("count")?;
-    let mut rest = reader.take(reader.len())?;
     let (mut entries, mut before) = (Vec::new(), prev_log_id);
-    for _ in 0..count {
-        let segment = Reader::new(rest).required("segment")?;
-        let (entry, len) = LogEntry::decode(segment, &rest[8..])?;
-        rest = &rest[8 + len..];
+    for entry in entries::take(reader, Some(count))? {
         let follows = before.map_or(entry.index == 0, |before| {
             before.index().checked_add(1) == Some(entry.index) && term_of(&before) <= entry.term
         });
-        if !follows || entry.term > vote.leader_id.term || segment == UNPLACED {
+        if !follows || entry.term > vote.leader_id.term {
             return Err(Error::protocol(format!("entry {} is out of order", entry.index)));
         }
         if entry.draft.kind == EntryKind::Membership {
@@ -253,7 +263,6 @@ fn take_append(reader: &mut Reader<'_>) -> Result<AppendEntriesRequest<RaftTypes
         before = Some(log_id(entry.term, entry.index));
         entries.push(entry.into());
     }
-    *reader = Reader::new(rest);
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 

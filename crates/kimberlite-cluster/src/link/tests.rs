@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_log::{EntryDraft, EntryKind, LogEntry, Vote};
+use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{AppendRequest, ChangeClusterRequest, Error, Request as ClientRequest, Role};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
+use super::entries;
+use super::frame::MAX_BODY_BYTES;
 use super::log_report::LogReport;
 use super::reply::{self, AppendReply, RelayReply, Report, VoteReply};
 use super::request::{Addressee, Announcement, RelayedWrite, Request};
@@ -58,6 +61,7 @@ fn requests() -> Vec<Request> {
         Request::Append(append.clone(), 4, None),
         Request::Append(append, 4, Some(HistoryMark { last: log_id(3, 6), applied: 4, digest: 9 })),
         Request::DescribeLog,
+        Request::Hello(Duration::from_millis(100)),
         Request::AcceptLoss(vec![1]),
         Request::Roll(3),
         Request::BackupReports { position: 3, obsolete: vec![".backup-1".into()] },
@@ -89,7 +93,7 @@ fn variants(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 
 fn encode((to, request): (Addressee, Request)) -> Vec<u8> {
     let mut bytes = Vec::new();
-    request.encode(to, &mut bytes);
+    request.encode(to, false, &mut bytes);
     bytes
 }
 
@@ -104,6 +108,28 @@ fn changed_requests_are_refused_or_decoded() {
             assert_eq!(encode(Request::decode(&again).unwrap()), again);
         }
     }
+}
+
+/// Packed entries of several segments are restored exactly, or refused.
+#[test]
+fn changed_packed_entries_are_refused_or_decoded() {
+    let entry = |(index, segment, byte)| {
+        let draft = EntryDraft { command: vec![byte; 1_000], ..membership_draft(&membership()) };
+        LogEntry { term: 3, index, segment, draft: Arc::new(draft) }
+    };
+    let (sent, mut bytes) = ([(5, 1, 0), (6, 1, 0), (7, 2, 9), (8, 4, 0)].map(entry), Vec::new());
+    entries::put(&sent, true, &mut bytes);
+    assert!(bytes.len() < 2_000, "{}", bytes.len());
+    let take = |bytes: &[u8], count| entries::take(&mut Reader::new(bytes), count);
+    for count in [None, Some(4)] {
+        assert_eq!(take(&bytes, count).unwrap(), sent);
+    }
+    assert!(take(&bytes, Some(1)).is_err() && take(&bytes, Some(5)).is_err());
+    for decoded in variants(&bytes).flat_map(|changed| take(&changed, Some(4))) {
+        assert!(decoded.iter().zip(&sent).all(|(a, b)| (a.index, &a.draft) == (b.index, &b.draft)));
+    }
+    bytes[16..24].copy_from_slice(&(MAX_BODY_BYTES as u64 + 1).to_le_bytes());
+    assert!(take(&bytes, None).unwrap_err().detail.contains("exceed"));
 }
 
 /// An entry's checksum keeps the changes above from reaching this decoder.

@@ -5,12 +5,39 @@ use kimberlite_wire::Error;
 use super::state::Node;
 use crate::environment::unavailable;
 use crate::link::reply::{ClockState, Report};
+use crate::members::is_voter;
+use crate::write_times::DiskLatency;
+
+/// After this many election timeouts without a write, a disk's latency is unknown.
+const LATENCY_TIMEOUTS: u32 = 60;
 
 impl Node {
     /// Whether the disk has kept a write waiting for so long that others must do without it.
     pub(super) fn is_disk_stalled(&self) -> bool {
         let since = self.tail.lock().writing_since;
         since.is_some_and(|since| since.elapsed() > self.options.election_timeout * 2)
+    }
+
+    /// A member's disk latency, as of the last survey if it is another one.
+    pub(super) fn latency(&self, id: u64) -> Option<DiskLatency> {
+        if id != self.id {
+            return self.observed().peers.get(&id)?.report.latency;
+        }
+        self.tail.lock().write_times.latency(self.options.election_timeout * LATENCY_TIMEOUTS)
+    }
+
+    /// Describes a member's disk if it is much slower than a voter's. This is not a
+    /// [`Node::problem`], because a slow leader is better than one that has a problem.
+    pub(super) fn slow_disk(&self, id: u64) -> Option<String> {
+        let (latency, members) = (self.latency(id)?, self.members());
+        let voters =
+            members.membership().nodes().filter(|(id, _)| is_voter(members.membership(), **id));
+        let known = voters.filter_map(|(id, info)| Some((self.latency(*id)?, &info.address)));
+        let (best, address) = known.min_by_key(|(latency, _)| latency.high)?;
+        latency.is_much_worse_than(best).then(|| {
+            let (own_ms, best_ms) = (latency.low.as_millis(), best.high.as_millis().max(1));
+            format!("its disk is slow: a sync takes {own_ms} ms, versus {best_ms} ms at {address}")
+        })
     }
 
     /// Why clients and members are better served by another leader, if they are.
@@ -74,6 +101,7 @@ impl Node {
             space,
             clock: self.clock_state(),
             is_clock_unproven: !self.engine.clock_stats().is_proven,
+            latency: self.latency(self.id),
             is_stalled: stall.is_some(),
             is_incomplete: !self.engine.is_complete(),
             problem: stall.or(other_problem).unwrap_or_default(),

@@ -13,8 +13,10 @@ use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants};
 use kimberlite_wire::{
     Error, ErrorCode, ErrorReason, Operation, Request as ClientRequest, Response, SentTwice,
 };
+use tokio::time::sleep;
 
 use super::reads::catch_up;
+use super::role::MISSED_HEARTBEATS;
 use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
@@ -92,7 +94,7 @@ impl WriteRelay {
             let reply = tokio::select! {
                 biased;
                 reply = reply => reply.map_or_else(|error| rejection(feature, &error), Some),
-                () = node.role_ends(Role::Follower { leader }) => None,
+                () = leader_lost(&node, leader, &link) => None,
             };
             let lost = || Error::new(ErrorCode::Closed, "the leader was lost during the write");
             let result = reply.map_or_else(|| Err(lost()), |RelayReply(result)| result);
@@ -108,6 +110,19 @@ impl WriteRelay {
             let trailer = body.trailer(&encoded).unwrap_or_default();
             Ok(EngineResponse::with_trailer(body, trailer))
         })
+    }
+}
+
+/// Waits until the leader is replaced, or is silent on the relay's link as well. A large write can
+/// delay the heartbeats on a slow network.
+async fn leader_lost(node: &Node, leader: u64, link: &Link) {
+    let heartbeat = node.options.heartbeat();
+    loop {
+        node.role_ends(Role::Follower { leader }).await;
+        if node.role() != Role::Electing || !link.has_heard_within(heartbeat * MISSED_HEARTBEATS) {
+            return;
+        }
+        sleep(heartbeat / 4).await;
     }
 }
 

@@ -18,7 +18,7 @@ const TICK: Duration = Duration::from_millis(20);
 /// learns that nothing was done.
 const REFUSAL_MARGIN: Duration = Duration::from_millis(500);
 /// A leader that has missed this many heartbeats is not named to clients.
-const MISSED_HEARTBEATS: u32 = 3;
+pub(super) const MISSED_HEARTBEATS: u32 = 3;
 
 /// Runs until openraft stops; returns why it did.
 pub(super) async fn watch(node: Arc<Node>) -> Error {

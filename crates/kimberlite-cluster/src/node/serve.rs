@@ -14,7 +14,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use openraft::raft::AppendEntriesRequest;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout};
 
 use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
@@ -22,7 +22,7 @@ use super::{
     accept_loss, backup_reports, changes, compaction, divergence, reads, recovery, repair, role,
 };
 use crate::environment::{Connection, Environment, unavailable};
-use crate::link::frame::{FrameReader, frame};
+use crate::link::frame::{FrameReader, HELLO_ID, frame};
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
 use crate::link::request::{Addressee, Announcement, Request};
 use crate::types::RaftTypes;
@@ -32,6 +32,7 @@ const MAX_CONNECTIONS: usize = 256;
 const MAX_REQUESTS: usize = 4_096;
 /// A connection without traffic for so long is closed; a peer that is still there connects again.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+const MIN_PULSE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Who answers at a member's address.
 pub(crate) struct Answerer {
@@ -72,23 +73,30 @@ async fn answer_all(
 ) -> io::Result<()> {
     let (mut frames, mut under_way) = (FrameReader::default(), FuturesUnordered::new());
     let mut callers = RelayedCallers::default();
-    let mut idle = std::pin::pin!(tokio::time::sleep(IDLE_TIMEOUT));
+    let (mut idle, mut pulses) =
+        (std::pin::pin!(tokio::time::sleep(IDLE_TIMEOUT)), Pulses::default());
     loop {
         tokio::select! {
             // Each request begins before the next is read, so that entries keep their order.
             biased;
-            Some((id, body)) = under_way.next() => {
-                let body: Vec<u8> = body;
-                let frame = frame(id, body.len(), |out| out.extend(&body));
-                timeout(IDLE_TIMEOUT, async {
-                    connection.write_all(&frame).await?;
-                    connection.flush().await
-                }).await??;
+            Some((id, body, is_write)) = under_way.next() => {
+                pulses.writes -= usize::from(is_write);
+                send(&mut connection, id, body).await?;
             }
+            () = pulses.due() => send(&mut connection, HELLO_ID, reply::encode(Ok(true))).await?,
             next = frames.next(&mut connection), if under_way.len() < MAX_REQUESTS => {
-                let (id, body) = next?;
                 idle.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
-                let reply = match (receive(answerer, &body, leader), answerer.node.get()) {
+                let Some((id, body)) = next? else {
+                    pulses.has_progress = true;
+                    continue;
+                };
+                let request = receive(answerer, &body, leader);
+                let is_write = request.as_ref().is_ok_and(is_write);
+                let reply = match (request, answerer.node.get()) {
+                    (Ok(Request::Hello(period)), _) => {
+                        pulses.start(period);
+                        continue;
+                    }
                     (Ok(Request::Relay(write)), Some(node)) => {
                         Either::Left(callers.handle(node, *write).map(|done| reply::encode(Ok(done))))
                     }
@@ -98,17 +106,71 @@ async fn answer_all(
                     }
                     (request, _) => Either::Right(answer(answerer, request)),
                 };
-                under_way.push(reply.map(move |body| (id, body)));
+                pulses.writes += usize::from(is_write);
+                under_way.push(reply.map(move |body| (id, body, is_write)));
             }
             () = &mut idle => return Ok(()),
         }
     }
 }
 
+/// Whether the sender should wait however long the request takes, because repeating it would only
+/// transfer its data again.
+fn is_write(request: &Request) -> bool {
+    match request {
+        Request::Append(append, ..) => !append.entries.is_empty(),
+        request => matches!(request, Request::Relay(_)),
+    }
+}
+
+/// Decides when to tell the peer that its requests are making progress.
+#[derive(Default)]
+struct Pulses {
+    /// `None` unless the peer has asked for pulses; an older release would close the connection.
+    ticks: Option<Interval>,
+    /// Whether a part of a request has arrived since the last pulse.
+    has_progress: bool,
+    /// The requests under way for which [`is_write`] holds.
+    writes: usize,
+}
+
+impl Pulses {
+    /// The first pulse is due immediately, as the reply to `Hello`.
+    fn start(&mut self, period: Duration) {
+        let ticks = self.ticks.insert(interval(period.max(MIN_PULSE_INTERVAL)));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        self.has_progress = true;
+    }
+
+    async fn due(&mut self) {
+        while let Some(ticks) = &mut self.ticks {
+            ticks.tick().await;
+            if std::mem::take(&mut self.has_progress) || self.writes > 0 {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+/// Fails only if the peer takes no bytes for [`IDLE_TIMEOUT`].
+async fn send(connection: &mut Box<dyn Connection>, id: u64, body: Vec<u8>) -> io::Result<()> {
+    let frame = frame(id, body.len(), |out| out.extend(&body));
+    let mut rest = &frame[..];
+    while !rest.is_empty() {
+        match timeout(IDLE_TIMEOUT, connection.write(rest)).await?? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => rest = &rest[written..],
+        }
+    }
+    timeout(IDLE_TIMEOUT, connection.flush()).await?
+}
+
 /// Decodes a request, and checks that it is meant for this server.
 fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Result<Request, Error> {
     let (to, request) = Request::decode(body)?;
-    if to == Addressee::default() && matches!(request, Request::Describe) {
+    let is_inquiry = to == Addressee::default() && matches!(request, Request::Describe);
+    if is_inquiry || matches!(request, Request::Hello(_)) {
         return Ok(request);
     }
     let Some(node) = answerer.node.get() else {
@@ -215,8 +277,8 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         }
         Request::DescribeLog => reply::encode(Ok(recovery::log_report(node))),
         Request::AcceptLoss(by) => reply::encode(Ok(accept_loss::accept_here(node, by))),
-        // Its connection has queued it already.
-        Request::Relay(_) => reply::encode::<bool>(Err(node.refusal())),
+        // Its connection has handled it already.
+        Request::Relay(_) | Request::Hello(_) => reply::encode::<bool>(Err(node.refusal())),
     }
 }
 

@@ -97,10 +97,11 @@ async fn describe<'a>(
 /// As the leader, looks after the members; as any other, makes itself known to the leader.
 pub(super) async fn supervise(node: Arc<Node>) -> Error {
     let (mut is_refused, mut unlisted) = (false, BTreeSet::new());
+    let mut slowness = handover::Slowness::default();
     loop {
         sleep(pause(&node)).await;
         warn_of_unlisted(&node, &mut unlisted);
-        if !handover::give_way(&node).await
+        if !handover::give_way(&node, &mut slowness).await
             && node.leader() == Some(node.id)
             && let Err(error) = promote(&node).await
         {
@@ -167,9 +168,10 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
             true => Some("it has stopped, because its history contradicts the leader's".into()),
             false => report.map(|report| report.problem.clone()).filter(|text| !text.is_empty()),
         };
-        // These are not in the reports, because they are no reason to prefer another leader.
+        // These are not in the reports, because they do not keep a member from leading.
         let clock = (*id == node.id).then(|| node.engine.clock_stats().warning).flatten();
         let settings = node.observed().settings.describe(*id, &node.info.address);
+        let problems = [problem, node.slow_disk(*id), clock, settings];
         MemberStatus {
             member_id: *id,
             address: info.address.clone(),
@@ -180,7 +182,7 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
             version: report.map_or(info, |report| &report.info).release.clone(),
             config_digest: report.map_or(0, |report| report.config_digest),
             clock_offset_ms: peer.and_then(|peer| peer.clock_offset_ns).unwrap_or(0) / 1_000_000,
-            problem: Vec::from_iter([problem, clock, settings].into_iter().flatten()).join("; "),
+            problem: Vec::from_iter(problems.into_iter().flatten()).join("; "),
         }
     };
     let mut members: Vec<MemberStatus> = members.membership().nodes().map(describe).collect();

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::trust::{HistoryMark, Trust, UNKNOWN_DIGEST};
 use crate::environment::lock;
 use crate::types::{LogId, UNPLACED, entry_bytes, log_id};
+use crate::write_times::WriteTimes;
 
 /// Applied entries are dropped beyond this. Members that are further behind get theirs from disk.
 const KEPT_BYTES: usize = 32 << 20;
@@ -46,6 +47,7 @@ pub(crate) struct TailState {
     pub vote: Vote,
     /// Since when the writer has been waiting for the disk.
     pub writing_since: Option<Instant>,
+    pub write_times: WriteTimes,
     /// Set while the disk is so full that the reserve is in use.
     pub no_room: Option<Error>,
     /// The last durable index when the space was measured, and the result.
@@ -110,6 +112,7 @@ impl Tail {
             trust,
             vote,
             writing_since: None,
+            write_times: WriteTimes::default(),
             no_room: None,
             measured_space: (applied, LogSpace::UNLIMITED),
             space_waiters: Vec::new(),

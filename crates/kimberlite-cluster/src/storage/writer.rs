@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::tail::Tail;
 use crate::environment::{Environment, run_blocking};
-use crate::types::RaftTypes;
+use crate::types::{RaftTypes, entry_bytes};
 
 /// How often an idle log learns what is committed, and any log measures its space.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -141,8 +141,14 @@ impl LogWriterTask {
         // The log takes all or none of such a run, so that it can be tried again.
         for run in entries.chunk_by(|a, b| (a.term, a.segment) == (b.term, b.segment)) {
             let run: Arc<[LogEntry]> = run.into();
-            let append = move |log: &mut MemberLog| Ok((log.append(&run)?, log.last_sync()));
-            let (locations, sync) = self.insist(append).await?;
+            let bytes = run.iter().map(|entry| entry_bytes(&entry.draft)).sum();
+            let started = Instant::now();
+            // The time ends on the disk's thread, because the member's is busier on a leader.
+            let append = move |log: &mut MemberLog| {
+                Ok((log.append(&run)?, log.last_sync(), started.elapsed()))
+            };
+            let (locations, sync, took) = self.insist(append).await?;
+            self.tail.lock().write_times.record(took, bytes);
             self.engine.commit_stats().sync.observe_duration(sync);
             self.tail.set_written(&locations);
         }
