@@ -46,6 +46,8 @@ pub struct DiskState {
     /// The longest usual time of a piece of work, and what a slow disk adds.
     pub delay_ms: u64,
     pub slow_ms: u64,
+    /// What every piece of work takes in addition.
+    pub added_ms: u64,
     pub is_stalled: bool,
 }
 

@@ -11,7 +11,7 @@ use crate::connection::Connection;
 use crate::corruption::{self, corrupt};
 use crate::disk::{Operation, Trap};
 use crate::machine::{ELECTION_MS, Pause, address};
-use crate::network::Cut;
+use crate::network::{Cut, SlowLink};
 use crate::random::{index, one_in, pick, within};
 use crate::trace::{count, now};
 use crate::world::World;
@@ -32,6 +32,7 @@ pub enum Fault {
     ResetConnections,
     LoseConnections,
     SlowNetwork,
+    LowBandwidth,
     SlowDisk,
     StalledDisk,
     FailingDisk,
@@ -45,7 +46,7 @@ pub enum Fault {
 
 use Fault::*;
 
-const ALL: [Fault; 21] = [
+const ALL: [Fault; 22] = [
     Kill,
     PowerCut,
     TornWrite,
@@ -58,6 +59,7 @@ const ALL: [Fault; 21] = [
     ResetConnections,
     LoseConnections,
     SlowNetwork,
+    LowBandwidth,
     SlowDisk,
     StalledDisk,
     FailingDisk,
@@ -143,7 +145,9 @@ impl Faults {
                 hit_process(world, fault, target, until)
             }
             Isolate | Partition | OneWayCut => Some(cut(world, fault, target)),
-            ResetConnections | LoseConnections | SlowNetwork => hit_network(world, fault, target),
+            ResetConnections | LoseConnections | SlowNetwork | LowBandwidth => {
+                hit_network(world, fault, target)
+            }
             SlowDisk | StalledDisk | FailingDisk | FullDisk => hit_disk(world, fault, target),
             ClockJump => Some(jump(world, *self.bad_clock.get_or_insert(target))),
             Transfer => {
@@ -280,6 +284,12 @@ fn hit_network(world: &mut World, fault: Fault, target: usize) -> Option<Repair>
     match fault {
         ResetConnections => network.reset_connections(target),
         LoseConnections => network.lose_connections(target),
+        LowBandwidth => {
+            network.slow_links.insert(target, SlowLink::new(pick(&[20, 100, 500])));
+            return Some(Box::new(move |world| {
+                _ = world.network.state().slow_links.remove(&target)
+            }));
+        }
         _ => {
             network.slow_ms.insert(target, within(20..=ELECTION_MS));
             return Some(Box::new(move |world| _ = world.network.state().slow_ms.remove(&target)));
@@ -291,6 +301,10 @@ fn hit_network(world: &mut World, fault: Fault, target: usize) -> Option<Repair>
 fn hit_disk(world: &mut World, fault: Fault, target: usize) -> Option<Repair> {
     let disk = world.machines[target].disk.clone();
     match fault {
+        SlowDisk if one_in(2) => {
+            disk.state().added_ms = within(20..=ELECTION_MS / 2);
+            Some(Box::new(move |_| disk.state().added_ms = 0))
+        }
         SlowDisk => {
             disk.state().slow_ms = within(20..=ELECTION_MS);
             Some(Box::new(move |_| disk.state().slow_ms = 0))

@@ -334,7 +334,8 @@ impl Environment for MachineEnvironment {
         tokio::spawn(async move {
             let longest_ms = disk.state().delay_ms;
             let longest_ms = longest_ms + disk.state().slow_ms;
-            sleep(Duration::from_millis(within(0..=longest_ms))).await;
+            let added_ms = disk.state().added_ms;
+            sleep(Duration::from_millis(added_ms + within(0..=longest_ms))).await;
             while disk.state().is_stalled {
                 sleep(Duration::from_millis(5)).await;
             }

@@ -24,6 +24,7 @@ mod removal;
 mod repair_stories;
 mod run;
 mod signing;
+mod slow_stories;
 mod stall_stories;
 mod stories;
 mod trace;

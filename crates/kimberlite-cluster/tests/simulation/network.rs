@@ -17,6 +17,8 @@ use crate::votes::Votes;
 
 /// A writer waits while this much is unread.
 const BUFFER_BYTES: usize = 64 << 10;
+/// The longest wait in a slow link's queue. A round trip then takes two heartbeats.
+const MAX_QUEUE_MS: u64 = 20;
 
 #[derive(Clone, Debug, Default)]
 pub struct Network(Arc<Mutex<NetworkState>>);
@@ -35,7 +37,24 @@ pub struct NetworkState {
     /// The longest usual delay, and that of messages from or to slow machines.
     pub delay_ms: u64,
     pub slow_ms: BTreeMap<usize, u64>,
+    pub slow_links: BTreeMap<usize, SlowLink>,
+    /// The bytes that have arrived at each machine.
+    received: BTreeMap<usize, usize>,
     pub votes: Votes,
+}
+
+/// Limits the rate of a machine's connections. While one exceeds it, a queue delays all of them.
+#[derive(Debug)]
+pub struct SlowLink {
+    bytes_per_ms: usize,
+    queue_ms: u64,
+    is_saturated: bool,
+}
+
+impl SlowLink {
+    pub fn new(bytes_per_ms: usize) -> SlowLink {
+        SlowLink { bytes_per_ms, queue_ms: 0, is_saturated: false }
+    }
 }
 
 /// Holds bytes back for as long as it lasts.
@@ -133,30 +152,61 @@ impl NetworkState {
         let mut busy = std::mem::take(&mut self.busy);
         busy.retain(|id| self.deliver(*id));
         self.busy = busy;
+        for link in self.slow_links.values_mut() {
+            link.queue_ms = match std::mem::take(&mut link.is_saturated) {
+                true => MAX_QUEUE_MS.min(link.queue_ms + 1),
+                false => link.queue_ms.saturating_sub(1),
+            };
+        }
+    }
+
+    fn slow_link(&mut self, from: usize, to: usize) -> Option<&mut SlowLink> {
+        let machine = if self.slow_links.contains_key(&from) { from } else { to };
+        self.slow_links.get_mut(&machine)
+    }
+
+    /// The bytes that have arrived at a machine since the last call.
+    pub fn take_received(&mut self, machine: usize) -> usize {
+        self.received.remove(&machine).unwrap_or(0)
     }
 
     /// Returns whether more is under way.
     fn deliver(&mut self, id: u64) -> bool {
         let Some(pipe) = self.pipes.get(&id).filter(|pipe| !pipe.is_lost) else { return false };
-        if self.is_cut(id, pipe.from, pipe.to) {
+        let Pipe { from, to, .. } = *pipe;
+        if self.is_cut(id, from, to) {
             return true;
         }
-        let pipe = self.pipe(id);
-        while pipe.under_way.front().is_some_and(|(at, _)| *at <= now()) {
+        let limit = self.slow_link(from, to).map_or(usize::MAX, |link| link.bytes_per_ms);
+        let (pipe, mut delivered) = (self.pipe(id), 0);
+        while delivered < limit
+            && let Some((_, bytes)) = pipe.under_way.front_mut().filter(|(at, _)| *at <= now())
+        {
             if pipe.is_closed {
                 self.reset(id);
                 return false;
             }
-            pipe.arrived.extend(pipe.under_way.pop_front().map(|(_, bytes)| bytes));
+            let part = bytes.split_to(bytes.len().min(limit - delivered));
+            if bytes.is_empty() {
+                pipe.under_way.pop_front();
+            }
+            delivered += part.len();
+            pipe.arrived.push_back(part);
             pipe.reader.take().into_iter().for_each(Waker::wake);
         }
-        !pipe.under_way.is_empty()
+        let has_more = !pipe.under_way.is_empty();
+        *self.received.entry(to).or_default() += delivered;
+        if let Some(link) = self.slow_link(from, to) {
+            link.is_saturated |= delivered == limit;
+        }
+        has_more
     }
 
     fn send(&mut self, id: u64, bytes: Bytes) {
         let Pipe { from, to, .. } = *self.pipe(id);
+        let queue_ms = self.slow_link(from, to).map_or(0, |link| link.queue_ms);
         let slow_ms = self.slow_ms.get(&from).or(self.slow_ms.get(&to));
-        let at = now() + within(0..=*slow_ms.unwrap_or(&self.delay_ms));
+        let at = now() + queue_ms + within(0..=*slow_ms.unwrap_or(&self.delay_ms));
         let pipe = self.pipe(id);
         pipe.unread_bytes += bytes.len();
         pipe.under_way.push_back((at, bytes));

@@ -1,5 +1,6 @@
 //! Stories of full disks, clock reports and membership changes.
 
+use bytes::Bytes;
 use kimberlite_log::{Disk, FaultyDisk};
 use kimberlite_wire::{
     AppendRequest, ClusterChange, CreateStreamRequest, CreateTenantRequest, Error, ErrorCode,
@@ -23,7 +24,12 @@ fn call(world: &mut World, machine: usize, request: Request) -> Result<(), Error
     world.finish(connect(world, machine).call(request)).map(drop)
 }
 
-fn append(world: &mut World, machine: usize, bytes: usize) -> Result<(), Error> {
+pub fn append(world: &mut World, machine: usize, bytes: usize) -> Result<(), Error> {
+    let (request, payload) = append_request(world, bytes);
+    world.finish(connect(world, machine).send(request, payload)).map(drop)
+}
+
+pub fn append_request(world: &World, bytes: usize) -> (Request, Bytes) {
     let events = EventBatch::from_events([vec![7; bytes]]).unwrap();
     let request = Request::Append(AppendRequest {
         stream_id: world.clients.stream_id(CHARTS),
@@ -32,7 +38,7 @@ fn append(world: &mut World, machine: usize, bytes: usize) -> Result<(), Error> 
         payload_crc: events.crc(),
         ..AppendRequest::default()
     });
-    world.finish(connect(world, machine).send(request, events.payload().clone())).map(drop)
+    (request, events.payload().clone())
 }
 
 fn read(world: &mut World, machine: usize, stream: usize) -> Result<(), Error> {

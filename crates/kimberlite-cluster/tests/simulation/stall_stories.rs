@@ -23,11 +23,13 @@ fn commit_entry(world: &mut World, leader: usize) -> u64 {
     index
 }
 
-fn damage_entry(world: &World, machine: usize, index: u64) {
+/// Returns the entry's segment.
+pub fn damage_entry(world: &World, machine: usize, index: u64) -> u64 {
     let disk = &world.machines[machine].disk.faulty;
     let log = ReadOnlyLog::open(Arc::new(disk.duplicate())).unwrap();
     let (_, at) = log.reader.entries(index..index + 1).unwrap().next().unwrap().unwrap();
     assert!(disk.flip(&segment_file(at.segment), at.position + u64::from(at.entry_len) - 1, 1));
+    at.segment
 }
 
 /// Replaces the running follower by the stopped one, and restarts the leader with a damaged entry.
@@ -57,7 +59,7 @@ pub fn an_unapplied_copy_is_used(world: &mut World, [leader, absent, holder]: [u
 pub fn a_copy_in_memory_is_used(world: &mut World, [leader, ..]: [usize; 3]) {
     let index = commit_entry(world, leader);
     commit_entry(world, leader);
-    (0..3).for_each(|machine| damage_entry(world, machine, index));
+    (0..3).for_each(|machine| _ = damage_entry(world, machine, index));
     (0..3).for_each(|machine| drop(engine(world, machine).scrubber().check(1)));
     (0..3).for_each(|machine| wait_for_repair(world, machine));
 }

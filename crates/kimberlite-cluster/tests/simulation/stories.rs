@@ -18,6 +18,7 @@ use crate::removal;
 use crate::repair_stories;
 use crate::run::{SETTLING_MS, wait_for_append};
 use crate::signing;
+use crate::slow_stories;
 use crate::stall_stories;
 use crate::trace::now;
 use crate::world::World;
@@ -25,7 +26,14 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 35] = [
+pub const ALL: [(&str, Story); 42] = [
+    ("a large entry crosses a slow link", slow_stories::a_large_entry_crosses_a_slow_link),
+    ("a leader behind a slow link stays", slow_stories::a_leader_behind_a_slow_link_stays),
+    ("an entry is sent once", slow_stories::an_entry_is_sent_once),
+    ("a replacement receives an entry once", slow_stories::a_replacement_receives_an_entry_once),
+    ("a slow leader hands over", slow_stories::a_slow_leader_hands_over),
+    ("a futile handover is avoided", slow_stories::a_futile_handover_is_avoided),
+    ("expired events are not transferred", removal::stories::expired_events_are_not_transferred),
     ("a log without its start is copied", removal::stories::a_log_without_its_start_is_copied),
     (
         "an offline repair resurrects nothing",

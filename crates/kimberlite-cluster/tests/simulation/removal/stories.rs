@@ -14,6 +14,7 @@ use super::files::{is_compacted, packed_segments};
 use crate::connection::{Connection, TENANT};
 use crate::disk::{Operation as DiskOperation, Trap};
 use crate::machine::{ELECTION_MS, Machine, address};
+use crate::operation_stories::append;
 use crate::random::{one_in, within};
 use crate::recovery_stories::hold_down;
 use crate::repair_stories::{engine, start, wait_for_repair};
@@ -237,6 +238,35 @@ pub fn no_log_ends_before_a_removal_record(world: &mut World, [leader, ..]: [usi
         error.code == ErrorCode::Corruption && error.detail.contains("lost the record"),
         "{error}"
     );
+}
+
+/// A replacement, and then a repair, receive a fraction of what has expired.
+pub fn expired_events_are_not_transferred(world: &mut World, [leader, late, _]: [usize; 3]) {
+    const EVENT_BYTES: usize = 500_000;
+    (0..4).for_each(|_| append(world, leader, EVENT_BYTES).unwrap());
+    enable_removal(world, leader);
+    let policy = SetPolicyRequest { expire_after_ms: 1, ..Default::default() };
+    call(world, leader, Request::SetPolicy(policy));
+    call(world, leader, Request::Expire(ExpireRequest::default()));
+    let position = engine(world, leader).last_removal();
+    compact_all(world, position);
+    let assert_small = |world: &World| {
+        let bytes = world.network.state().take_received(late);
+        assert!(bytes < EVENT_BYTES / 2, "it has received {bytes} bytes");
+    };
+    let old_id = world.machines[late].member().unwrap().id();
+    world.machines[late].replace_disk();
+    world.network.state().take_received(late);
+    wait(world, "the new member votes", World::is_whole);
+    assert_ne!(world.machines[late].member().unwrap().id(), old_id);
+    compact_all(world, position);
+    assert_small(world);
+
+    hold_down(world, late);
+    lose_files(&world.machines[late], |name| name == segment_file(3));
+    start(world, &[late], true);
+    wait_for_repair(world, late);
+    assert_small(world);
 }
 
 /// No member has a byte left when the policy is set.
