@@ -47,6 +47,8 @@ pub enum Experiment {
     Encryption,
     /// The cost of erasable blocks and of compaction, and the space that expiry frees.
     Removal,
+    /// The space that compression saves, and what reading compressed segments costs.
+    Compression,
     /// Finding events by type and subject among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.

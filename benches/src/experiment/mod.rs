@@ -5,6 +5,8 @@ mod base;
 mod clients;
 mod cluster;
 mod compare;
+#[cfg(target_os = "linux")]
+mod compression;
 mod encryption;
 #[cfg(target_os = "linux")]
 pub mod everyday;
@@ -57,6 +59,8 @@ pub enum Experiment {
     Encryption,
     /// The cost of erasable blocks and of compaction, and the space that expiry frees.
     Removal,
+    /// The space that compression saves, and what reading compressed segments costs.
+    Compression,
     /// Finding events by type and subject among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.
@@ -90,9 +94,10 @@ impl Experiment {
             #[cfg(target_os = "linux")]
             Experiment::Everyday => everyday::run(context),
             #[cfg(not(target_os = "linux"))]
-            Experiment::Everyday | Experiment::SqlJoins | Experiment::Years => {
-                Err("measuring CPU time requires Linux".into())
-            }
+            Experiment::Everyday
+            | Experiment::SqlJoins
+            | Experiment::Compression
+            | Experiment::Years => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
             Experiment::Load => load::run(context),
             Experiment::Clients => clients::run(context),
@@ -104,6 +109,8 @@ impl Experiment {
             Experiment::Attributes => attributes::run(context),
             Experiment::Encryption => encryption::run(context),
             Experiment::Removal => removal::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Compression => compression::run(context),
             Experiment::Index => index::run(context),
             Experiment::Sdks => sdks::run(context),
             Experiment::Follow => follow::run(context),

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use kimberlite_client::{CallOptions, Config, HistoryReport, block_on, blocking};
 use kimberlite_engine::{
-    Caller, Clock, Engine, EngineOptions, EngineResponse, KeyRing, SystemClock,
+    Caller, Clock, CompressionSettings, Engine, EngineOptions, EngineResponse, KeyRing, SystemClock,
 };
 use kimberlite_proof::Signer;
 use kimberlite_wire::{
@@ -232,7 +232,8 @@ impl Database {
     /// Does a day's background work at once, without the rate limits of a server.
     pub fn maintain(&self) -> Result<(), Failure> {
         block_on(self.engine.run_expiry())?;
-        self.compact()
+        self.compact()?;
+        Ok(self.engine.compress_now(CompressionSettings::default().after, &mut |_, _| true)?)
     }
 
     /// Converts every file to a new key, and destroys the old one.
