@@ -27,6 +27,8 @@ use crate::storage::writer::{LogCommand, stopped};
 const MAX_RETRY_TIMEOUTS: u32 = 30;
 /// What a new segment takes on a full disk.
 const ROLL_BYTES: u64 = 16 << 10;
+/// How many received segments may wait to be packed.
+const MAX_UNPACKED_SEGMENTS: usize = 1;
 
 /// Takes over the jobs that share the I/O budget, before any other is added.
 pub(super) fn run(
@@ -108,13 +110,24 @@ async fn store_committed(commands: &mpsc::UnboundedSender<LogCommand>) -> Result
     done.await.map_err(|_| stopped())
 }
 
-/// Waits until this member has applied an entry after the segment with this position.
+/// Whether expired entries arrive faster than they are packed. They would fill the disk, although
+/// the leader stores them in little space. A compaction that is failing must not stop replication.
+pub(super) fn is_packing_behind(node: &Node) -> bool {
+    let compactor = node.engine.compactor();
+    compactor.unpacked_segments() > MAX_UNPACKED_SEGMENTS
+        && compactor.status().obstacle.is_none()
+        && node.observed().roll_failure.is_none()
+}
+
+/// Makes the leader continue after the segment with this position, and waits briefly for that entry.
+/// A member that is catching up has other work until it arrives.
 async fn complete_segment(node: &Node, position: u64) -> Result<(), Error> {
     let segment = node.tail.lock().range(position..u64::MAX).next().map(|entry| entry.segment);
     let segment = segment.ok_or_else(stopped)?;
     let rolled = async {
         let position = node.ask_leader(|| Request::Roll(segment), || roll(node, segment)).await?;
-        position_reached(&node.engine, position).await
+        let reached = timeout(node.options.heartbeat(), position_reached(&node.engine, position));
+        reached.await.unwrap_or(Ok(()))
     };
     timeout(node.options.patience(), rolled).await.unwrap_or_else(|_| Err(node.refusal()))
 }

@@ -75,7 +75,11 @@ async fn answer_all(
     let mut callers = RelayedCallers::default();
     let (mut idle, mut pulses) =
         (std::pin::pin!(tokio::time::sleep(IDLE_TIMEOUT)), Pulses::default());
+    let mut is_receiving_expired = false;
     loop {
+        let is_throttled = is_receiving_expired
+            && answerer.node.get().is_some_and(|node| compaction::is_packing_behind(node));
+        pulses.has_progress |= is_throttled;
         tokio::select! {
             // Each request begins before the next is read, so that entries keep their order.
             biased;
@@ -84,7 +88,8 @@ async fn answer_all(
                 send(&mut connection, id, body).await?;
             }
             () = pulses.due() => send(&mut connection, HELLO_ID, reply::encode(Ok(true))).await?,
-            next = frames.next(&mut connection), if under_way.len() < MAX_REQUESTS => {
+            () = tokio::time::sleep(MIN_PULSE_INTERVAL), if is_throttled => {}
+            next = frames.next(&mut connection), if under_way.len() < MAX_REQUESTS && !is_throttled => {
                 idle.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
                 let Some((id, body)) = next? else {
                     pulses.has_progress = true;
@@ -92,6 +97,7 @@ async fn answer_all(
                 };
                 let request = receive(answerer, &body, leader);
                 let is_write = request.as_ref().is_ok_and(is_write);
+                is_receiving_expired = request.as_ref().is_ok_and(Request::is_worth_packing);
                 let reply = match (request, answerer.node.get()) {
                     (Ok(Request::Hello(period)), _) => {
                         pulses.start(period);

@@ -177,6 +177,11 @@ impl Compactor {
         self.check_writable().is_ok() && (has_unpacked || self.is_due() || self.has_new_repairs())
     }
 
+    /// How many segments have arrived with expired blocks, and still take their full length.
+    pub fn unpacked_segments(&self) -> usize {
+        lock(&self.index.unpacked).len()
+    }
+
     /// Whether the disk is so full that pending removals should be compacted now.
     pub fn is_urgent(&self) -> bool {
         let files = &self.index.files;
