@@ -48,6 +48,11 @@ fn log() {
         let code = ErrorCode::InvalidArgument;
         table.refused("LogWriter::roll", "no entry", code, &["from 1"], || writer.roll(position));
     }
+    table.holds("packed_bytes::unpack", "malformed bytes", || {
+        [&[][..], &[0xff; 64]]
+            .iter()
+            .all(|bytes| kimberlite_log::packed_bytes::unpack(bytes, 64).is_none())
+    });
     lists(&mut table);
     encryption(&mut table);
     paths(&mut table);
@@ -127,6 +132,7 @@ fn log() {
         ("MemberLog::announce_removal", "takes every number"),
         ("LogWatch::poll", "takes only a visitor"),
         ("open_read_only", "refuses what ReadOnlyLog::open, its caller, does"),
+        ("packed_bytes::pack", "takes all bytes"),
         ("os::long_path", "takes every path"),
         ("os::sync_all", "takes every open file"),
         ("os::sync_data", "takes every open file"),
