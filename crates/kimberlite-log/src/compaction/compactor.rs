@@ -306,7 +306,11 @@ impl Compactor {
             return Ok(CompactionStep::Waiting);
         }
         work.target = None;
-        let plan = Plan::new(&self.index, &*self.removals, &work.progress, position)?;
+        // The search opens every compacted segment, and is repeated before the pass is reported.
+        let CompactionStatus { compacted_through, obstacle, .. } = self.status();
+        let is_suspect = obstacle.is_some() || compacted_through < work.progress.through.max(1);
+        let stale = if is_suspect { work.progress.stale(&self.index) } else { Default::default() };
+        let plan = Plan::new(&self.index, &*self.removals, &work.progress, position, &stale)?;
         work.pass = Some(Pass::new(self.index.clone(), plan));
         Ok(CompactionStep::Worked(Duration::ZERO))
     }

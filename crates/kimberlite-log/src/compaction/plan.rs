@@ -1,6 +1,6 @@
 //! Decides which segments a pass reads, and what it removes from them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use kimberlite_wire::Error;
@@ -31,14 +31,14 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// The segment with `position` must be complete.
+    /// The segment with `position` must be complete. `stale` segments are compacted from the start.
     pub(super) fn new(
         index: &SegmentIndex,
         source: &dyn Removals,
         progress: &Progress,
         position: u64,
+        stale: &BTreeSet<u64>,
     ) -> Result<Plan, Error> {
-        let stale = progress.stale(index);
         let after = if stale.is_empty() { progress.through } else { 0 };
         let mut removals = Vec::new();
         source.visit(after, &mut |removal| removals.push(removal))?;
