@@ -89,7 +89,7 @@ pub struct Compactor {
     /// The number of repairs when the segments were last checked for staleness.
     checked_repairs: AtomicU64,
     is_stopped: AtomicBool,
-    pub(super) status: Mutex<CompactionStatus>,
+    status: Mutex<CompactionStatus>,
     /// Held during a step.
     pub(super) work: Mutex<Work>,
     compaction_job: Mutex<Option<Job>>,

@@ -15,6 +15,7 @@
 
 pub(crate) mod compactor;
 mod compression;
+mod compression_job;
 mod conversion_gate;
 pub(crate) mod edit;
 mod free_space;

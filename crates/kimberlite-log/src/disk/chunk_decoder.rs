@@ -4,13 +4,12 @@
 //! cannot hide damage, or serve the content of a file that was replaced.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::bounded_cache::BoundedCache;
 use crate::format::packed::chunk;
 use crate::format::packed::compressed::{Decompressor, checked_crc};
 use crate::format::packed::table::ChunkRef;
-use crate::index::segment_index::lock;
 
 /// Enough for the chunks at the ends of a few sequential reads.
 const MIN_CACHE_BYTES: usize = 1 << 20;
@@ -91,4 +90,8 @@ impl ChunkDecoder {
         }
         Ok(decoded.is_some())
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

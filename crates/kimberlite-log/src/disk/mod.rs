@@ -25,6 +25,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::maintenance::scheduler::Scheduler;
+
 /// The most bytes of one write when a range is zeroed or written again.
 const STEP_BYTES: u64 = 512 << 10;
 
@@ -84,6 +86,13 @@ pub trait Disk: Send + Sync + Debug {
     #[doc(hidden)]
     fn is_read_only(&self) -> bool {
         false
+    }
+
+    /// The scheduler of the disk's own jobs, which the log's jobs then share. Other disks keep the
+    /// default.
+    #[doc(hidden)]
+    fn scheduler(&self) -> Option<Scheduler> {
+        None
     }
 
     /// Lets this crate recognize its own disks. Other disks keep the default.

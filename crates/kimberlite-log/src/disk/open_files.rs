@@ -8,7 +8,6 @@ use super::packing::PackingDisk;
 use super::reserve::Reserve;
 use super::{Disk, DiskFile};
 use crate::bounded_cache::NumberMap;
-use crate::encryption::disk::EncryptedDisk;
 use crate::format::file_names;
 use crate::format::footer::FooterId;
 use crate::maintenance::scheduler::Scheduler;
@@ -51,8 +50,7 @@ struct OpenFile {
 impl OpenFiles {
     pub(crate) fn new(disk: Arc<dyn Disk>) -> OpenFiles {
         OpenFiles {
-            // Re-encryption belongs to the disk, and shares its budget with the log's jobs.
-            scheduler: EncryptedDisk::of(&*disk).map(EncryptedDisk::scheduler).unwrap_or_default(),
+            scheduler: disk.scheduler().unwrap_or_default(),
             disk: PackingDisk::new(disk),
             reserve: Arc::default(),
             files: RwLock::default(),

@@ -113,10 +113,6 @@ impl EncryptedDisk {
         *lock(&self.converter.pending)
     }
 
-    pub(crate) fn scheduler(&self) -> Scheduler {
-        self.converter.scheduler.clone()
-    }
-
     pub(crate) fn set_gate(&self, gate: Box<dyn ConversionGate>) {
         *lock(&self.converter.gate) = Some(gate);
     }
@@ -196,6 +192,10 @@ impl Disk for EncryptedDisk {
 
     fn preparing(&self) -> Preallocation {
         self.inner().preallocation()
+    }
+
+    fn scheduler(&self) -> Option<Scheduler> {
+        Some(self.converter.scheduler.clone())
     }
 
     fn as_any(&self) -> Option<&dyn Any> {
