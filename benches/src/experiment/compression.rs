@@ -162,8 +162,8 @@ impl Side {
             let filter =
                 EventFilter::default().subject(subject(mix(self.loads) % layout.aggregates));
             let page = self.client.read_filtered(self.stream, 0, filter, 0, 0, CALL)?;
-            if page.len() as u64 != EVENTS_PER_AGGREGATE {
-                return Err(format!("an aggregate has {} events", page.len()).into());
+            if page.count() as u64 != EVENTS_PER_AGGREGATE {
+                return Err(format!("an aggregate has {} events", page.count()).into());
             }
         }
         Ok(())

@@ -138,7 +138,7 @@ fn work_after(rounds: usize) -> [usize; 2] {
         assert_eq!(site.delete_stream(cart), Ok(true));
     }
     // Segments without a footer are read once, so the last one gets no audit records.
-    (0..3).for_each(|_| drop(site.append(visits, &[&[0; 40_000]]).unwrap()));
+    (0..3).for_each(|_| _ = site.append(visits, &[&[0; 40_000]]).unwrap());
     site.visit(site.stream("cart-last"), "other");
     site.pass_hours(2);
     wait_for_footers(&site.disk);

@@ -194,7 +194,7 @@ fn a_quota_is_set_under_load() {
     let stream = user.stream("s");
     std::thread::scope(|scope| {
         let writer =
-            scope.spawn(|| (0..500).for_each(|_| drop(user.append(stream, &[b"x"]).unwrap())));
+            scope.spawn(|| (0..500).for_each(|_| _ = user.append(stream, &[b"x"]).unwrap()));
         loop {
             user.set_quota(1, 0).unwrap();
             user.set_quota(1, ANY).unwrap();

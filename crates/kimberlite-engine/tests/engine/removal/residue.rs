@@ -200,7 +200,7 @@ fn words_leave_the_footers_with_their_records() {
     let site = Site::new(1);
     let (stream_id, filler) = (site.id_of("_audit").unwrap(), site.stream("filler"));
     note(&site, "about patient/7");
-    (0..40).for_each(|_| drop(site.append(filler, &[&[0; 30_000]]).unwrap()));
+    (0..40).for_each(|_| _ = site.append(filler, &[&[0; 30_000]]).unwrap());
     let listing = || {
         wait_for_footers(&site.disk);
         let footers =
