@@ -13,7 +13,7 @@ use kimberlite_log::{EntryDraft, EntryKind, JobDriver, JobKind};
 use kimberlite_wire::{Error, ErrorCode, MemberCompaction};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::admission::has_reserved_space;
 use super::backup_reports;
@@ -49,6 +49,8 @@ async fn drive(
     commands: &mpsc::UnboundedSender<LogCommand>,
 ) -> Result<Infallible, Error> {
     node.engine.scrubber().schedule(node.options.election_timeout)?;
+    // Joining the cluster needs the disk first.
+    sleep(node.options.heartbeat()).await;
     let (compactor, wanted_roll) = (node.engine.compactor(), Arc::new(Mutex::new(None)));
     let situation = || (node.reader.damage().len(), node.leader());
     let (mut seen, mut is_stored, mut pass_bytes) = (situation(), false, 0);
