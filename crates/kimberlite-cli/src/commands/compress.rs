@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kimberlite_engine::{CompressionSettings, Engine, EngineOptions};
+use kimberlite_engine::{CompressionSettings, Engine, EngineOptions, has_database_files};
 
 use crate::failure::{CliResult, Failure};
 use crate::key_options::DataDirectory;
@@ -33,6 +33,9 @@ fn default_hours() -> u64 {
 /// Compresses the directory, and reports how much smaller it is.
 pub(crate) fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let directory = &args.target.directory;
+    if !has_database_files(directory) {
+        return Err(Failure::usage(format!("{} has no database", directory.display())));
+    }
     let options = EngineOptions { create: false, ..EngineOptions::folder(directory) };
     let engine = Engine::open(options.with_keys(args.target.keys()?.as_ref())?)?;
     let size = || {
@@ -62,7 +65,9 @@ pub(crate) fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
     let mut out = Output::stdout();
     out.line(&format!(
-        "compression is on; segments took {before} bytes, and now take {}",
+        "compression is on, and the complete segments older than {} hours are compressed: all \
+         segments took {before} bytes, and now take {}",
+        args.after_hours,
         size()?
     ))?;
     out.finish()

@@ -50,10 +50,10 @@ pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
     if report.remaining.is_empty() {
         return Ok(());
     }
-    let message = "the database opens, but the events in these damaged parts cannot be read";
+    let message = "the database opens, but any events in these damaged parts cannot be read";
     Err(Failure::new(exit::NOT_VERIFIED, message).hint(
-        "`kimberlite repair DIRECTORY --from BACKUP_OR_ADDRESS` restores them; without a backup, \
-         --at-first-damage discards everything after the first",
+        "`kimberlite verify` shows whether there are any, and `kimberlite repair DIRECTORY --from \
+         BACKUP_OR_ADDRESS` restores them; --at-first-damage also discards all later, intact events",
     ))
 }
 

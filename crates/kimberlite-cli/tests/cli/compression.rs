@@ -56,7 +56,7 @@ fn a_closed_database_is_compressed() {
 #[test]
 fn the_command_reports_obstacles() {
     let home = loaded("");
-    assert!(home.run(&words("compress elsewhere")).err.contains("elsewhere"));
+    failed(&home.run(&words("compress elsewhere")), 2, &["elsewhere has no database"]);
     assert!(!exists(home.path("elsewhere")));
     let mut bytes = home.file(FIRST_SEGMENT);
     bytes[100_000] ^= 1;

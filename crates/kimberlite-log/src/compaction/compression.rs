@@ -39,9 +39,12 @@ impl Compression {
         bytes_per_second: u64,
     ) -> Result<JobStep, Error> {
         self.copy.take_if(|_| must_yield);
+        let was_idle = self.pending_bytes == 0;
         let pause = self.copy.is_none().then(|| self.find_uncompressed(index, must_yield));
         let step = match pause.flatten() {
             Some(pause) => pause,
+            // A failing step cannot report how much is waiting.
+            None if was_idle => JobStep::again_after(Duration::ZERO),
             None => JobStep::processed(self.advance(index)?, bytes_per_second),
         };
         self.obstacle.take_if(|_| self.pending_bytes == 0);

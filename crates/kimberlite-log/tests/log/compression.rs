@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kimberlite_log::{
-    DiskFault, FaultyDisk, FsDisk, JobKind, LogOptions, ReadOnlyLog, UnsyncedWrites, segment_file,
+    DiskFault, FaultyDisk, FsDisk, JobKind, JobStatus, LogOptions, ReadOnlyLog, UnsyncedWrites,
+    segment_file,
 };
 use kimberlite_testbed::{test_size, wait_until};
 use kimberlite_wire::ErrorCode;
@@ -226,7 +227,9 @@ fn only_cold_segments_are_compressed() {
             }
         }
         let status = scheduler.status().into_iter().find(|job| job.kind == JobKind::Compression);
-        (compressed(&log)[..2].to_vec(), status.unwrap().failure.map(|error| error.code))
+        let JobStatus { failure, pending_bytes, .. } = status.unwrap();
+        assert_eq!(pending_bytes > 0, failure.is_some());
+        (compressed(&log)[..2].to_vec(), failure.map(|error| error.code))
     };
     let first = log.read().unwrap().into_iter().rfind(|entry| entry.segment == 1).unwrap();
     assert_eq!(run_until(first.draft.timestamp_ns), (vec![false, false], None));
