@@ -8,8 +8,7 @@ pub fn with_decompressed(file: &[u8]) -> Vec<u8> {
     /// A chunk's padding, and the next one's checksum and form.
     const MAX_GAP_BYTES: usize = 12;
     let (mut found, mut copied, mut at) = (file.to_vec(), 0, 0);
-    let is_magic = |bytes: &[u8]| bytes == MAGICNUMBER.to_le_bytes();
-    while let Some(skipped) = file[at..].windows(4).position(is_magic) {
+    while let Some(skipped) = memchr::memmem::find(&file[at..], &MAGICNUMBER.to_le_bytes()) {
         at += skipped;
         let len = find_frame_compressed_size(&file[at..]).unwrap_or(1);
         let Ok(content) = zstd::bulk::decompress(&file[at..at + len], 64 << 10) else {

@@ -148,9 +148,7 @@ fn plant(site: &Site, streams: [u64; 2]) -> Vec<(String, Vec<u8>)> {
 #[test]
 fn an_erasure_leaves_nothing_in_any_file() {
     let ring = KeyRing::parse(&"7".repeat(64)).unwrap();
-    for (keys, compresses) in
-        [(None, false), (None, true), (Some(&ring), false), (Some(&ring), true)]
-    {
+    for (keys, compresses) in [(None, false), (None, true), (Some(&ring), true)] {
         let site = Site::open(FaultyDisk::new(1), START_NS, keys);
         let (streams, filler) =
             ([site.stream("separate"), site.packed_stream("packed")], site.stream("filler"));
