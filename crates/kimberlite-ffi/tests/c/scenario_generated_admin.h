@@ -285,17 +285,17 @@ static cJSON *json_of_TenantUsage(KmbField record) {
 
 static KmbError op_set_policy(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"stream", true},
-      {"prefix", false},
-      {"keep_for_ms", false},
-      {"locked", false},
-      {"dry_run", false},
-      {"expire_after_ms", false},
-      {"whole_stream", false},
-      {"pack_blocks", false},
-      {"replace", false},
-      {"delete_empty", false},
-      {NULL, false}};
+      {"stream", "stream", true},
+      {"prefix", "prefix", false},
+      {"keep_for_ms", "keep_for_ms", false},
+      {"locked", "locked", false},
+      {"dry_run", "dry_run", false},
+      {"expire_after_ms", "expire_after_ms", false},
+      {"whole_stream", "whole_stream", false},
+      {"pack_blocks", "pack_blocks", false},
+      {"replace", "replace", false},
+      {"delete_empty", "delete_empty", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "streams", "position", "expiring", "shortens_retention" };
   const AdminCall call = {KMB_INVOKE_SET_POLICY, false, parameters, names,
                           json_of_SetPolicyResult};
@@ -304,10 +304,10 @@ static KmbError op_set_policy(const cJSON *a, cJSON *result) {
 
 static KmbError op_place_hold(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {"stream", true},
-      {"subject", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {"stream", "stream", true},
+      {"subject", "subject", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "created", "position" };
   const AdminCall call = {KMB_INVOKE_PLACE_HOLD, false, parameters, names,
                           json_of_PlaceHoldResult};
@@ -316,8 +316,8 @@ static KmbError op_place_hold(const cJSON *a, cJSON *result) {
 
 static KmbError op_release_hold(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "released", "position" };
   const AdminCall call = {KMB_INVOKE_RELEASE_HOLD, false, parameters, names,
                           json_of_ReleaseHoldResult};
@@ -326,8 +326,8 @@ static KmbError op_release_hold(const cJSON *a, cJSON *result) {
 
 static KmbError op_signed_checkpoint(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"since", false},
-      {NULL, false}};
+      {"since", "since", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "value", "first_line" };
   const AdminCall call = {KMB_INVOKE_SIGNED_CHECKPOINT, false, parameters, names,
                           json_of_lines};
@@ -336,9 +336,9 @@ static KmbError op_signed_checkpoint(const cJSON *a, cJSON *result) {
 
 static KmbError op_prove(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"stream", true},
-      {"offset", false},
-      {NULL, false}};
+      {"stream", "stream", true},
+      {"offset", "offset", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "value", "first_line" };
   const AdminCall call = {KMB_INVOKE_PROVE, false, parameters, names,
                           json_of_lines};
@@ -347,10 +347,10 @@ static KmbError op_prove(const cJSON *a, cJSON *result) {
 
 static KmbError op_issue_proof(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"stream", true},
-      {"offset", false},
-      {"single_subject", false},
-      {NULL, false}};
+      {"stream", "stream", true},
+      {"offset", "offset", false},
+      {"single_subject", "single_subject", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "proof", "other_events", "other_subjects" };
   const AdminCall call = {KMB_INVOKE_ISSUE_PROOF, false, parameters, names,
                           json_of_IssuedProof};
@@ -359,9 +359,9 @@ static KmbError op_issue_proof(const cJSON *a, cJSON *result) {
 
 static KmbError op_verify_history(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"checkpoint", false},
-      {"public_key", false},
-      {NULL, false}};
+      {"checkpoint", "checkpoint", false},
+      {"public_key", "public_key", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired" };
   const AdminCall call = {KMB_INVOKE_VERIFY_HISTORY, false, parameters, names,
                           json_of_HistoryReport};
@@ -370,10 +370,10 @@ static KmbError op_verify_history(const cJSON *a, cJSON *result) {
 
 static KmbError op_verify_proof(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"proof", false},
-      {"public_key", false},
-      {"origin", false},
-      {NULL, false}};
+      {"proof", "proof", false},
+      {"public_key", "public_key", false},
+      {"origin", "origin", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size", "other_events", "other_subjects" };
   const AdminCall call = {KMB_INVOKE_VERIFY_PROOF, true, parameters, names,
                           json_of_ProvenEvent};
@@ -382,10 +382,10 @@ static KmbError op_verify_proof(const cJSON *a, cJSON *result) {
 
 static KmbError op_verify_checkpoint(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"checkpoint", false},
-      {"public_key", false},
-      {"origin", false},
-      {NULL, false}};
+      {"checkpoint", "checkpoint", false},
+      {"public_key", "public_key", false},
+      {"origin", "origin", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "origin", "size", "root", "witnesses" };
   const AdminCall call = {KMB_INVOKE_VERIFY_CHECKPOINT, true, parameters, names,
                           json_of_VerifiedCheckpoint};
@@ -394,13 +394,13 @@ static KmbError op_verify_checkpoint(const cJSON *a, cJSON *result) {
 
 static KmbError op_erase(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {"subject", false},
-      {"stream", true},
-      {"prefix", false},
-      {"offsets", false},
-      {"dry_run", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {"subject", "subject", false},
+      {"stream", "stream", true},
+      {"prefix", "prefix", false},
+      {"offsets", "offsets", false},
+      {"dry_run", "dry_run", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof" };
   const AdminCall call = {KMB_INVOKE_ERASE, false, parameters, names,
                           json_of_ErasureReceipt};
@@ -409,12 +409,12 @@ static KmbError op_erase(const cJSON *a, cJSON *result) {
 
 static KmbError op_erase_subject(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {"subject", false},
-      {"stream", true},
-      {"prefix", false},
-      {"dry_run", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {"subject", "subject", false},
+      {"stream", "stream", true},
+      {"prefix", "prefix", false},
+      {"dry_run", "dry_run", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof" };
   const AdminCall call = {KMB_INVOKE_ERASE_SUBJECT, false, parameters, names,
                           json_of_ErasureReceipt};
@@ -423,11 +423,11 @@ static KmbError op_erase_subject(const cJSON *a, cJSON *result) {
 
 static KmbError op_erase_offsets(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {"stream", true},
-      {"offsets", false},
-      {"dry_run", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {"stream", "stream", true},
+      {"offsets", "offsets", false},
+      {"dry_run", "dry_run", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof" };
   const AdminCall call = {KMB_INVOKE_ERASE_OFFSETS, false, parameters, names,
                           json_of_ErasureReceipt};
@@ -436,10 +436,10 @@ static KmbError op_erase_offsets(const cJSON *a, cJSON *result) {
 
 static KmbError op_erase_stream(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {"stream", true},
-      {"dry_run", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {"stream", "stream", true},
+      {"dry_run", "dry_run", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof" };
   const AdminCall call = {KMB_INVOKE_ERASE_STREAM, false, parameters, names,
                           json_of_ErasureReceipt};
@@ -448,9 +448,9 @@ static KmbError op_erase_stream(const cJSON *a, cJSON *result) {
 
 static KmbError op_expire(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"deleted_tenant", false},
-      {"dry_run", false},
-      {NULL, false}};
+      {"deleted_tenant", "deleted_tenant", false},
+      {"dry_run", "dry_run", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "expired", "bytes", "kept", "ranges", "truncated", "readers", "position", "deleted_streams" };
   const AdminCall call = {KMB_INVOKE_EXPIRE, false, parameters, names,
                           json_of_ExpireResult};
@@ -459,9 +459,9 @@ static KmbError op_expire(const cJSON *a, cJSON *result) {
 
 static KmbError op_removal_status(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {"compact", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {"compact", "compact", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept" };
   const AdminCall call = {KMB_INVOKE_REMOVAL_STATUS, false, parameters, names,
                           json_of_RemovalStatus};
@@ -470,9 +470,9 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
 
 static KmbError op_settle_erasure(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {"reason", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {"reason", "reason", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "calls", "kept" };
   const AdminCall call = {KMB_INVOKE_SETTLE_ERASURE, false, parameters, names,
                           json_of_ErasureSettlement};
@@ -481,9 +481,9 @@ static KmbError op_settle_erasure(const cJSON *a, cJSON *result) {
 
 static KmbError op_delete_stream(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"stream", true},
-      {"dry_run", false},
-      {NULL, false}};
+      {"stream", "stream", true},
+      {"dry_run", "dry_run", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "deleted", "position" };
   const AdminCall call = {KMB_INVOKE_DELETE_STREAM, false, parameters, names,
                           json_of_DeleteStreamResult};
@@ -492,8 +492,8 @@ static KmbError op_delete_stream(const cJSON *a, cJSON *result) {
 
 static KmbError op_pending_readers(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"reference", false},
-      {NULL, false}};
+      {"reference", "reference", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "readers" };
   const AdminCall call = {KMB_INVOKE_PENDING_READERS, false, parameters, names,
                           json_of_ErasureReaders};
@@ -502,8 +502,8 @@ static KmbError op_pending_readers(const cJSON *a, cJSON *result) {
 
 static KmbError op_parse_removal_notice(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"json", false},
-      {NULL, false}};
+      {"json", "json", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "kind", "reference", "stream", "stream_id", "ranges" };
   const AdminCall call = {KMB_INVOKE_PARSE_REMOVAL_NOTICE, true, parameters, names,
                           json_of_RemovalNotice};
@@ -512,8 +512,8 @@ static KmbError op_parse_removal_notice(const cJSON *a, cJSON *result) {
 
 static KmbError op_set_token(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"token", false},
-      {NULL, false}};
+      {"token", "token", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "principal", "role" };
   const AdminCall call = {KMB_INVOKE_SET_TOKEN, false, parameters, names,
                           json_of_TokenIdentity};
@@ -522,7 +522,7 @@ static KmbError op_set_token(const cJSON *a, cJSON *result) {
 
 static KmbError op_clock_status(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {NULL, false}};
+      {NULL, NULL, false}};
   static const char *const names[] = { "clock_ns", "log_ns", "warning", "suspension" };
   const AdminCall call = {KMB_INVOKE_CLOCK_STATUS, false, parameters, names,
                           json_of_ClockStatus};
@@ -531,8 +531,8 @@ static KmbError op_clock_status(const cJSON *a, cJSON *result) {
 
 static KmbError op_confirm_clock(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"date", false},
-      {NULL, false}};
+      {"date", "date", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "accepted_jump", "resumed" };
   const AdminCall call = {KMB_INVOKE_CONFIRM_CLOCK, false, parameters, names,
                           json_of_ClockConfirmation};
@@ -541,8 +541,8 @@ static KmbError op_confirm_clock(const cJSON *a, cJSON *result) {
 
 static KmbError op_group_status(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position" };
   const AdminCall call = {KMB_INVOKE_GROUP_STATUS, false, parameters, names,
                           json_of_GroupStatus};
@@ -551,10 +551,10 @@ static KmbError op_group_status(const cJSON *a, cJSON *result) {
 
 static KmbError op_replay_parked(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {"stream", true},
-      {"offsets", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {"stream", "stream", true},
+      {"offsets", "offsets", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "events", "position" };
   const AdminCall call = {KMB_INVOKE_REPLAY_PARKED, false, parameters, names,
                           json_of_ParkedResult};
@@ -563,10 +563,10 @@ static KmbError op_replay_parked(const cJSON *a, cJSON *result) {
 
 static KmbError op_discard_parked(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {"stream", true},
-      {"offsets", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {"stream", "stream", true},
+      {"offsets", "offsets", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "events", "position" };
   const AdminCall call = {KMB_INVOKE_DISCARD_PARKED, false, parameters, names,
                           json_of_ParkedResult};
@@ -575,9 +575,9 @@ static KmbError op_discard_parked(const cJSON *a, cJSON *result) {
 
 static KmbError op_rewind_reader(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {"to_position", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {"to_position", "to_position", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "position" };
   const AdminCall call = {KMB_INVOKE_REWIND_READER, false, parameters, names,
                           json_of_RewindResult};
@@ -586,11 +586,11 @@ static KmbError op_rewind_reader(const cJSON *a, cJSON *result) {
 
 static KmbError op_create_view(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {"sql", false},
-      {"columns", false},
-      {"replace", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {"sql", "sql", false},
+      {"columns", "columns", false},
+      {"replace", "replace", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "changed", "position" };
   const AdminCall call = {KMB_INVOKE_CREATE_VIEW, false, parameters, names,
                           json_of_CreateViewResult};
@@ -599,8 +599,8 @@ static KmbError op_create_view(const cJSON *a, cJSON *result) {
 
 static KmbError op_drop_view(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"name", false},
-      {NULL, false}};
+      {"name", "name", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "dropped", "position" };
   const AdminCall call = {KMB_INVOKE_DROP_VIEW, false, parameters, names,
                           json_of_DropViewResult};
@@ -609,7 +609,7 @@ static KmbError op_drop_view(const cJSON *a, cJSON *result) {
 
 static KmbError op_list_views(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {NULL, false}};
+      {NULL, NULL, false}};
   static const char *const names[] = { "views" };
   const AdminCall call = {KMB_INVOKE_LIST_VIEWS, false, parameters, names,
                           json_of_ViewList};
@@ -618,9 +618,9 @@ static KmbError op_list_views(const cJSON *a, cJSON *result) {
 
 static KmbError op_set_quota(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"tenant_id", false},
-      {"quota_bytes", false},
-      {NULL, false}};
+      {"tenant_id", "tenant", false},
+      {"quota_bytes", "quota_bytes", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "used_bytes", "quota_bytes", "position" };
   const AdminCall call = {KMB_INVOKE_SET_QUOTA, false, parameters, names,
                           json_of_TenantUsage};
@@ -629,8 +629,8 @@ static KmbError op_set_quota(const cJSON *a, cJSON *result) {
 
 static KmbError op_tenant_usage(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
-      {"tenant_id", false},
-      {NULL, false}};
+      {"tenant_id", "tenant", false},
+      {NULL, NULL, false}};
   static const char *const names[] = { "used_bytes", "quota_bytes", "position" };
   const AdminCall call = {KMB_INVOKE_TENANT_USAGE, false, parameters, names,
                           json_of_TenantUsage};
@@ -667,7 +667,7 @@ static KmbError op_tenant_usage(const cJSON *a, cJSON *result) {
   {"create_view", op_create_view, " name sql columns replace "}, \
   {"drop_view", op_drop_view, " name "}, \
   {"list_views", op_list_views, "  "}, \
-  {"set_quota", op_set_quota, " tenant_id quota_bytes "}, \
-  {"tenant_usage", op_tenant_usage, " tenant_id "}
+  {"set_quota", op_set_quota, " tenant quota_bytes "}, \
+  {"tenant_usage", op_tenant_usage, " tenant "}
 
 #endif

@@ -8,6 +8,8 @@
 
 typedef struct {
   const char *name;
+  /* Its name in a scenario's step. */
+  const char *step_key;
   bool is_stream;
 } Parameter;
 
@@ -101,7 +103,7 @@ static KmbError run_admin(const AdminCall *call, const cJSON *a, cJSON *result) 
   KmbRecord *lists[MAX_PARAMETERS] = {NULL}, *out = NULL;
   size_t count = 0;
   for (const Parameter *parameter = call->parameters; parameter->name != NULL; parameter++) {
-    const cJSON *value = argument(a, parameter->name);
+    const cJSON *value = argument(a, parameter->step_key);
     if (value == NULL) continue;
     fields[count] = argument_field(*parameter, value, &lists[count]);
     count++;
