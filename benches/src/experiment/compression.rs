@@ -161,7 +161,7 @@ impl Side {
             self.loads += 1;
             let filter =
                 EventFilter::default().subject(subject(mix(self.loads) % layout.aggregates));
-            let page = self.client.read_filtered(self.stream, 0, filter, 0, 0, CALL)?;
+            let page = self.client.read_filtered(self.stream, 0, filter, 100, 0, CALL)?;
             if page.count() as u64 != EVENTS_PER_AGGREGATE {
                 return Err(format!("an aggregate has {} events", page.count()).into());
             }
