@@ -73,8 +73,13 @@ async fn drive(
             }
         };
         let is_compaction = turn.is(JobKind::Compaction);
-        if is_compaction && !std::mem::replace(&mut is_stored, true) {
-            store_committed(commands).await?;
+        if is_compaction && !is_stored {
+            // If the log writer has stopped, it reports the cause itself.
+            if let Err(error) = store_committed(commands).await {
+                turn.fail(error);
+                turn.finish(Instant::now().into_std());
+                continue;
+            }
         }
         let step = move || {
             turn.run();
