@@ -27,8 +27,6 @@ use crate::storage::writer::{LogCommand, stopped};
 const MAX_RETRY_TIMEOUTS: u32 = 30;
 /// What a new segment takes on a full disk.
 const ROLL_BYTES: u64 = 16 << 10;
-/// How many received segments may wait to be packed.
-const MAX_UNPACKED_SEGMENTS: usize = 1;
 
 /// Takes over the jobs that share the I/O budget, before any other is added.
 pub(super) fn run(
@@ -121,7 +119,7 @@ async fn store_committed(commands: &mpsc::UnboundedSender<LogCommand>) -> Result
 /// the leader stores them in little space. A compaction that is failing must not stop replication.
 pub(super) fn is_packing_behind(node: &Node) -> bool {
     let compactor = node.engine.compactor();
-    compactor.unpacked_segments() > MAX_UNPACKED_SEGMENTS
+    compactor.unpacked_bytes() > node.options.engine.segment_bytes / 2
         && compactor.status().obstacle.is_none()
         && node.observed().roll_failure.is_none()
 }

@@ -26,6 +26,7 @@ use crate::maintenance::job::{JobKind, JobStep, cost_of};
 use crate::maintenance::scheduler::Job;
 use crate::options::LogOptions;
 use crate::reader::LogReader;
+use crate::space::fill::MIN_FILL_AHEAD_BYTES;
 
 const DEFAULT_BYTES_PER_SECOND: u64 = 50_000_000;
 /// With less free space, removals should not wait for their batch.
@@ -177,9 +178,12 @@ impl Compactor {
         self.check_writable().is_ok() && (has_unpacked || self.is_due() || self.has_new_repairs())
     }
 
-    /// How many segments have arrived with expired blocks, and still take their full length.
-    pub fn unpacked_segments(&self) -> usize {
-        lock(&self.index.unpacked).len()
+    /// Estimates the space of the segments that have arrived with expired blocks and wait to be
+    /// packed, without the one that is being packed.
+    pub fn unpacked_bytes(&self) -> u64 {
+        let unpacked = lock(&self.index.unpacked);
+        let waiting = unpacked.iter().skip(1).filter_map(|segment| self.index.summary(*segment));
+        waiting.map(|summary| summary.end + MIN_FILL_AHEAD_BYTES).sum()
     }
 
     /// Whether the disk is so full that pending removals should be compacted now.

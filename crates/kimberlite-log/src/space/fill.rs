@@ -9,8 +9,10 @@ use crate::format::bytes::is_zero;
 
 /// How much is filled and synced at a time, because a commit may have to wait for it.
 pub(super) const FILL_STEP_BYTES: u64 = 512 << 10;
-/// How far the writer fills at once if the background thread has fallen behind.
-const FILL_AHEAD_BYTES: u64 = 8 << 20;
+/// How far the writer fills at once if the background thread has fallen behind. Within these limits,
+/// it doubles the filled part, because compaction completes many segments while they are short.
+pub(crate) const MIN_FILL_AHEAD_BYTES: u64 = 256 << 10;
+const MAX_FILL_AHEAD_BYTES: u64 = 8 << 20;
 /// The same once the reserve is spent, when compaction needs the remaining space.
 pub(super) const SCARCE_FILL_AHEAD_BYTES: u64 = 8 << 10;
 
@@ -32,7 +34,10 @@ pub(super) fn fill_ahead(
     size: u64,
     reserve: &Reserve,
 ) -> io::Result<u64> {
-    let step = if reserve.is_spent() { SCARCE_FILL_AHEAD_BYTES } else { FILL_AHEAD_BYTES };
+    let step = match reserve.is_spent() {
+        true => SCARCE_FILL_AHEAD_BYTES,
+        false => least.clamp(MIN_FILL_AHEAD_BYTES, MAX_FILL_AHEAD_BYTES),
+    };
     let ahead = least.max(size.min(from + step));
     match zero_fill(file, from, ahead) {
         Ok(()) => Ok(ahead),

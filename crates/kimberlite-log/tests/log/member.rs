@@ -281,3 +281,16 @@ also_encrypted!(
     a_diverged_directory_is_shown_whole,
     a_lost_only_segment_gets_usable_advice,
 );
+
+/// A leader that compacts daily has many short segments. A member that copies them allocates for
+/// their content, not for the size that they could have reached.
+#[test]
+fn short_segments_take_little_space() {
+    let disk = FaultyDisk::new(1);
+    let options = LogOptions { segment_bytes: LogOptions::DEFAULT.segment_bytes, ..OPTIONS };
+    let mut log =
+        MemberLog::adopt(open_log(Arc::new(disk.clone()), options).unwrap().writer).unwrap();
+    log.append(&Vec::from_iter((1..=10).map(|number| entry(number, number)))).unwrap();
+    assert_eq!(count_files(&disk, "segment-"), 10);
+    assert!(disk.used() < 4 << 20, "{} bytes", disk.used());
+}
