@@ -13,7 +13,7 @@ use zstd::zstd_safe::{CCtx, DCtx, compress_bound};
 
 use super::table::UNIT_BYTES;
 use super::{CHUNK_BYTES, chunk};
-use crate::format::bytes::is_zero;
+use crate::format::bytes::{is_zero, u32_at};
 
 /// In chunks this short, level 3 saves about 1 % more.
 const LEVEL: i32 = 1;
@@ -21,18 +21,21 @@ const HEAD_BYTES: usize = 5;
 const PADDING_BITS: u8 = 7;
 const CODED_BIT: u8 = 8;
 
-/// The length of the chunks into which up to 64 KiB are divided. Reading a block decompresses its
-/// whole chunk, so small blocks get short chunks. Longer ones are faster to scan, and remains of
-/// expired events are hardly ever read.
+/// The length of the chunks into which up to 64 KiB are divided. Reading an event decompresses its
+/// whole chunk, so small events get short chunks, which hardly cost them space. Long ones compress
+/// large events better, and remains of expired events are hardly ever read.
 pub(crate) fn chunk_len(bytes: &[u8]) -> usize {
     let is_retained_block = |at: &usize| {
         bytes[*at..].starts_with(&BLOCK_MAGIC)
             && bytes.get(at + 64..at + BLOCK_HEADER_BYTES).is_none_or(|hashes| !is_zero(hashes))
     };
-    match (0..bytes.len()).step_by(8).filter(is_retained_block).count() {
-        64.. => UNIT_BYTES,
-        32.. => 2 * UNIT_BYTES,
-        ..4 if chunk::empty_len(bytes) >= bytes.len() / 8 * 7 => CHUNK_BYTES,
+    let events_at = |at: usize| bytes.get(at..at + 24).map_or(0, |header| u32_at(header, 20));
+    let blocks = (0..bytes.len()).step_by(8).filter(is_retained_block);
+    // A block's header is as long as several small events.
+    match blocks.map(|at| u64::from(events_at(at).max(4))).sum() {
+        256.. => UNIT_BYTES,
+        128.. => 2 * UNIT_BYTES,
+        ..16u64 if chunk::empty_len(bytes) >= bytes.len() / 8 * 7 => CHUNK_BYTES,
         _ => 4 * UNIT_BYTES,
     }
 }
