@@ -72,15 +72,21 @@ impl EraseSearch {
     /// Drops the streams in which the index rules out the subject.
     pub(super) fn narrow(mut self, loader: &BlockLoader) -> EraseSearch {
         if self.streams.len() > FEW_STREAMS {
-            let all: Vec<u64> = self.streams.iter().map(|s| s.identity.stream_id).collect();
             let (index, position) = (loader.index(), self.rules.position);
+            let created = self.streams.iter().map(|stream| stream.identity.created_at);
+            let since = lookup_start(created.collect(), position);
+            let identities = self.streams.iter().map(|stream| &stream.identity);
+            let young = identities.filter(|identity| identity.created_at >= since);
+            let young: Vec<u64> = young.map(|identity| identity.stream_id).collect();
             let search = |ids: &[u64]| {
                 index
-                    .candidate_streams(ids, &self.filter, position, &|| true)
+                    .candidate_streams_in(ids, &self.filter, since..=position, &|| true)
                     .unwrap_or_else(|| ids.to_vec())
             };
-            let found: HashSet<u64> = all.chunks(STREAMS_PER_LOOKUP).flat_map(search).collect();
-            self.streams.retain(|stream| found.contains(&stream.identity.stream_id));
+            let found: HashSet<u64> = young.chunks(STREAMS_PER_LOOKUP).flat_map(search).collect();
+            self.streams.retain(|stream| {
+                stream.identity.created_at < since || found.contains(&stream.identity.stream_id)
+            });
         }
         self
     }
@@ -208,4 +214,14 @@ impl EraseSearch {
         };
         is_authentic(stream, block) || self.restored_hashes.as_ref().is_some_and(is_restored)
     }
+}
+
+/// The position from which the index is asked about all streams at once, given where each was
+/// created. That reads the index of deleted streams too, so a few much older streams are left to be
+/// searched one by one if that halves the history to read.
+fn lookup_start(mut created: Vec<u64>, position: u64) -> u64 {
+    created.sort_unstable();
+    let mut pairs = created.windows(2).take(FEW_STREAMS);
+    let gap = pairs.rfind(|pair| pair[1] - pair[0] > position.saturating_sub(pair[1]));
+    gap.map_or(created[0], |pair| pair[1])
 }

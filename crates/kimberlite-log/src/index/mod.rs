@@ -28,7 +28,7 @@ mod stream_search;
 mod time_matches;
 mod time_search;
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
@@ -154,7 +154,19 @@ impl LogIndex {
         position: u64,
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>> {
-        stream_search::search_streams(&self.segments, stream_ids, filter, position, may_continue)
+        self.candidate_streams_in(stream_ids, filter, 0..=position, may_continue)
+    }
+
+    /// The same for streams that have no events before the first of `positions`. It skips most of
+    /// the earlier history.
+    pub fn candidate_streams_in(
+        &self,
+        stream_ids: &[u64],
+        filter: &AttributeFilter,
+        positions: RangeInclusive<u64>,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>> {
+        stream_search::search_streams(&self.segments, stream_ids, filter, positions, may_continue)
     }
 
     /// [`LogIndex::candidates`] in a segment without a footer. `None` if a block cannot be located.

@@ -4,6 +4,7 @@
 //! attribute list. Segments without a footer are read once, sequentially, into cached lists.
 
 use std::cell::{Cell, OnceCell};
+use std::ops::RangeInclusive;
 use std::slice;
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ pub(super) fn search_streams(
     index: &SegmentIndex,
     stream_ids: &[u64],
     filter: &AttributeFilter,
-    position: u64,
+    positions: RangeInclusive<u64>,
     may_continue: &dyn Fn() -> bool,
 ) -> Option<Vec<u64>> {
     let periods = filter.periods.as_ref().filter(|_| filter.needs_times());
@@ -41,8 +42,9 @@ pub(super) fn search_streams(
     let found = vec![Cell::new(false); stream_ids.len()];
     let search =
         StreamSearch { index, stream_ids, hashes, later_periods, keys, found, may_continue };
-    let indexed = index.with_rebuilds(|| search.in_roots()).ok()?;
-    search.in_tail(indexed, position)?;
+    let first_segment = index.segment_to_search(*positions.start());
+    let indexed = index.with_rebuilds(|| search.in_roots(first_segment)).ok()?;
+    search.in_tail(indexed, *positions.end())?;
     let found = stream_ids.iter().zip(&search.found).filter(|(_, found)| found.get());
     Some(found.map(|(id, _)| *id).collect())
 }
@@ -111,11 +113,23 @@ impl StreamSearch<'_> {
         keys.iter().for_each(|key| self.found[*key as u32 as usize].set(true));
     }
 
-    /// Searches all footers, and returns the last segment that they cover.
-    fn in_roots(&self) -> FooterResult<u64> {
+    /// Searches the footers from a segment on, and returns the last segment that they cover.
+    fn in_roots(&self, first_segment: u64) -> FooterResult<u64> {
         let roots = self.index.roots();
-        roots.iter().try_for_each(|footer| self.in_footer(*footer))?;
+        roots.iter().try_for_each(|footer| self.in_footer_from(*footer, first_segment))?;
         Ok(roots.first().map_or(0, |newest| *newest.segments().end()))
+    }
+
+    /// Opens the children of a merged footer only if that skips at least half of its segments.
+    fn in_footer_from(&self, footer: FooterId, first_segment: u64) -> FooterResult<()> {
+        let (first, last) = footer.segments().into_inner();
+        if first_segment > last {
+            Ok(())
+        } else if first_segment > first.midpoint(last) {
+            footer.children().try_for_each(|child| self.in_footer_from(child, first_segment))
+        } else {
+            self.in_footer(footer)
+        }
     }
 
     fn in_footer(&self, footer: FooterId) -> FooterResult<()> {

@@ -21,3 +21,4 @@ pub mod site;
 mod stale_writes;
 mod stored;
 mod tampering;
+mod young_streams;

@@ -386,6 +386,9 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
     t.holds("AttributeFilter::hash_subject", "impossible values", || {
         AttributeFilter::hash_subject(&[]) != AttributeFilter::hash_subject(&[0xff; 1000])
     });
+    t.holds("LogIndex::candidate_streams_in", "positions beyond the end", || {
+        index.candidate_streams_in(&[1], &filter, u64::MAX..=u64::MAX, &|| true).is_none()
+    });
     t.holds("LogIndex::candidate_streams", "unsorted ids, and a position beyond the end", || {
         index.candidate_streams(&[2, 1], &filter, 0, &|| true).is_none()
             && index.candidate_streams(&[u64::MAX], &filter, u64::MAX, &|| true).is_none()
