@@ -113,13 +113,9 @@ pub fn add_comparison(table: &mut Table, backend: &str, peer: &str, work: &str, 
         _ if work.starts_with("SQL") => "rows/s",
         _ => "events/s",
     };
-    table.add(format!("{peer}: {work}"), figure, unit, "");
+    table.add(format!("{peer}: {work}"), figure, unit);
     if let Some(ours) = table.latest(&format!("{backend}: {work}")) {
         let times = if is_latency { figure / ours } else { ours / figure };
-        let budget = match (peer, work) {
-            ("PostgreSQL", "64 appends in flight" | "16 batches of 1,000 in flight") => "≥ 8 ×",
-            _ => "",
-        };
-        table.add(format!("{backend} versus {peer}: {work}"), times, "× better", budget);
+        table.add(format!("{backend} versus {peer}: {work}"), times, "× better");
     }
 }

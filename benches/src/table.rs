@@ -1,4 +1,4 @@
-//! A table of single figures: name, median of the rounds, range, budget.
+//! A table of single figures: name, median of the rounds, range.
 
 use std::fmt::Write;
 
@@ -9,7 +9,6 @@ struct Row {
     name: String,
     figures: Figures,
     unit: &'static str,
-    budget: String,
     ceiling: Option<f64>,
     latest: f64,
 }
@@ -20,8 +19,8 @@ pub struct Table(Vec<Row>);
 
 impl Table {
     /// Adds a round's figure to the row of this name.
-    pub fn add(&mut self, name: impl Into<String>, figure: f64, unit: &'static str, budget: &str) {
-        self.add_with_ceiling(name, figure, unit, budget, None);
+    pub fn add(&mut self, name: impl Into<String>, figure: f64, unit: &'static str) {
+        self.add_with_ceiling(name, figure, unit, None);
     }
 
     /// The same for a figure with a ceiling, which `--check` enforces.
@@ -30,7 +29,6 @@ impl Table {
         name: impl Into<String>,
         figure: f64,
         unit: &'static str,
-        budget: &str,
         ceiling: Option<f64>,
     ) {
         let name = name.into();
@@ -40,14 +38,7 @@ impl Table {
         } else {
             let mut figures = Figures::default();
             figures.push(figure);
-            self.0.push(Row {
-                name,
-                figures,
-                unit,
-                budget: budget.into(),
-                ceiling,
-                latest: figure,
-            });
+            self.0.push(Row { name, figures, unit, ceiling, latest: figure });
         }
     }
 
@@ -70,13 +61,13 @@ impl Table {
 
     /// The table in Markdown.
     pub fn markdown(&self) -> String {
-        let mut text = String::from("| workload | median | range | budget |\n");
-        text += "| --- | --- | --- | --- |\n";
-        for Row { name, figures, unit, budget, .. } in &self.0 {
+        let mut text = String::from("| workload | median | range |\n");
+        text += "| --- | --- | --- |\n";
+        for Row { name, figures, unit, .. } in &self.0 {
             let (low, high) = (short(figures.low()), short(figures.high()));
             let median = short(figures.median());
             // Writing to a string does not fail.
-            let _ = writeln!(text, "| {name} | {median} {unit} | {low} to {high} | {budget} |");
+            let _ = writeln!(text, "| {name} | {median} {unit} | {low} to {high} |");
         }
         text
     }
@@ -91,10 +82,10 @@ mod tests {
     fn reports_exceeded_ceilings() {
         let mut table = Table::default();
         for figure in [1.0, 9.0, 2.0] {
-            table.add_with_ceiling("calm", figure, "ms", "≤ 1 ms", Some(3.0));
-            table.add_with_ceiling("wild", figure, "ms", "", Some(1.5));
+            table.add_with_ceiling("calm", figure, "ms", Some(3.0));
+            table.add_with_ceiling("wild", figure, "ms", Some(1.5));
         }
         assert_eq!(table.exceeded().collect::<Vec<_>>(), ["wild: 2.00 ms, above 1.5 ms"]);
-        assert!(table.markdown().contains("| calm | 2.00 ms | 1.00 to 9.00 | ≤ 1 ms |\n"));
+        assert!(table.markdown().contains("| calm | 2.00 ms | 1.00 to 9.00 |\n"));
     }
 }

@@ -38,18 +38,18 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             let described: Vec<NewEvent> = plain.iter().cloned().zip(0..).map(describe).collect();
             let without = measure(&client, &format!("plain_{count}_{round}"), &plain, appends)?;
             let with = measure(&client, &format!("with_{count}_{round}"), &described, appends)?;
-            let mut add = |name: &str, figure, unit, budget| {
-                table.add(format!("{what}: {name}"), figure, unit, budget);
+            let mut add = |name: &str, figure, unit| {
+                table.add(format!("{what}: {name}"), figure, unit);
             };
-            add("time without attributes", without.append_ns, "ns", "");
-            add("time with them", with.append_ns / without.append_ns, "×", "≤ 1.25");
-            add("bytes that they add", with.bytes - without.bytes, "bytes", "≤ 40");
-            add("reading without attributes", without.read_ns, "ns", "");
-            add("reading with them", with.read_ns / without.read_ns, "×", "");
+            add("time without attributes", without.append_ns, "ns");
+            add("time with them", with.append_ns / without.append_ns, "×");
+            add("bytes that they add", with.bytes - without.bytes, "bytes");
+            add("reading without attributes", without.read_ns, "ns");
+            add("reading with them", with.read_ns / without.read_ns, "×");
             let checked =
                 measure_checks(&client, &format!("{count}_{round}"), &described, appends)?;
             for (name, figure, unit) in checked {
-                add(name, figure, unit, "");
+                add(name, figure, unit);
             }
         }
     }

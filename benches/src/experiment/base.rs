@@ -22,12 +22,12 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         let memory = "server: resident memory";
         let idle = format!("{memory} before any work");
         if round == 0 {
-            table.add(idle, server.resident_mb()?, "MB", "≤ 64 MB + caches");
+            table.add(idle, server.resident_mb()?, "MB");
         }
         let trip = device::round_trip(5000)?.micros(50.0);
-        table.add("device: TCP round trip, p50", trip, "µs", "");
+        table.add("device: TCP round trip, p50", trip, "µs");
         let rate = device::write_8m(&context.arguments.folder, context.amount(32, 8))?;
-        table.add("device: sequential writes of 8 MiB, each synced", rate / 1e6, "MB/s", "");
+        table.add("device: sequential writes of 8 MiB, each synced", rate / 1e6, "MB/s");
 
         let remote = blocking::Client::connect(config(&server))?;
         let folder = context.path("embedded");
@@ -38,7 +38,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
 
         measure(context, &mut table, "server", &remote, round)?;
         remote.close(5000)?;
-        table.add(format!("{memory} afterwards"), server.resident_mb()?, "MB", "≤ 64 MB + caches");
+        table.add(format!("{memory} afterwards"), server.resident_mb()?, "MB");
         measure(context, &mut table, "embedded", &embedded, round)?;
         embedded.close(60_000)?;
 
@@ -86,15 +86,14 @@ fn measure_single(
         return Err("a contender has no latencies".into());
     };
     let sync = device.micros(50.0);
-    table.add("device: fdatasync of 4 KiB, p50", sync, "µs", "");
-    for (backend, latencies, limit, budget) in [
-        ("server", server, sync + trip, "≤ 1.3 × (fdatasync + trip)"),
-        ("embedded", embedded, sync, "≤ 1.2 × fdatasync"),
-    ] {
+    table.add("device: fdatasync of 4 KiB, p50", sync, "µs");
+    for (backend, latencies, limit) in
+        [("server", server, sync + trip), ("embedded", embedded, sync)]
+    {
         let p50 = latencies.micros(50.0);
-        table.add(format!("{backend}: {ONE}, p50"), p50, "µs", "");
-        table.add(format!("{backend}: {ONE}, p99"), latencies.micros(99.0), "µs", "");
-        table.add(format!("{backend}: the same p50 versus the device"), p50 / limit, "×", budget);
+        table.add(format!("{backend}: {ONE}, p50"), p50, "µs");
+        table.add(format!("{backend}: {ONE}, p99"), latencies.micros(99.0), "µs");
+        table.add(format!("{backend}: the same p50 versus the device"), p50 / limit, "×");
     }
     let names = [("server", "PostgreSQL"), ("embedded", "SQLite")];
     for ((backend, peer), latencies) in names.into_iter().zip(others) {
@@ -116,17 +115,17 @@ fn measure(
     let name = |what: &str| format!("{backend}: {what}");
     let many = work::stream(client, &format!("many-{round}"))?;
     let rate = work::append_rate(client, many, 64, 1, 64 * context.amount(1500, 150))?;
-    table.add(name("64 appends in flight"), rate, "events/s", "≥ 60k");
+    table.add(name("64 appends in flight"), rate, "events/s");
 
     let stream = format!("batches{round}");
     let big = work::stream(client, &stream)?;
     let rate = work::append_rate(client, big, 16, 1000, context.amount(1_000_000, 100_000))?;
-    table.add(name("16 batches of 1,000 in flight"), rate, "events/s", "≥ 2M");
-    table.add(name("sequential read"), work::read_rate(client, big)?, "events/s", "≥ 5M");
+    table.add(name("16 batches of 1,000 in flight"), rate, "events/s");
+    table.add(name("sequential read"), work::read_rate(client, big)?, "events/s");
 
     let rows = client.stream_info(big, &Default::default())?.next_offset as usize;
     let count = format!("SELECT COUNT(*) FROM {stream}");
-    table.add(name("SQL count"), work::query_rate(client, &count, &[], rows)?, "rows/s", "≥ 50M");
+    table.add(name("SQL count"), work::query_rate(client, &count, &[], rows)?, "rows/s");
     // The last 10 % of the stream by time begin with the commit time of the event at 90 %.
     let page = client.read(big, rows as u64 * 9 / 10, 1, 0, &Default::default())?;
     let from = page.timestamps().first().copied().unwrap_or(0);
@@ -134,6 +133,6 @@ fn measure(
         format!("SELECT COUNT(*), SUM(length(data)) FROM {stream} WHERE timestamp_ns >= ?");
     let params = [Value::Int64(i64::try_from(from)?)];
     let rate = work::query_rate(client, &filter, &params, rows)?;
-    table.add(name("SQL over the last 10 % by time"), rate, "rows/s", "≥ 50M");
+    table.add(name("SQL over the last 10 % by time"), rate, "rows/s");
     Ok(())
 }

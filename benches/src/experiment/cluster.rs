@@ -14,7 +14,6 @@ use crate::table::Table;
 use crate::{Failure, peers, work};
 
 const ONE: &str = "one append at a time";
-const FAR_BUDGET: &str = "≤ 2 × (fdatasync + trip)";
 /// The name of the work, calls in flight, and events in each.
 const RATES: [(&str, usize, usize); 2] =
     [("64 appends in flight", 64, 1), ("16 batches of 1,000 in flight", 16, 1000)];
@@ -29,13 +28,13 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         for (name, in_flight, events) in RATES {
             let [single, three] = [0, 1].map(|at| rate(context, &clients[at], in_flight, events));
             let (single, three) = (single?, three?);
-            table.add(format!("single node: {name}"), single, "events/s", "");
-            table.add(format!("cluster: {name}"), three, "events/s", "");
-            table.add(format!("cluster versus single node: {name}"), three / single, "×", "");
+            table.add(format!("single node: {name}"), single, "events/s");
+            table.add(format!("cluster: {name}"), three, "events/s");
+            table.add(format!("cluster versus single node: {name}"), three / single, "×");
             let each = rate_of_three_nodes(context, in_flight, events)?;
-            table.add(format!("each of three single nodes: {name}"), each, "events/s", "");
+            table.add(format!("each of three single nodes: {name}"), each, "events/s");
             let row = format!("cluster versus each of three single nodes: {name}");
-            table.add(row, three / each, "×", "≥ 0.9");
+            table.add(row, three / each, "×");
         }
         if let Some(program) = &context.arguments.peers {
             peers::measure_clusters(context, &mut table, program)?;
@@ -73,15 +72,15 @@ fn measure_single(
         return Err("a contender has no latencies".into());
     };
     let (sync, p50) = (device.micros(50.0), cluster.micros(50.0));
-    table.add("device: TCP round trip, p50", trip, "µs", "");
-    table.add("device: fdatasync of 4 KiB, p50", sync, "µs", "");
-    table.add(format!("three bare copies: {ONE}, p50"), bare.micros(50.0), "µs", "");
-    table.add(format!("single node: {ONE}, p50"), alone.micros(50.0), "µs", "");
-    table.add(format!("cluster: {ONE}, p50"), p50, "µs", "");
-    table.add(format!("cluster: {ONE}, p99"), cluster.micros(99.0), "µs", "");
+    table.add("device: TCP round trip, p50", trip, "µs");
+    table.add("device: fdatasync of 4 KiB, p50", sync, "µs");
+    table.add(format!("three bare copies: {ONE}, p50"), bare.micros(50.0), "µs");
+    table.add(format!("single node: {ONE}, p50"), alone.micros(50.0), "µs");
+    table.add(format!("cluster: {ONE}, p50"), p50, "µs");
+    table.add(format!("cluster: {ONE}, p99"), cluster.micros(99.0), "µs");
     let ratio = p50 / bare.micros(50.0);
-    table.add(format!("cluster versus three bare copies: {ONE}, p50"), ratio, "×", "≤ 1.6");
-    table.add("cluster: one read at a time, p50", read.micros(50.0), "µs", "");
+    table.add(format!("cluster versus three bare copies: {ONE}, p50"), ratio, "×");
+    table.add("cluster: one read at a time, p50", read.micros(50.0), "µs");
     Ok(())
 }
 
@@ -132,12 +131,12 @@ fn measure_far(
         ];
         let measured = single::take_turns(contenders, context.amount(5, 1), 0.2)?;
         let (sync, p50) = (measured[0].micros(50.0), measured[1].micros(50.0));
-        table.add(format!("{place}: {ONE}, p50"), p50, "µs", "");
+        table.add(format!("{place}: {ONE}, p50"), p50, "µs");
         let ratio = p50 / (sync + round_trip_ms as f64 * 1e3);
-        table.add(format!("{place}: the same p50 versus the device"), ratio, "×", FAR_BUDGET);
+        table.add(format!("{place}: the same p50 versus the device"), ratio, "×");
         for (name, in_flight, events) in RATES {
             let rate = rate(context, &client, in_flight, events)?;
-            table.add(format!("{place}: {name}"), rate, "events/s", "");
+            table.add(format!("{place}: {name}"), rate, "events/s");
         }
     }
     cluster.remove()

@@ -29,7 +29,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             let reverse = time_ratios(context, [current, baseline], is_durable)?;
             for (index, (name, _)) in WORKLOADS.iter().enumerate() {
                 let ratio = (forward[index] / reverse[index]).sqrt();
-                table.add(format!("{backend}: {name}, time versus baseline"), ratio, "×", "≤ 1.03");
+                table.add(format!("{backend}: {name}, time versus baseline"), ratio, "×");
             }
         }
     }

@@ -136,14 +136,9 @@ fn compress(
     let footers = size(&mut segments().map(|number| format!("footer-0-{number:020}")))?;
     let (name, events) = (layout.name, (layout.aggregates * EVENTS_PER_AGGREGATE) as f64);
     for (what, bytes) in [("uncompressed", original), ("compressed", stored), ("index", footers)] {
-        table.add(format!("{name}: {what}"), bytes as f64 / events, "bytes per event", "");
+        table.add(format!("{name}: {what}"), bytes as f64 / events, "bytes per event");
     }
-    table.add(
-        format!("{name}: compressing"),
-        original as f64 / 1e6 / seconds,
-        "MB per CPU second",
-        "",
-    );
+    table.add(format!("{name}: compressing"), original as f64 / 1e6 / seconds, "MB per CPU second");
     Ok(())
 }
 
@@ -188,9 +183,9 @@ fn read(sides: &mut [Side], layout: &Layout, loads: u64, table: &mut Table) -> R
             }
             let source = if is_cold { "from the disk" } else { "from the page cache" };
             let name = format!("{}: {what}, {source}", layout.name);
-            table.add(format!("{name}, uncompressed"), costs[0][0] * 1e3 / count as f64, "ms", "");
-            table.add(format!("{name}, time"), costs[1][0] / costs[0][0], "×", "");
-            table.add(format!("{name}, server CPU"), costs[1][1] / costs[0][1], "×", "");
+            table.add(format!("{name}, uncompressed"), costs[0][0] * 1e3 / count as f64, "ms");
+            table.add(format!("{name}, time"), costs[1][0] / costs[0][0], "×");
+            table.add(format!("{name}, server CPU"), costs[1][1] / costs[0][1], "×");
         }
         Ok::<(), Failure>(())
     };

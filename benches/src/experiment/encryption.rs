@@ -24,21 +24,20 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         let plain = Config::new([format!("embedded:{}", directory.join("plain").display())]);
         let clients = [Client::connect(plain)?, connect_with_keys(&directory, &[1])?];
         let ratio = compare_appends(&clients, "single", 1, context.amount(100, 2))?;
-        table.add("appends of one: time versus unencrypted", ratio, "×", "≤ 1.05");
+        table.add("appends of one: time versus unencrypted", ratio, "×");
         let batches = context.amount(30, 1);
         let ratio = compare_appends(&clients, "batches", 1000, batches)?;
-        table.add("appends of 1,000: time versus unencrypted", ratio, "×", "≤ 1.15");
-        let rows = [("reading, unencrypted", ""), ("reading, encrypted", "≥ 5M")];
-        for (client, (name, budget)) in clients.iter().zip(rows) {
-            table.add(name, read_rate(client)?, "events/s", budget);
+        table.add("appends of 1,000: time versus unencrypted", ratio, "×");
+        for (client, name) in clients.iter().zip(["reading, unencrypted", "reading, encrypted"]) {
+            table.add(name, read_rate(client)?, "events/s");
         }
         let appends = context.amount(10_000, 100);
         let before = append(&clients[1], "single", 1, appends)?.micros(99.0);
         let start = Instant::now();
         connect_with_keys(&directory, &[2, 1])?.close(60_000)?;
-        table.add("reloading with a new key", start.elapsed().as_secs_f64() * 1e3, "ms", "");
+        table.add("reloading with a new key", start.elapsed().as_secs_f64() * 1e3, "ms");
         let during = append(&clients[1], "single", 1, appends)?.micros(99.0);
-        table.add("append p99 during the rotation, versus before", during / before, "×", "≤ 2");
+        table.add("append p99 during the rotation, versus before", during / before, "×");
         clients.iter().try_for_each(|client| client.close(60_000))?;
     }
     remove(&directory)?;

@@ -28,8 +28,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         for (name, count) in [("1,000", 1000), ("10", 10), ("one", 1)] {
             let (many, one) = catch_up(&client, count, context.amount(1_000_000, 64_000))?;
             let work = format!("catching up, appends of {name}");
-            table.add(format!("server: {work}"), many, "events/s", "");
-            table.add(format!("server versus one stream: {work}"), many / one, "×", "≥ 0.5");
+            table.add(format!("server: {work}"), many, "events/s");
+            table.add(format!("server versus one stream: {work}"), many / one, "×");
         }
         transact(context, &client, &mut table)?;
         client.close(5000)?;
@@ -98,7 +98,7 @@ fn transact(context: &BenchContext, client: &Client, table: &mut Table) -> Resul
         let transaction = transfer(&accounts[2 * IN_FLIGHT..], offsets.next().unwrap_or(0));
         client.transact(transaction, &OPTIONS).map(drop)
     })?;
-    table.add("server: one transaction at a time, p50", latencies.micros(50.0), "µs", "");
+    table.add("server: one transaction at a time, p50", latencies.micros(50.0), "µs");
     let (each, start) = (context.amount(2000, 50), Instant::now());
     in_flight(|worker| {
         let (client, pair) = (client.to_async(), accounts[2 * worker..][..2].to_vec());
@@ -110,7 +110,7 @@ fn transact(context: &BenchContext, client: &Client, table: &mut Table) -> Resul
         }
     })?;
     let rate = (2 * IN_FLIGHT) as f64 * each as f64 / start.elapsed().as_secs_f64();
-    table.add("server: 64 transactions in flight", rate, "events/s", "");
+    table.add("server: 64 transactions in flight", rate, "events/s");
     Ok(())
 }
 

@@ -20,19 +20,17 @@ pub fn measure(context: &BenchContext, table: &mut Table) -> Result<(), Failure>
     std::fs::write(&file, "io_threads = 1\n")?;
     let token = add_token(built, &file)?;
     let server = Server::start(built, &folder, &["--config", &file.to_string_lossy()])?;
-    let comparisons = [
-        ("with versus without grants", token.as_str(), "≥ 0.97"),
-        ("control without grants", TOKEN, ""),
-    ];
+    let comparisons =
+        [("with versus without grants", token.as_str()), ("control without grants", TOKEN)];
     for round in context.rounds() {
-        for (index, (label, token, budget)) in comparisons.into_iter().enumerate() {
+        for (index, (label, token)) in comparisons.into_iter().enumerate() {
             let stream =
                 work::stream(&context.client(&server)?, &format!("ward/9/{round}/{index}"))?;
             let appends = |client: &Client| work::append_rate(client, stream, 64, 1, 64 * 50);
             let ratio = compare(context, &server, token, appends)?;
-            table.add(format!("server: 64 appends in flight, {label}"), ratio, "×", budget);
+            table.add(format!("server: 64 appends in flight, {label}"), ratio, "×");
             let ratio = compare(context, &server, token, |client| work::read_rate(client, stream))?;
-            table.add(format!("server: sequential read, {label}"), ratio, "×", budget);
+            table.add(format!("server: sequential read, {label}"), ratio, "×");
         }
     }
     server.stop()

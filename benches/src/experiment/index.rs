@@ -19,7 +19,6 @@ const TYPES: [&str; 3] = ["visit.created", "visit.changed", "visit.closed"];
 const RARE_TYPE_IN: u64 = 500_000;
 /// How many statements of a kind a round runs, each for other subjects.
 const SAMPLES: u64 = 15;
-const BUDGET: &str = "≤ 5 ms";
 
 /// Name, what follows WHERE, and the number of rows. `$time` is the time of the middle event.
 const STATEMENTS: [(&str, &str, usize); 8] = [
@@ -62,9 +61,9 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         let server = context.server_in("server", false)?;
         let mut queries = Queries { client: context.client(&server)?, events, middle, asked };
         queries.measure(&mut table, &data)?;
-        table.add("server's memory after these", server.resident_mb()?, "MB", "");
+        table.add("server's memory after these", server.resident_mb()?, "MB");
         let scan = queries.time("subject || '' = ?", At::Now, 10)?;
-        table.add("subject, all 10 rows by a scan", scan, "ms", "");
+        table.add("subject, all 10 rows by a scan", scan, "ms");
         asked = queries.asked;
         queries.client.close(5000)?;
         server.stop()?;
@@ -111,7 +110,7 @@ impl Queries {
         for (name, condition, rows) in [first_row, all_rows] {
             drop_cache(data)?;
             let millis = self.time(condition, At::Now, rows)?;
-            table.add(format!("{name}: once after the start, from the disk"), millis, "ms", BUDGET);
+            table.add(format!("{name}: once after the start, from the disk"), millis, "ms");
         }
         let (past, now) = (At::Position(self.middle.position), At::Now);
         let of_the_past = ("subject as of the past, newest row", STATEMENTS[1].1, 1);
@@ -125,8 +124,8 @@ impl Queries {
                 self.asked -= condition.matches('?').count() as u64;
                 warm.push(self.time(condition, at, rows)?);
             }
-            table.add(format!("{name}: from the disk"), median(cold), "ms", BUDGET);
-            table.add(format!("{name}: repeated"), median(warm), "ms", BUDGET);
+            table.add(format!("{name}: from the disk"), median(cold), "ms");
+            table.add(format!("{name}: repeated"), median(warm), "ms");
         }
         Ok(())
     }

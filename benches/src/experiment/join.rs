@@ -28,7 +28,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let started = Instant::now();
     let mut cluster = Cluster::start(context, Duration::ZERO, Some(&data))?;
     let name = format!("a single node with {gigabytes} GB becomes three members");
-    table.add(name, started.elapsed().as_secs_f64(), "s", "");
+    table.add(name, started.elapsed().as_secs_f64(), "s");
 
     let client = cluster.client()?;
     let stream = work::stream(&client, "busy")?;
@@ -44,11 +44,11 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         rates.push(sample()?);
     }
     let meanwhile = rates.iter().sum::<f64>() / rates.len() as f64;
-    table.add("a fourth member joins and votes", started.elapsed().as_secs_f64(), "s", "");
-    table.add("64 appends in flight, before", usual, "events/s", "");
-    table.add("64 appends in flight, during the join", meanwhile, "events/s", "");
-    table.add("throughput during the join versus before", meanwhile / usual, "×", "≥ 0.8");
-    table.add("resident memory of the fourth member", cluster.members[3].resident_mb()?, "MB", "");
+    table.add("a fourth member joins and votes", started.elapsed().as_secs_f64(), "s");
+    table.add("64 appends in flight, before", usual, "events/s");
+    table.add("64 appends in flight, during the join", meanwhile, "events/s");
+    table.add("throughput during the join versus before", meanwhile / usual, "×");
+    table.add("resident memory of the fourth member", cluster.members[3].resident_mb()?, "MB");
     cluster.remove()?;
     let mut report = Report::default();
     report.table(&table);

@@ -57,20 +57,20 @@ fn one_per_subject(count: usize) -> Result<EventBatch, Failure> {
 
 fn layout(context: &BenchContext, directory: &Path, table: &mut Table) -> Result<(), Failure> {
     let clients = [open(&directory.join("off"), false)?, open(&directory.join("on"), true)?];
-    table.add("salt, per block", salt_bytes(&clients[0])?, "bytes", "≤ 21");
+    table.add("salt, per block", salt_bytes(&clients[0])?, "bytes");
     let (batch, events) = (one_per_subject(BATCH_EVENTS)?, context.amount(100_000, 4000));
     let streams = [work::stream(&clients[0], "visits")?, work::stream(&clients[1], "visits")?];
     for (in_flight, mode) in [(1, ""), (4, ", 4 concurrent batches")] {
         for side in [0, 1, 1, 0].into_iter().cycle().take(2 * TURNS) {
-            let (state, budget) = [("disabled", ""), ("enabled", "≥ 300k")][side];
+            let state = ["disabled", "enabled"][side];
             let rate = work::batch_rate(&clients[side], streams[side], in_flight, &batch, events)?;
             let name = format!("alternating subjects, removal {state}{mode}");
-            table.add(name, rate, "events/s", budget);
+            table.add(name, rate, "events/s");
         }
     }
     let ratio =
         first_batch_bytes(&clients[1], streams[1])? / first_batch_bytes(&clients[0], streams[0])?;
-    table.add("alternating subjects: space, enabled versus disabled", ratio, "×", "≤ 2.6");
+    table.add("alternating subjects: space, enabled versus disabled", ratio, "×");
     Ok(clients.iter().try_for_each(|client| client.close(CLOSE_TIMEOUT_MS))?)
 }
 
@@ -130,17 +130,17 @@ fn compaction(context: &BenchContext, directory: &Path, table: &mut Table) -> Re
             }
             sample(&mut during)?;
         }
-        table.add("a compaction pass", start.elapsed().as_secs_f64(), "s", "");
+        table.add("a compaction pass", start.elapsed().as_secs_f64(), "s");
         while usual.len() < during.len() {
             client.removal_status(&now, CALL)?;
             sample(&mut usual)?;
         }
     }
-    table.add("samples for each percentile", during.len() as f64, "appends", "");
+    table.add("samples for each percentile", during.len() as f64, "appends");
     let [usual, during] = [usual, during].map(|all| Latencies::from(all).micros(99.0));
-    table.add("append p99 without compaction", usual, "µs", "");
-    table.add("append p99 during compaction", during, "µs", "");
-    table.add("append p99, during versus without", during / usual, "×", "≤ 2");
+    table.add("append p99 without compaction", usual, "µs");
+    table.add("append p99 during compaction", during, "µs");
+    table.add("append p99, during versus without", during / usual, "×");
     server.stop()
 }
 
@@ -149,7 +149,7 @@ fn expiry(context: &BenchContext, directory: &Path, table: &mut Table) -> Result
         work::append_rate(client, stream, 1, BATCH_EVENTS, context.amount(1_000_000, 2000))?;
         Ok(())
     })?;
-    table.add("left of an expired segment, 1,000 events per entry", left, "%", "≤ 3");
+    table.add("left of an expired segment, 1,000 events per entry", left, "%");
 
     let (data, entries) = (directory.join("singles"), context.amount(500_000, 2000));
     let left = expire_all(&data, |client, stream| {
@@ -161,14 +161,14 @@ fn expiry(context: &BenchContext, directory: &Path, table: &mut Table) -> Result
         }
         Ok(())
     })?;
-    table.add("left of an expired segment, one event per entry", left, "%", "≤ 3");
+    table.add("left of an expired segment, one event per entry", left, "%");
 
     let mut cluster = Cluster::start(context, Duration::ZERO, Some(&data))?;
     let (client, spare, start) = (cluster.client()?, cluster.start_spare()?, Instant::now());
     client.change_cluster(ClusterChange::Add, &spare, CALL)?;
     cluster.wait_for_voters(4)?;
     let rate = f64::from(entries) / start.elapsed().as_secs_f64();
-    table.add("joining over expired entries", rate, "entries/s", "≥ 500k");
+    table.add("joining over expired entries", rate, "entries/s");
     cluster.remove()
 }
 

@@ -50,7 +50,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         for (what, sql) in STATEMENTS {
             let mut record = |system: &str, seconds: f64| {
                 let name = format!("{what}: {system}");
-                table.add(name, rows as f64 / seconds, "rows/s", budget(what, system));
+                table.add(name, rows as f64 / seconds, "rows/s");
             };
             record("server", time(|| run_query(&remote, sql, from))?);
             record("embedded", time(|| run_query(&embedded, sql, from_embedded))?);
@@ -58,7 +58,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         }
         let mut record = |system: &str, seconds: f64| {
             let name = format!("one row by its offset: {system}");
-            table.add(name, seconds * 1e6 / ROWS as f64, "µs", "");
+            table.add(name, seconds * 1e6 / ROWS as f64, "µs");
         };
         record("server", time(|| look_up(&remote, rows))?);
         record("embedded", time(|| look_up(&embedded, rows))?);
@@ -72,11 +72,6 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     report.text(&format!("{rows} JSON events; rows are those of the whole stream."));
     report.table(&table);
     Ok(report)
-}
-
-fn budget(what: &str, system: &str) -> &'static str {
-    let ours = system != "SQLite" && (what == "count" || what.contains("by time"));
-    if ours { "≥ 50M" } else { "" }
 }
 
 /// Returns the seconds of the second run; the first one warms up the caches.

@@ -27,11 +27,11 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     for _ in context.rounds() {
         let one = rate(context, 1, events, HANDLER_TIME)?;
         let four = rate(context, 4, events, HANDLER_TIME)?;
-        table.add("one worker, 5 ms handler", one, "events/s", "");
-        table.add("four workers, 5 ms handler", four, "events/s", "");
-        table.add("four workers versus one", four / one, "×", "≥ 3.5");
+        table.add("one worker, 5 ms handler", one, "events/s");
+        table.add("four workers, 5 ms handler", four, "events/s");
+        table.add("four workers versus one", four / one, "×");
         let empty = rate(context, 1, 50 * events, Duration::ZERO)?;
-        table.add("one worker, empty handler", empty, "events/s", "");
+        table.add("one worker, empty handler", empty, "events/s");
     }
     let mut report = Report::default();
     report.table(&table);

@@ -61,7 +61,7 @@ fn replace(
 }
 
 /// Updates the hardware and the rows of a quoted region. A region that names no rows gets the run's
-/// first table. Commit, load averages and targets are left out.
+/// first table. The commit and the load averages are left out.
 fn quote(old: &str, text: &str) -> Result<String, String> {
     let hardware = || {
         let hardware = hardware_of(text).ok_or("the run does not name its hardware")?;
@@ -70,7 +70,7 @@ fn quote(old: &str, text: &str) -> Result<String, String> {
     if !old.contains("<!-- ")
         && let Some(table) = text.split("\n\n").find(|part| part.starts_with('|'))
     {
-        return Ok(format!("{}\n\n{}", hardware()?, without_targets(table)));
+        return Ok(format!("{}\n\n{table}", hardware()?));
     }
     let renewed = old.lines().map(|line| {
         if line.starts_with(HARDWARE) {
@@ -79,20 +79,6 @@ fn quote(old: &str, text: &str) -> Result<String, String> {
         quote_row(line, text)
     });
     Ok(renewed.collect::<Result<Vec<_>, _>>()?.join("\n"))
-}
-
-/// Removes a table's `target` column and the marks of its misses. Other tables, such as the SDK
-/// requirements, are unchanged.
-fn without_targets(table: &str) -> String {
-    let header = table.lines().next().unwrap_or_default();
-    let Some(target) = header.split('|').position(|title| title.trim() == "target") else {
-        return table.to_owned();
-    };
-    let rows = table.lines().map(|row| {
-        let cells = row.split('|').enumerate().filter(|(column, _)| *column != target);
-        cells.map(|(_, cell)| cell).collect::<Vec<_>>().join("|")
-    });
-    rows.collect::<Vec<_>>().join("\n").replace(", missed**", "").replace("**", "")
 }
 
 /// Parses the first line of a run: "COMMAND at COMMIT, DATE, HARDWARE. Medians of ...".
@@ -152,15 +138,6 @@ mod tests {
     fn quotes_the_first_table() {
         let new = quote("| old |", &format!("{TEXT}\n\n| second |")).unwrap();
         assert_eq!(new, "Measured on 2 cores.\n\n| a | 3 | 2 to 4 | 9 |\n| b | 4 | 3 to 5 | 9 |");
-    }
-
-    /// A comparison is quoted as plain ratios, while a missed requirement stays marked.
-    #[test]
-    fn leaves_out_targets() {
-        let comparison = "| work | target | Go |\n| a | 0.9 / 0.8 | **1.05, missed** / 0.70 |";
-        assert_eq!(without_targets(comparison), "| work | Go |\n| a | 1.05 / 0.70 |");
-        let requirements = "| SDK | memory |\n| Go | **1.10, missed** |";
-        assert_eq!(without_targets(requirements), requirements);
     }
 
     /// A row that the run did not measure must not keep an old figure among new ones.

@@ -5,7 +5,7 @@ use kimberlite_client::block_on;
 use super::dataset::{load_streams, start_server};
 use super::service::{Kind, MAX_CALLERS};
 use super::side::Side;
-use super::tables::marked;
+use super::tables::format_ratio;
 use super::turns::Turns;
 use super::workload::WORKLOADS;
 use crate::Failure;
@@ -14,8 +14,6 @@ use crate::cpu::wait_until_idle;
 use crate::figures::Figures;
 use crate::report::Report;
 
-/// The highest acceptable ratio.
-const TARGET: f64 = 1.1;
 /// Many short turns keep a change in the machine's speed from favoring one side.
 const TURNS_PER_ROUND: usize = 3;
 
@@ -71,5 +69,5 @@ fn compare(
             }
         }
     }
-    Ok(ratios.map(|figures| marked(figures.median(), TARGET)))
+    Ok(ratios.map(|figures| format_ratio(figures.median())))
 }

@@ -37,12 +37,8 @@ impl Row {
     }
 
     fn ratio(&self, side: usize, column: usize) -> String {
-        let [time, server_cpu] = self.workload.targets;
-        let has_client_target = self.language == "Python" && self.workload.kind.is_some();
-        let target =
-            [time, if has_client_target { 1.0 } else { f64::INFINITY }, server_cpu][column];
         let [ours, theirs] = [side, POSTGRES].map(|side| &self.micros[column][side]);
-        marked(ours.median() / theirs.median(), target)
+        format_ratio(ours.median() / theirs.median())
     }
 
     fn ratio_with_times(&self, side: usize, column: usize) -> String {
@@ -51,11 +47,9 @@ impl Row {
     }
 }
 
-/// Formats a ratio, in bold if it misses its target.
-pub fn marked(ratio: f64, target: f64) -> String {
-    // Rounding up keeps a miss from looking like the target.
-    let ratio = (100.0 * ratio).ceil() / 100.0;
-    if ratio <= target { format!("{ratio:.2}") } else { format!("**{ratio:.2}, missed**") }
+/// Rounds up, so that a ratio never looks better than it is.
+pub fn format_ratio(ratio: f64) -> String {
+    format!("{:.2}", (100.0 * ratio).ceil() / 100.0)
 }
 
 /// The time and the server's CPU time, with a column for each language.
@@ -65,15 +59,14 @@ pub fn summary(rows: &[Row]) -> String {
         languages.iter().map(|rows| cell(rows)).collect::<Vec<_>>().join(" | ")
     };
     let mut text = format!(
-        "| time / server CPU | callers | target | {} |\n| --- | --- | --- | {} |\n",
+        "| time / server CPU | callers | {} |\n| --- | --- | {} |\n",
         cells(&|rows| rows[0].language.clone()),
         cells(&|_| "---".into())
     );
     for (index, row) in languages.first().copied().unwrap_or_default().iter().enumerate() {
-        let [time, server_cpu] = row.workload.targets;
         let ratios =
             cells(&|rows| [TIME, SERVER_CPU].map(|c| rows[index].ratio(KIMBERLITE, c)).join(" / "));
-        text += &format!("| {} | {time} / {server_cpu} | {ratios} |\n", row.label());
+        text += &format!("| {} | {ratios} |\n", row.label());
     }
     text
 }
@@ -96,9 +89,9 @@ mod tests {
     use super::super::workload::WORKLOADS;
     use super::*;
 
-    /// Each column has its own target, and the narrowest miss is marked.
+    /// Each column divides its own times, and rounds up.
     #[test]
-    fn marks_missed_targets() {
+    fn formats_ratios() {
         let rows = ["Rust", "Python"].map(|language| {
             let mut row = Row::new(language, &WORKLOADS[0], 1);
             row.add(KIMBERLITE, [800.0, 1500.0, 701.0]);
@@ -106,12 +99,9 @@ mod tests {
             row.add(BARE, [250.0; 3]);
             row
         });
-        let ratios = "| 0.80 / **0.71, missed** ".repeat(2);
-        assert!(summary(&rows).ends_with(&format!("| 1 | 0.8 / 0.7 {ratios}|\n")));
+        let ratios = "| 0.80 / 0.71 ".repeat(2);
+        assert!(summary(&rows).ends_with(&format!("| 1 {ratios}|\n")));
         assert_eq!(details(&rows, BARE).matches("0.25 (250 / 1000 µs)").count(), 6);
-        assert_eq!(
-            details(&rows, KIMBERLITE).matches("**1.50, missed** (1500 / 1000 µs)").count(),
-            1
-        );
+        assert_eq!(details(&rows, KIMBERLITE).matches("1.50 (1500 / 1000 µs)").count(), 2);
     }
 }

@@ -9,8 +9,6 @@ pub struct Sdk {
     /// Its name on the command line.
     pub name: &'static str,
     pub title: &'static str,
-    /// The budget for the median latency that it adds on `memory:`.
-    pub added_p50_us: f64,
     /// Whether it loads a native library, which includes the `memory:` database.
     pub is_native: bool,
     /// Whether its default pages are copies, so that the commands `pages` and `zero` differ.
@@ -21,30 +19,29 @@ pub struct Sdk {
     pub other_reads: &'static [(&'static str, &'static str)],
 }
 
-const fn sdk(name: &'static str, title: &'static str, added_p50_us: f64) -> Sdk {
+const fn sdk(name: &'static str, title: &'static str) -> Sdk {
     let (is_native, copies_pages, latency_only) = (true, false, false);
-    Sdk { name, title, added_p50_us, is_native, copies_pages, latency_only, other_reads: &[] }
+    Sdk { name, title, is_native, copies_pages, latency_only, other_reads: &[] }
 }
 
-const NO_BUDGET: f64 = f64::INFINITY;
 const EVENTS: &[(&str, &str)] = &[("reads, one object per event", "events")];
 const PYTHON: &[(&str, &str)] =
     &[("reads, Arrow batches", "arrow"), ("reads, `bytes` per event", "payloads")];
 
 /// In the order of the tables. The baseline comes first.
 pub static SDKS: [Sdk; 11] = [
-    sdk("rust", "Rust", NO_BUDGET),
-    sdk("c", "C", 1.0),
-    sdk("cpp", "C++", 1.0),
-    Sdk { other_reads: PYTHON, ..sdk("python", "Python", 25.0) },
-    sdk("python-asyncio", "Python asyncio", 40.0),
-    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("typescript", "TypeScript", 15.0) },
-    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("go", "Go", 5.0) },
-    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("java", "Java", 5.0) },
+    sdk("rust", "Rust"),
+    sdk("c", "C"),
+    sdk("cpp", "C++"),
+    Sdk { other_reads: PYTHON, ..sdk("python", "Python") },
+    sdk("python-asyncio", "Python asyncio"),
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("typescript", "TypeScript") },
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("go", "Go") },
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("java", "Java") },
     // Joining a future wakes two threads; its advantage is in many concurrent calls.
-    Sdk { latency_only: true, ..sdk("java-async", "Java futures", NO_BUDGET) },
-    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("csharp", "C#", 5.0) },
-    Sdk { is_native: false, other_reads: EVENTS, ..sdk("wasm", "WebAssembly", NO_BUDGET) },
+    Sdk { latency_only: true, ..sdk("java-async", "Java futures") },
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("csharp", "C#") },
+    Sdk { is_native: false, other_reads: EVENTS, ..sdk("wasm", "WebAssembly") },
 ];
 
 /// An SDK's installed benchmark program.

@@ -102,6 +102,6 @@ pub fn tls_cold_start(context: &BenchContext, table: &mut Table) -> Result<(), F
         millis.push(String::from_utf8(output.stdout)?.trim().parse::<f64>()? / 1e3);
     }
     let name = "C: load the library, connect over TLS, first response";
-    table.add_with_ceiling(name, median(millis), "ms", "≤ 15 ms", Some(COLD_START.limit));
+    table.add_with_ceiling(name, median(millis), "ms", Some(COLD_START.limit));
     server.stop()
 }

@@ -97,7 +97,7 @@ impl Requirement {
 }
 
 /// Marks a figure that misses its target.
-pub fn marked(text: String, is_met: bool) -> String {
+fn marked(text: String, is_met: bool) -> String {
     if is_met { text } else { format!("**{text}, missed**") }
 }
 

@@ -22,7 +22,7 @@ pub fn event_loop(
         let runs = (0..3).map(|_| process.figures::<2>(&command)).collect::<Result<Vec<_>, _>>()?;
         for (index, name) in ["p50", "p99"].into_iter().enumerate() {
             let title = format!("TypeScript: event loop delay, {backend}, {name}");
-            table.add(title, median(runs.iter().map(|run| run[index])), "µs", "");
+            table.add(title, median(runs.iter().map(|run| run[index])), "µs");
         }
     }
     Ok(())
@@ -37,7 +37,7 @@ pub fn frames(context: &BenchContext, table: &mut Table, program: &str) -> Resul
     for _ in 0..context.amount(3, 1) {
         longest.extend(page.figures::<1>(&format!("{} {TOKEN}", server.address))?);
     }
-    table.add("WebAssembly: longest time between frames", median(longest), "ms", "≤ 50 ms");
+    table.add("WebAssembly: longest time between frames", median(longest), "ms");
     drop(page);
     server.stop()
 }

@@ -1,6 +1,6 @@
 //! Formats the figures behind the table of requirements.
 
-use super::requirements::{THROUGHPUT, marked};
+use super::requirements::THROUGHPUT;
 use super::results::{Backend, Comparison, Metric, Results, Row};
 use crate::figures::{Figures, short};
 
@@ -47,8 +47,8 @@ pub fn comparisons(results: &Results) -> String {
         text += &line(&row.title, server, memory);
     }
     for (p50, p99) in rows(Metric::P50).zip(rows(Metric::P99)) {
-        let server = latency_cells([p50, p99], Backend::Server, f64::INFINITY);
-        let memory = latency_cells([p50, p99], Backend::Memory, sdk.added_p50_us);
+        let [server, memory] =
+            [Backend::Server, Backend::Memory].map(|b| latency_cells([p50, p99], b));
         text += &line(&format!("{} / p99", p50.title), server, memory);
     }
     text
@@ -68,12 +68,12 @@ fn rate_cells(row: &Row, backend: Backend) -> Option<[String; 2]> {
     Some([format!("{}/s", short(own.median())), format!("{percent} ({})", range(versus_rust))])
 }
 
-fn latency_cells(rows: [&Row; 2], backend: Backend, p50_budget_us: f64) -> Option<[String; 2]> {
+fn latency_cells(rows: [&Row; 2], backend: Backend) -> Option<[String; 2]> {
     let [p50, p99] = rows.map(|row| row.cells[backend as usize].as_ref());
     let (p50, p99) = (p50?, p99?);
     let own = format!("{} / {} µs", short(p50.own.median()), short(p99.own.median()));
     let (p50, p99) = (p50.versus_rust.median(), p99.versus_rust.median());
-    Some([own, marked(format!("{p50:+.1} / {p99:+.1} µs"), p50 <= p50_budget_us)])
+    Some([own, format!("{p50:+.1} / {p99:+.1} µs")])
 }
 
 fn range(figures: &Figures) -> String {
