@@ -94,7 +94,7 @@ pub fn test(root: &Path) -> Result<(), String> {
         Ok(names) => names.split(',').map(named).collect::<Result<_, _>>()?,
         Err(_) => CHECKS.to_vec(),
     };
-    let library = &native::build_library(root)?.join(native::library_name());
+    let library = &native::build_all(root)?.join(native::library_name());
     let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
         .map_err(|e| format!("{DIFFERENCES}: {e}"))?;
     let (compiled, mut failures) = (&RefCell::default(), Vec::new());

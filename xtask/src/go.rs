@@ -75,7 +75,7 @@ pub fn lint(root: &Path) -> Result<(), String> {
 
 /// Runs the tests on the installed Go, without cgo.
 pub fn test(root: &Path) -> Result<(), String> {
-    native::build_all(root)?;
+    native::build_library(root)?;
     run_tests(root, &[], &[])
 }
 

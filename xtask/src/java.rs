@@ -79,7 +79,7 @@ pub fn test(root: &Path) -> Result<(), String> {
 
 /// Tests the SDK's jar and the dialect with Spark, which Maven downloads.
 pub fn spark(root: &Path) -> Result<(), String> {
-    let programs = native::build_library(root)?;
+    let programs = native::build_all(root)?;
     run(maven(root, PROFILE)?.args(["--quiet", "compile", "jar:jar"]))?;
     let name = concat!("target/kimberlite-client-", env!("CARGO_PKG_VERSION"), ".jar");
     let jar = package(root).join(name);

@@ -79,7 +79,7 @@ fn main() -> ExitCode {
         }
         Command::Test(options) => test::run(root, &options),
         Command::Demo(options) => demo::run(root, &options),
-        Command::Build => native::build_all(root),
+        Command::Build => native::build_all(root).map(drop),
         Command::Console { release } => {
             console::install(root, if release { "release" } else { native::PROFILE })
         }

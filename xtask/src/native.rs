@@ -1,6 +1,7 @@
 //! Builds the native code that SDKs load and run, and programs that link the C library.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 pub use xtask_launcher::{build, built};
 
@@ -11,20 +12,37 @@ use crate::process::{cargo, cmd, exists, quiet, run, shown, target, words};
 /// The profile of the development build, which the quickstart and all tests share.
 pub const PROFILE: &str = "dev";
 
-/// Builds everything that the SDKs' tests load or run.
-pub fn build_all(root: &Path) -> Result<(), String> {
-    let programs = words!("--bin kimberlite-server --bin kimberlite --bin kimberlite-scenarios");
-    once("native", || run(build(root).arg("--lib").args(programs)))
+/// Libraries that no SDK loads from this build. Excluding a package also drops the features that it
+/// selects, so `kimberlite-node` must be built even where Node is not installed.
+const NOT_LOADED: [&str; 3] = ["kimberlite-backup", "kimberlite-fuzz", "kimberlite-wasm"];
+
+/// Builds everything that the SDKs' tests load or run, including the CLI and the scenario runner.
+pub fn build_all(root: &Path) -> Result<PathBuf, String> {
+    let built = build_library(root)?;
+    once("programs", || {
+        run(build(root).args(words!("--bin kimberlite --bin kimberlite-scenarios")))
+    })?;
+    Ok(built)
 }
 
-/// Builds the C, Node and JNI libraries; returns their directory.
+/// Builds the C, Node and JNI libraries and the server, which is all that the quickstart runs;
+/// returns their directory.
 pub fn build_library(root: &Path) -> Result<PathBuf, String> {
-    build_all(root).map(|()| built(root))
+    once("libraries", || run(libraries_and_server(root)))?;
+    Ok(built(root))
+}
+
+/// Packages without a library, such as the CLI, contribute their features but are not compiled.
+fn libraries_and_server(root: &Path) -> Command {
+    let mut cargo = build(root);
+    cargo.args(words!("--lib --bin kimberlite-server"));
+    cargo.args(NOT_LOADED.iter().flat_map(|name| ["--exclude", name]));
+    cargo
 }
 
 /// Builds the server; returns its path.
 pub fn build_server(root: &Path) -> Result<PathBuf, String> {
-    build_all(root).map(|()| built(root).join("kimberlite-server"))
+    Ok(build_library(root)?.join("kimberlite-server"))
 }
 
 /// Builds any program of the workspace; returns its path.
@@ -82,7 +100,7 @@ impl Artifact {
 /// directory.
 pub fn build_artifact(root: &Path, artifact: Artifact, profile: &str) -> Result<PathBuf, String> {
     if profile == PROFILE {
-        return build_library(root);
+        return if artifact == Artifact::Programs { build_all(root) } else { build_library(root) };
     }
     let built = target(root).join(profile);
     if artifact == Artifact::Library {
@@ -139,4 +157,47 @@ pub fn compile(
         files::write(&stamp, &recipe)?;
     }
     Ok(program)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::Value as Json;
+
+    use super::*;
+
+    /// The name and features of each crate that the command would compile. Nothing is compiled.
+    fn crates(cargo: &mut Command) -> BTreeSet<(String, String)> {
+        // The variable enables the unstable option on a stable toolchain.
+        cargo.args(words!("--locked --unit-graph -Z unstable-options")).env("RUSTC_BOOTSTRAP", "1");
+        let output = cargo.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let graph: Json = serde_json::from_slice(&output.stdout).unwrap();
+        let describe = |unit: &Json| {
+            let name = unit["target"]["name"].as_str().unwrap();
+            (name.to_string(), format!("{} {}", unit["pkg_id"], unit["features"]))
+        };
+        graph["units"].as_array().unwrap().iter().map(describe).collect()
+    }
+
+    /// The quickstart compiles only what it runs, and the tests need not compile any of it again.
+    #[test]
+    fn the_quickstart_builds_a_subset_of_the_tests() {
+        let root = &crate::root();
+        let tests = crates(&mut cargo(root, words!("test --workspace --lib --bins --tests")));
+        let mut quickstart = crates(&mut libraries_and_server(root));
+        quickstart.extend(crates(build(root).args(words!("--bin quickstart --bin xtask"))));
+        quickstart.retain(|(name, _)| name != "test-features");
+        let different: Vec<_> = quickstart.difference(&tests).collect();
+        assert!(different.is_empty(), "the tests select other features for {different:#?}");
+
+        let has = |crates: &BTreeSet<(String, String)>, name| crates.iter().any(|c| c.0 == name);
+        for name in ["kimberlite-server", "kimberlite_ffi", "kimberlite_jni", "kimberlite_node"] {
+            assert!(has(&quickstart, name), "the quickstart needs {name}");
+        }
+        for name in ["kimberlite_fuzz", "object_store", "parquet"] {
+            assert!(has(&tests, name) && !has(&quickstart, name), "only the tests need {name}");
+        }
+    }
 }

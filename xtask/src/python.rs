@@ -86,6 +86,8 @@ fn install_requirements(root: &Path, name: &str) -> Result<(), String> {
 /// Checks style, types, stubs, the API reference and test coverage.
 pub fn lint(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
+    // The coverage run includes tests of the CLI.
+    native::build_all(root)?;
     let interpreter = interpreter(root)?;
     let target = target(root);
     let allowed = "tests/typing/stubtest-allowed.txt";

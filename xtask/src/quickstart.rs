@@ -117,8 +117,8 @@ fn run_languages(
     languages: &[Language],
     with_cluster: bool,
 ) -> Result<usize, String> {
-    step("building the C library and kimberlite-server (the first time takes some minutes)");
-    native::build_all(root)?;
+    step("building the native libraries and the server (the first time takes some minutes)");
+    native::build_library(root)?;
     let certificate = Certificate::create(folder)?;
     let ca_file = certificate.certificate_file.clone();
     step("starting kimberlite-server over TLS with a certificate made just now");

@@ -35,7 +35,7 @@ impl Sdk {
     /// Builds the runner; the command runs the scenarios that `file` will hold.
     pub fn scenario_runner(self, root: &Path, file: &Path) -> Result<Command, String> {
         let mut runner = match self {
-            Sdk::Rust => Command::new(native::build_library(root)?.join("kimberlite-scenarios")),
+            Sdk::Rust => Command::new(native::build_all(root)?.join("kimberlite-scenarios")),
             Sdk::C => {
                 let sources = c_runner_sources(root)?;
                 Command::new(native::compile_c(root, &sources, "c-scenarios", &["-lcjson", "-lm"])?)
