@@ -7,10 +7,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kimberlite_engine::Histogram;
 use kimberlite_wire::{Error, ErrorCode, Operation};
 
-/// More than the largest number of an operation and of an error code.
-const OPERATIONS: usize = 96;
-pub(crate) const ERROR_CODES: usize = 64;
-
 /// A limit of the server that refused or closed something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ServerLimit {
@@ -77,23 +73,46 @@ impl Counter {
     }
 }
 
+/// A counter for each error of the contract, indexed by its number.
+#[derive(Debug)]
+pub(crate) struct ErrorCounters(Vec<Counter>);
+
+impl Default for ErrorCounters {
+    fn default() -> ErrorCounters {
+        let largest = ErrorCode::ALL.map(ErrorCode::number).into_iter().fold(0, u32::max);
+        ErrorCounters((0..=largest).map(|_| Counter::default()).collect())
+    }
+}
+
+impl ErrorCounters {
+    fn of(&self, code: ErrorCode) -> &Counter {
+        &self.0[code.number() as usize]
+    }
+
+    /// The name and count of each error that has occurred.
+    pub(crate) fn occurred(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let counts = ErrorCode::ALL.into_iter().map(|code| (code.name(), self.of(code).get()));
+        counts.filter(|(_, count)| *count > 0)
+    }
+}
+
 /// The metrics of one operation.
 #[derive(Debug)]
 pub(crate) struct OperationMetrics {
     pub(crate) answered: Counter,
-    pub(crate) failed: [Counter; ERROR_CODES],
+    pub(crate) failed: ErrorCounters,
     pub(crate) latency: Histogram,
 }
 
 /// The server's counters.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Metrics {
     pub(crate) started_ms: u64,
     pub(crate) accepted: Counter,
     pub(crate) accept_errors: Counter,
     pub(crate) opened: Counter,
-    /// Connections refused with an error, by its number.
-    pub(crate) refused: [Counter; ERROR_CODES],
+    /// Connections refused with an error.
+    pub(crate) refused: ErrorCounters,
     /// Connections lost before their hello, or with unacceptable TLS.
     pub(crate) lost: Counter,
     pub(crate) wrong_tokens: Counter,
@@ -101,13 +120,10 @@ pub(crate) struct Metrics {
     pub(crate) received_bytes: Counter,
     pub(crate) sent_bytes: Counter,
     pub(crate) limits: [Counter; ServerLimit::ALL.len()],
-    pub(crate) operations: Vec<OperationMetrics>,
+    /// Indexed by the number of the operation.
+    operations: Vec<OperationMetrics>,
     pub(crate) reloads: Counter,
     pub(crate) failed_reloads: Counter,
-}
-
-fn counters<const N: usize>() -> [Counter; N] {
-    std::array::from_fn(|_| Counter::default())
 }
 
 impl Metrics {
@@ -115,25 +131,20 @@ impl Metrics {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let operation = || OperationMetrics {
             answered: Counter::default(),
-            failed: counters(),
+            failed: ErrorCounters::default(),
             latency: Histogram::of_durations(),
         };
+        let largest = Operation::ALL.map(Operation::number).into_iter().fold(0, u16::max);
         Metrics {
             started_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
-            accepted: Counter::default(),
-            accept_errors: Counter::default(),
-            opened: Counter::default(),
-            refused: counters(),
-            lost: Counter::default(),
-            wrong_tokens: Counter::default(),
-            failed_key_fetches: Counter::default(),
-            received_bytes: Counter::default(),
-            sent_bytes: Counter::default(),
-            limits: counters(),
-            operations: (0..OPERATIONS).map(|_| operation()).collect(),
-            reloads: Counter::default(),
-            failed_reloads: Counter::default(),
+            operations: (0..=largest).map(|_| operation()).collect(),
+            ..Metrics::default()
         }
+    }
+
+    /// The metrics of one operation.
+    pub(crate) fn of(&self, operation: Operation) -> &OperationMetrics {
+        &self.operations[usize::from(operation.number())]
     }
 
     /// Counts that a limit refused or closed something.
@@ -143,28 +154,19 @@ impl Metrics {
 
     /// Counts a connection that was refused with this error.
     pub(crate) fn refused(&self, error: &Error) {
-        count_code(&self.refused, error.code);
+        self.refused.of(error.code).add(1);
     }
 
     /// Counts a request whose response began after this time.
     pub(crate) fn answered(&self, operation: Operation, after: Duration) {
-        if let Some(counted) = self.operations.get(usize::from(operation.number())) {
-            counted.answered.add(1);
-            counted.latency.observe_duration(after);
-        }
+        let counted = self.of(operation);
+        counted.answered.add(1);
+        counted.latency.observe_duration(after);
     }
 
     /// Counts a request that ended with an error.
     pub(crate) fn failed(&self, operation: Operation, error: &Error) {
-        if let Some(counted) = self.operations.get(usize::from(operation.number())) {
-            count_code(&counted.failed, error.code);
-        }
-    }
-}
-
-fn count_code(counters: &[Counter; ERROR_CODES], code: ErrorCode) {
-    if let Some(counter) = counters.get(code.number() as usize) {
-        counter.add(1);
+        self.of(operation).failed.of(error.code).add(1);
     }
 }
 
@@ -172,14 +174,17 @@ fn count_code(counters: &[Counter; ERROR_CODES], code: ErrorCode) {
 mod tests {
     use super::*;
 
-    /// Every operation, error and limit has a counter.
+    /// Every operation, error and limit has its own counter.
     #[test]
     fn everything_has_a_counter() {
-        for number in 0..=u16::MAX {
-            let operation = Operation::from_number(number);
-            assert!(operation.is_none() || usize::from(number) < OPERATIONS, "{operation:?}");
-            let code = ErrorCode::from_number(u32::from(number));
-            assert!(code.is_none() || usize::from(number) < ERROR_CODES, "{code:?}");
+        let metrics = Metrics::new();
+        let codes = || (1..1_000).filter_map(ErrorCode::from_number);
+        for operation in (0..=u16::MAX).filter_map(Operation::from_number) {
+            for code in codes() {
+                metrics.failed(operation, &Error::new(code, ""));
+            }
+            let counted = metrics.of(operation).failed.occurred();
+            assert!(counted.eq(codes().map(|code| (code.name(), 1))), "{operation:?}");
         }
         for (place, limit) in ServerLimit::ALL.into_iter().enumerate() {
             assert_eq!(limit as usize, place);

@@ -1,8 +1,9 @@
 //! The metrics of a cluster's member.
 
 use kimberlite_wire::MemberStatus;
+use prometheus::proto::MetricType;
 
-use super::prometheus::{MetricKind, MetricsPage};
+use super::prometheus::MetricsPage;
 use crate::cluster::Cluster;
 
 pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
@@ -22,7 +23,7 @@ pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
     let help = "Leaders that this member has had since its start.";
     page.counter("kimberlite_cluster_leaders_total", help, view.leader_changes);
     let help = "How long ago this member had applied all that was committed.";
-    let lag = view.lag.map_or("+Inf".to_string(), |lag| lag.as_secs_f64().to_string());
+    let lag = view.lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64());
     page.gauge("kimberlite_cluster_lag_seconds", help, lag);
     let count =
         |wanted: fn(&MemberStatus) -> bool| status.members.iter().filter(|m| wanted(m)).count();
@@ -34,12 +35,12 @@ pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
     let help = "Members that are catching up and do not vote yet.";
     page.gauge("kimberlite_cluster_learners", help, count(|member| !member.is_voter));
     let help = "Members whose value of a security setting differs from this member's.";
-    page.metric("kimberlite_cluster_differing_members", MetricKind::Gauge, help);
+    page.metric("kimberlite_cluster_differing_members", MetricType::GAUGE, help);
     for (setting, members) in cluster.member.differing_settings() {
         page.value(&[("setting", &setting)], members);
     }
     let help = "How far the clock of each member that answers is ahead of this one's.";
-    page.metric("kimberlite_cluster_clock_offset_seconds", MetricKind::Gauge, help);
+    page.metric("kimberlite_cluster_clock_offset_seconds", MetricType::GAUGE, help);
     for member in status.members.iter().filter(|member| member.is_reachable) {
         page.value(&[("member", &member.address)], member.clock_offset_ms as f64 / 1e3);
     }

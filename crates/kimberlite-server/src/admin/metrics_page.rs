@@ -3,14 +3,15 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_engine::QuotaStats;
-use kimberlite_wire::{ErrorCode, Operation};
+use kimberlite_wire::Operation;
+use prometheus::proto::MetricType;
 
 use super::cluster_metrics;
 use super::health::DiskUse;
-use super::prometheus::{MetricKind, MetricsPage};
+use super::prometheus::MetricsPage;
 use super::reader_metrics::{self, ListedReaders};
 use crate::log_output::lost_lines;
-use crate::metrics::{Counter, ERROR_CODES, ServerLimit};
+use crate::metrics::ServerLimit;
 use crate::process::{ProcessStats, descriptor_limit};
 use crate::state::SharedState;
 
@@ -44,23 +45,9 @@ pub(super) fn render(
     page.finish()
 }
 
-fn codes(
-    page: &mut MetricsPage,
-    counters: &[Counter; ERROR_CODES],
-    labels: &[(&str, &str)],
-    name: &str,
-) {
-    for (number, counter) in counters.iter().enumerate() {
-        let Some(code) = ErrorCode::from_number(number as u32) else { continue };
-        if counter.get() > 0 {
-            page.value(&[labels, &[(name, code.name())]].concat(), counter.get());
-        }
-    }
-}
-
 fn connections(page: &mut MetricsPage, shared: &SharedState) {
     let metrics = &shared.metrics;
-    page.metric("kimberlite_connections", MetricKind::Gauge, "Connections by state.");
+    page.metric("kimberlite_connections", MetricType::GAUGE, "Connections by state.");
     page.value(&[("state", "open")], shared.connections_open());
     page.value(&[("state", "handshake")], shared.handshakes.len());
     let help = "Accepted connections.";
@@ -68,8 +55,10 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     let help = "Authenticated connections.";
     page.counter("kimberlite_connections_opened_total", help, metrics.opened.get());
     let help = "Refused connections, by the error sent to the client.";
-    page.metric("kimberlite_connections_refused_total", MetricKind::Counter, help);
-    codes(page, &metrics.refused, &[], "error");
+    page.metric("kimberlite_connections_refused_total", MetricType::COUNTER, help);
+    for (error, count) in metrics.refused.occurred() {
+        page.value(&[("error", error)], count);
+    }
     page.value(&[("error", "none")], metrics.lost.get());
     let help = "Failed accepts, for example for lack of file descriptors.";
     page.counter("kimberlite_accept_errors_total", help, metrics.accept_errors.get());
@@ -78,7 +67,7 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     let help = "Failed attempts to fetch the OIDC provider's keys.";
     page.counter("kimberlite_oidc_fetch_failures_total", help, metrics.failed_key_fetches.get());
     let help = "Requests and connections that a limit of the server refused or closed.";
-    page.metric("kimberlite_bound_reached_total", MetricKind::Counter, help);
+    page.metric("kimberlite_bound_reached_total", MetricType::COUNTER, help);
     for limit in ServerLimit::ALL {
         page.value(&[("bound", limit.option())], metrics.limits[limit as usize].get());
     }
@@ -88,7 +77,7 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     page.counter("kimberlite_sent_bytes_total", help, metrics.sent_bytes.get());
     page.metric(
         "kimberlite_reloads_total",
-        MetricKind::Counter,
+        MetricType::COUNTER,
         "Reloads of tokens and certificates.",
     );
     page.value(&[("outcome", "ok")], metrics.reloads.get());
@@ -100,7 +89,7 @@ fn encryption(page: &mut MetricsPage, shared: &SharedState) {
     let help = "Whether the server has encryption keys.";
     page.gauge("kimberlite_encryption_enabled", help, u8::from(pending.is_some()));
     let help = "Size of the files that await conversion to the first key, by their present state.";
-    page.metric("kimberlite_encryption_pending_bytes", MetricKind::Gauge, help);
+    page.metric("kimberlite_encryption_pending_bytes", MetricType::GAUGE, help);
     let pending = pending.unwrap_or_default();
     page.value(&[("state", "plaintext")], pending.plaintext_bytes);
     page.value(&[("state", "old_key")], pending.old_key_bytes);
@@ -121,7 +110,7 @@ fn removal(page: &mut MetricsPage, shared: &SharedState) {
 fn quotas(page: &mut MetricsPage, shared: &SharedState) {
     let quotas = shared.engine.quotas();
     let mut gauge = |name, help, value: fn(&QuotaStats) -> u64| {
-        page.metric(name, MetricKind::Gauge, help);
+        page.metric(name, MetricType::GAUGE, help);
         for quota in &quotas {
             page.value(&[("tenant", &quota.tenant_id.to_string())], value(quota));
         }
@@ -141,21 +130,21 @@ fn clock(page: &mut MetricsPage, shared: &SharedState) {
 
 fn requests(page: &mut MetricsPage, shared: &SharedState) {
     let operations = || {
-        let numbered = shared.metrics.operations.iter().enumerate();
-        numbered.filter_map(|(number, counted)| {
-            let operation = Operation::from_number(u16::try_from(number).ok()?)?;
-            (operation != Operation::Hello).then_some((operation.name(), counted))
-        })
+        let requests =
+            Operation::ALL.into_iter().filter(|operation| *operation != Operation::Hello);
+        requests.map(|operation| (operation.name(), shared.metrics.of(operation)))
     };
     let help = "Requests by operation and outcome: ok, or the error. A request whose response \
                 fails halfway counts as both.";
-    page.metric("kimberlite_requests_total", MetricKind::Counter, help);
+    page.metric("kimberlite_requests_total", MetricType::COUNTER, help);
     for (name, counted) in operations() {
         page.value(&[("operation", name), ("outcome", "ok")], counted.answered.get());
-        codes(page, &counted.failed, &[("operation", name)], "outcome");
+        for (error, count) in counted.failed.occurred() {
+            page.value(&[("operation", name), ("outcome", error)], count);
+        }
     }
     let help = "Time from a request's arrival to the beginning of its response.";
-    page.metric("kimberlite_request_duration_seconds", MetricKind::Histogram, help);
+    page.metric("kimberlite_request_duration_seconds", MetricType::HISTOGRAM, help);
     for (name, counted) in operations() {
         page.histogram(&[("operation", name)], &counted.latency, SECOND);
     }
@@ -164,7 +153,7 @@ fn requests(page: &mut MetricsPage, shared: &SharedState) {
     let help = "Active subscriptions.";
     page.gauge("kimberlite_subscriptions", help, shared.subscriptions());
     let load = shared.engine.load();
-    page.metric("kimberlite_queries", MetricKind::Gauge, "Statements and verifications by state.");
+    page.metric("kimberlite_queries", MetricType::GAUGE, "Statements and verifications by state.");
     page.value(&[("state", "running")], load.queries_running);
     page.value(&[("state", "waiting")], load.queries_waiting);
     page.value(&[("state", "aside")], load.queries_aside);
@@ -173,13 +162,13 @@ fn requests(page: &mut MetricsPage, shared: &SharedState) {
 fn memory(page: &mut MetricsPage, shared: &SharedState) {
     let load = shared.engine.load();
     let help = "Accounted memory, by what holds it.";
-    page.metric("kimberlite_memory_bytes", MetricKind::Gauge, help);
+    page.metric("kimberlite_memory_bytes", MetricType::GAUGE, help);
     page.value(&[("held_by", "requests")], shared.requests.used());
     page.value(&[("held_by", "buffers")], shared.buffers.used());
     page.value(&[("held_by", "commit_queue")], load.queued_bytes);
     page.value(&[("held_by", "queries")], load.query_bytes);
     let help = "Limits of the accounted memory.";
-    page.metric("kimberlite_memory_limit_bytes", MetricKind::Gauge, help);
+    page.metric("kimberlite_memory_limit_bytes", MetricType::GAUGE, help);
     page.value(&[("held_by", "requests")], shared.limits.total_queue_bytes);
     page.value(&[("held_by", "buffers")], shared.buffers.total());
     page.value(&[("held_by", "queries")], shared.query_total_bytes);
@@ -203,13 +192,13 @@ fn log(page: &mut MetricsPage, shared: &SharedState) {
         page.counter(name, help, get(counter));
     }
     let help = "Requests per commit group.";
-    page.metric("kimberlite_commit_requests", MetricKind::Histogram, help);
+    page.metric("kimberlite_commit_requests", MetricType::HISTOGRAM, help);
     page.histogram(&[], &stats.group_requests, 1.0);
     let help = "Time to write and sync a commit group.";
-    page.metric("kimberlite_commit_duration_seconds", MetricKind::Histogram, help);
+    page.metric("kimberlite_commit_duration_seconds", MetricType::HISTOGRAM, help);
     page.histogram(&[], &stats.commit, SECOND);
     let help = "Time of a commit group's fdatasync.";
-    page.metric("kimberlite_fdatasync_duration_seconds", MetricKind::Histogram, help);
+    page.metric("kimberlite_fdatasync_duration_seconds", MetricType::HISTOGRAM, help);
     page.histogram(&[], &stats.sync, SECOND);
     let help = "The newest applied position of the log.";
     page.gauge("kimberlite_log_position", help, shared.engine.position());
@@ -267,7 +256,7 @@ fn certificates(page: &mut MetricsPage, shared: &SharedState) {
     let help = "The Unix time at which the first certificate expires, including CAs.";
     page.gauge("kimberlite_certificate_expiry_timestamp_seconds", help, earliest);
     let help = "The Unix time at which the first certificate in each file expires.";
-    page.metric("kimberlite_certificate_file_expiry_timestamp_seconds", MetricKind::Gauge, help);
+    page.metric("kimberlite_certificate_file_expiry_timestamp_seconds", MetricType::GAUGE, help);
     for file in files.iter() {
         page.value(&[("option", file.option)], file.not_after);
     }
@@ -277,16 +266,16 @@ fn certificates(page: &mut MetricsPage, shared: &SharedState) {
 fn gauges(page: &mut MetricsPage, known: &[(&'static str, &str, Option<u64>)]) {
     for (name, help, value) in known {
         if let Some(value) = value {
-            page.gauge(name, help, value);
+            page.gauge(name, help, *value);
         }
     }
 }
 
 fn process(page: &mut MetricsPage, shared: &SharedState) {
-    page.metric("kimberlite_build_info", MetricKind::Gauge, "Always 1, labelled with the version.");
+    page.metric("kimberlite_build_info", MetricType::GAUGE, "Always 1, labelled with the version.");
     page.value(&[("version", env!("CARGO_PKG_VERSION"))], 1);
     let help = "Always 1, labelled with the database's id, which all members of a cluster share.";
-    page.metric("kimberlite_database_info", MetricKind::Gauge, help);
+    page.metric("kimberlite_database_info", MetricType::GAUGE, help);
     let log_id = format!("{:032x}", u128::from_be_bytes(shared.engine.log_id()));
     page.value(&[("log_id", &log_id)], 1);
     let started = shared.metrics.started_ms as f64 / 1e3;

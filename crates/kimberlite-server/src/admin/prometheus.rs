@@ -1,84 +1,85 @@
-//! Writes the text format of Prometheus, version 0.0.4.
-
-use std::fmt::{Display, Write};
+//! Collects the values of one scrape for the text encoder of the `prometheus` crate.
+//!
+//! The crate's own metric types are not used. Its labeled metrics take a lock for each update, and
+//! its histogram would have to be linked into every library that embeds the engine.
 
 use kimberlite_engine::Histogram;
+use num_traits::AsPrimitive;
+use prometheus::TextEncoder;
+use prometheus::proto::{self, Metric, MetricFamily, MetricType};
 
 /// A metrics page that is being written.
 #[derive(Debug, Default)]
-pub(super) struct MetricsPage {
-    out: String,
-    name: &'static str,
-}
-
-/// The type of a metric.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum MetricKind {
-    Counter,
-    Gauge,
-    Histogram,
-}
+pub(super) struct MetricsPage(Vec<MetricFamily>);
 
 /// Labels and their values.
 pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl MetricsPage {
     /// Begins a metric.
-    pub(super) fn metric(&mut self, name: &'static str, kind: MetricKind, help: &str) {
-        self.name = name;
-        let kind = match kind {
-            MetricKind::Counter => "counter",
-            MetricKind::Gauge => "gauge",
-            MetricKind::Histogram => "histogram",
-        };
-        // Writing to a string cannot fail; the same holds below.
-        let _ = writeln!(self.out, "# HELP {name} {help}\n# TYPE {name} {kind}");
+    pub(super) fn metric(&mut self, name: &str, kind: MetricType, help: &str) {
+        let mut family = MetricFamily::default();
+        family.set_name(name.into());
+        family.set_field_type(kind);
+        family.set_help(help.into());
+        self.0.push(family);
     }
 
-    /// Adds a value of the current metric.
-    pub(super) fn value(&mut self, labels: Labels<'_>, value: impl Display) {
-        self.line("", labels, None, value);
+    /// Adds a value of the current counter or gauge.
+    pub(super) fn value(&mut self, labels: Labels<'_>, value: impl AsPrimitive<f64>) {
+        // The encoder reads the one that matches the metric's type.
+        let (mut counter, mut gauge) = (proto::Counter::default(), proto::Gauge::default());
+        counter.set_value(value.as_());
+        gauge.set_value(value.as_());
+        let mut sample = Metric::from_gauge(gauge);
+        sample.set_counter(counter);
+        self.add(labels, sample);
     }
 
     /// Adds a counter with a single value.
-    pub(super) fn counter(&mut self, name: &'static str, help: &str, value: impl Display) {
-        self.metric(name, MetricKind::Counter, help);
+    pub(super) fn counter(&mut self, name: &str, help: &str, value: impl AsPrimitive<f64>) {
+        self.metric(name, MetricType::COUNTER, help);
         self.value(&[], value);
     }
 
     /// Adds a gauge with a single value.
-    pub(super) fn gauge(&mut self, name: &'static str, help: &str, value: impl Display) {
-        self.metric(name, MetricKind::Gauge, help);
+    pub(super) fn gauge(&mut self, name: &str, help: &str, value: impl AsPrimitive<f64>) {
+        self.metric(name, MetricType::GAUGE, help);
         self.value(&[], value);
     }
 
     /// Adds a histogram whose values are divided by `unit`.
     pub(super) fn histogram(&mut self, labels: Labels<'_>, histogram: &Histogram, unit: f64) {
         let (at_most, count) = histogram.cumulative();
-        for (bound, below) in at_most {
-            let bound = (bound as f64 / unit).to_string();
-            self.line("_bucket", labels, Some(&bound), below);
-        }
-        self.line("_bucket", labels, Some("+Inf"), count);
-        self.line("_sum", labels, None, histogram.sum() as f64 / unit);
-        self.line("_count", labels, None, count);
+        let buckets = at_most.into_iter().map(|(bound, count)| {
+            let mut bucket = proto::Bucket::default();
+            bucket.set_upper_bound(bound as f64 / unit);
+            bucket.set_cumulative_count(count);
+            bucket
+        });
+        let (mut values, mut sample) = (proto::Histogram::default(), Metric::default());
+        values.set_bucket(buckets.collect());
+        values.set_sample_count(count);
+        values.set_sample_sum(histogram.sum() as f64 / unit);
+        sample.set_histogram(values);
+        self.add(labels, sample);
     }
 
-    fn line(&mut self, suffix: &str, labels: Labels<'_>, bound: Option<&str>, value: impl Display) {
-        let _ = write!(self.out, "{}{suffix}", self.name);
-        let bound = bound.map(|bound| ("le", bound));
-        for (place, (label, text)) in labels.iter().copied().chain(bound).enumerate() {
-            let open = if place == 0 { '{' } else { ',' };
-            let text = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-            let _ = write!(self.out, "{open}{label}=\"{text}\"");
-        }
-        let close = if labels.is_empty() && bound.is_none() { "" } else { "}" };
-        let _ = writeln!(self.out, "{close} {value}");
+    fn add(&mut self, labels: Labels<'_>, mut sample: Metric) {
+        let pairs = labels.iter().map(|&(name, value)| {
+            let mut pair = proto::LabelPair::default();
+            pair.set_name(name.into());
+            pair.set_value(value.into());
+            pair
+        });
+        sample.set_label(pairs.collect());
+        self.0.last_mut().expect("a metric has begun").mut_metric().push(sample);
     }
 
-    /// The page.
-    pub(super) fn finish(self) -> String {
-        self.out
+    /// The page, without the metrics that have no values.
+    pub(super) fn finish(mut self) -> String {
+        self.0.retain(|family| !family.get_metric().is_empty());
+        TextEncoder.encode_to_string(&self.0).expect("every metric has a name and a value")
     }
 }
 
@@ -86,19 +87,21 @@ impl MetricsPage {
 mod tests {
     use super::*;
 
-    /// Values, labels and histograms follow the format.
+    /// Values, labels and histograms follow the format, and a metric may have no values.
     #[test]
     fn writes_the_format() {
         let mut text = MetricsPage::default();
         text.counter("a_total", "How many.", 3);
-        text.metric("b", MetricKind::Gauge, "Which.");
+        text.metric("empty", MetricType::GAUGE, "None yet.");
+        text.metric("b", MetricType::GAUGE, "Which.");
         text.value(&[("x", "1"), ("y", "z")], 0.5);
         let histogram = Histogram::of_durations();
         histogram.observe(60);
-        text.metric("c_seconds", MetricKind::Histogram, "How long.");
+        text.metric("c_seconds", MetricType::HISTOGRAM, "How long.");
         text.histogram(&[("x", "1")], &histogram, 1e6);
         let text = text.finish();
         assert!(text.starts_with("# HELP a_total How many.\n# TYPE a_total counter\na_total 3\n"));
+        assert!(!text.contains("empty"));
         assert!(text.contains("b{x=\"1\",y=\"z\"} 0.5\n"));
         assert!(text.contains("c_seconds_bucket{x=\"1\",le=\"0.00005\"} 0\n"), "{text}");
         assert!(text.contains("c_seconds_bucket{x=\"1\",le=\"0.0001\"} 1\n"));

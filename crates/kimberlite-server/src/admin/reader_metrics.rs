@@ -6,10 +6,11 @@ use bytes::Bytes;
 use kimberlite_cluster::Role as MemberRole;
 use kimberlite_engine::{LOCAL_PRINCIPAL, WorkerGroupStats};
 use kimberlite_wire::{Error, ErrorCode, ListReadersRequest, ReaderInfo, Request, Response, Role};
+use prometheus::proto::MetricType;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::prometheus::{MetricKind, MetricsPage};
+use super::prometheus::MetricsPage;
 use crate::state::SharedState;
 
 /// How long one page waits for the readers of all tenants.
@@ -69,7 +70,7 @@ async fn readers_of(shared: &SharedState, tenant_id: u64) -> Result<Vec<ReaderIn
 
 pub(super) fn render(page: &mut MetricsPage, listed: &ListedReaders) {
     let mut gauge = |name, help, value: fn(&ReaderInfo) -> f64| {
-        page.metric(name, MetricKind::Gauge, help);
+        page.metric(name, MetricType::GAUGE, help);
         for (tenant, reader) in &listed.readers {
             page.value(&[("tenant", tenant), ("reader", &reader.name)], value(reader));
         }
@@ -81,7 +82,7 @@ pub(super) fn render(page: &mut MetricsPage, listed: &ListedReaders) {
     let help = "1 while a program has the named reader open, else 0.";
     gauge("kimberlite_reader_active", help, |reader| u8::from(reader.is_active).into());
     let mut gauge = |name, help, value: fn(&WorkerGroupStats) -> usize| {
-        page.metric(name, MetricKind::Gauge, help);
+        page.metric(name, MetricType::GAUGE, help);
         for group in &listed.groups {
             let tenant = group.tenant_id.to_string();
             page.value(&[("tenant", &tenant), ("reader", &group.name)], value(group));
