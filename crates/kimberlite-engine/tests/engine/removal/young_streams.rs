@@ -11,25 +11,25 @@ use crate::gated_disk::{GatedDisk, work_of};
 use crate::state::on;
 
 /// Erases a subject that is in an old stream and in each of 100 young ones, which follow this many
-/// segments of expired streams. Returns the bytes that the erasure of an unknown subject reads.
-fn erase_after(segments: usize) -> usize {
+/// deleted streams. Returns the bytes that the erasure of an unknown subject reads.
+fn erase_after(deleted: usize) -> usize {
     let site = Site::new(1);
-    let (visits, filler) = (site.stream("visits"), site.stream("filler"));
-    let end_segment = || site.append(filler, &[&[0; 40_000]]).unwrap();
+    let visits = site.stream("visits");
     site.visit(visits, "patient/0");
     site.policy(SetPolicyRequest { whole_stream: true, ..expiring("old-", 1) });
-    let old = Vec::from_iter((0..segments).map(|number| {
+    let old = Vec::from_iter((0..deleted).map(|number| {
         let stream_id = site.packed_stream(&format!("old-{number}"));
-        let events = (0..600).map(|n| event(&format!("{number}/{n}"), ""));
+        let events = (0..3_000).map(|n| event(&format!("{number}/{n}"), "data"));
         site.write(stream_id, &Vec::from_iter(events));
         // These entries make the history longer than the life of the young streams.
-        (0..40).for_each(|_| _ = site.append(filler, &[b""]).unwrap());
-        end_segment();
+        (0..60).for_each(|_| _ = site.append(stream_id, &[b""]).unwrap());
         stream_id
     }));
     site.pass_hours(2);
     site.expire().unwrap();
     old.into_iter().for_each(|stream_id| assert_eq!(site.delete_stream(stream_id), Ok(true)));
+    let filler = site.stream("filler");
+    let end_segment = || site.append(filler, &[&[0; 40_000]]).unwrap();
     for number in 0..100 {
         site.visit(site.stream(&format!("cart-{number}")), "patient/0");
         if number % 10 == 0 {
@@ -46,20 +46,20 @@ fn erase_after(segments: usize) -> usize {
     let officer = officer(Engine::open(options).unwrap());
     let erased = |subject| officer.erase(of_subject(subject)).unwrap().erased;
     let work = work_of(|| assert_eq!(erased("unknown"), 0));
-    assert_eq!(erased("patient/0"), 102, "after {segments} segments");
+    assert_eq!(erased("patient/0"), 102, "after {deleted} streams");
     work.read_bytes
 }
 
 /// The young streams may start anywhere in a merged footer.
 #[test]
 fn every_stream_is_searched() {
-    (0..20).step_by(3).for_each(|segments| _ = erase_after(segments));
+    (0..20).step_by(4).for_each(|deleted| _ = erase_after(deleted));
 }
 
 /// Ten times the deleted streams and their subjects cost little more.
 #[test]
 fn deleted_streams_are_not_searched() {
-    let [short, long] = [8, 80].map(erase_after);
-    println!("{short} {long}");
+    let [short, long] = [5, 50].map(erase_after);
+    println!("{short} and {long} bytes");
     assert!(long < 2 * short, "{short} and {long} bytes");
 }
