@@ -10,7 +10,7 @@ impl Operation {
     }
 
     /// Whether its request may have a payload that servers before protocol version 4 do without:
-    /// the position before the call's first attempt, or the flags of `copy_log`.
+    /// the call's start, or the flags of `copy_log`.
     pub const fn has_optional_payload(self) -> bool {
         matches!(self, Operation::Erase | Operation::Expire | Operation::CopyLog)
     }

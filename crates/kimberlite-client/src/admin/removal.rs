@@ -17,7 +17,7 @@ use crate::client::Client;
 use crate::config::CallOptions;
 use crate::subscription::history::remaining;
 use crate::types::{StreamId, unexpected_response};
-use crate::wait::background::now_ms;
+use crate::wait::background::{now_ms, random};
 
 impl Client {
     /// Records a backup's generations or, without any, forgets the backup. Returns whether it was
@@ -48,7 +48,8 @@ impl Client {
     }
 }
 
-/// Sends a removal with the current position, so that a resent one can report all its attempts.
+/// Sends a removal with the current position and a random token, so that a resent one finishes and
+/// reports all its attempts.
 async fn remove(
     client: &Client,
     request: Request,
@@ -60,7 +61,9 @@ async fn remove(
         // Every role and grant may list streams, so a denial is audited as that of the removal.
         let listing = ListStreamsRequest { after_stream_id: 0, max_streams: 1 };
         start = match client.request(Request::ListStreams(listing), call).await? {
-            Response::ListStreams(body) => Bytes::copy_from_slice(&body.position.to_le_bytes()),
+            Response::ListStreams(body) => {
+                [&body.position.to_le_bytes()[..], &random().to_le_bytes()[..4]].concat().into()
+            }
             other => return Err(unexpected_response(&other)),
         };
     }

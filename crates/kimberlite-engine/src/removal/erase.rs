@@ -20,7 +20,7 @@ use super::mentions::Mention;
 use super::removal_path::RemovalPath;
 use super::request::{AUDITED_RANGES, RequestState};
 use super::resent::CallStart;
-use super::takeover::take_over;
+use super::takeover::{call_id, take_over};
 use super::task::Task;
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
@@ -45,7 +45,7 @@ pub(crate) async fn erase(
     let start = CallStart::from_payload(&payload)?;
     let EraseRequest { reference, subject, stream_id, prefix, offsets, .. } = &request;
     let call = (task.tenant_id, reference, subject, stream_id, prefix, offsets);
-    let (mut earlier, id) = (None, task.path.call_ids.hash_one(call));
+    let (mut earlier, id) = (None, call_id(task.path.call_ids.hash_one(call), start.token));
     let mut response = loop {
         if let Some(response) = attempt(&mut task, &request, id, start, &mut earlier).await? {
             break response;

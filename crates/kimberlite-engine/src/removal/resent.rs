@@ -7,17 +7,24 @@ use super::expire_search::ExpiryBatch;
 use super::request::audit_record;
 use crate::read::{LoggedRemoval, ReadPath, visit_removals};
 
-/// The position before a call's first attempt, if the client has sent it.
+/// What the client sends with every attempt of a call.
 #[derive(Clone, Copy, Default)]
-pub(super) struct CallStart(Option<u64>);
+pub(super) struct CallStart {
+    /// The position before the first attempt.
+    position: Option<u64>,
+    /// A random number that tells the call from others.
+    pub(super) token: Option<u32>,
+}
 
 impl CallStart {
     pub(super) fn from_payload(payload: &[u8]) -> Result<CallStart, Error> {
-        match (payload.try_into(), payload.len()) {
-            (Ok(position), _) => Ok(CallStart(Some(u64::from_le_bytes(position)))),
-            (_, 0) => Ok(CallStart(None)),
-            (_, len) => Err(Error::protocol(format!("the payload has {len} bytes instead of 8"))),
+        if ![0, 8, 12].contains(&payload.len()) {
+            let len = payload.len();
+            return Err(Error::protocol(format!("the payload has {len} bytes instead of 8 or 12")));
         }
+        let position = payload.first_chunk().copied().map(u64::from_le_bytes);
+        let token = payload.get(8..).and_then(<[u8]>::first_chunk).copied().map(u32::from_le_bytes);
+        Ok(CallStart { position, token })
     }
 
     /// The number of events erased under a reference since then.
@@ -70,7 +77,8 @@ impl CallStart {
     ) -> Result<(), Error> {
         let newest = reads.applied.position();
         let ledger = reads.applied.catalogue().ledger(tenant_id).cloned();
-        let Some((start, ledger)) = self.0.filter(|start| *start < newest).zip(ledger) else {
+        let Some((start, ledger)) = self.position.filter(|start| *start < newest).zip(ledger)
+        else {
             return Ok(());
         };
         visit_removals(&reads.loader, &ledger, start + 1..newest + 1, reference, |removal| {

@@ -67,7 +67,7 @@ pub(crate) enum CallProgress {
 /// One call of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ErasureCall {
-    /// Equal for identical calls in one process. It is no position, because a restore changes those.
+    /// A repeat has the same upper or lower half. It is no position, because a restore changes those.
     pub(crate) id: u64,
     pub(crate) selection: Selection,
     pub(crate) progress: CallProgress,
@@ -200,7 +200,7 @@ impl ErasureNotes {
         unfinished.dedup_by(|later, kept| {
             let is_alike = later.progress == kept.progress && later.selection == kept.selection;
             // Their subjects may differ, so a repeat of one must not finish both.
-            kept.id = kept.id.wrapping_add(is_alike.into());
+            kept.id = kept.id.wrapping_add(u64::from(is_alike) * (1 << 32 | 1));
             is_alike
         });
         unfinished.extend((call.progress != CallProgress::Finished).then_some(call));

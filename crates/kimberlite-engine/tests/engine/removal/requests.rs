@@ -192,6 +192,36 @@ fn an_interrupted_call_leaves_the_request_open() {
     assert!(finished_late > 0);
 }
 
+/// After a crash at any point, a call with the same token finishes its first attempt, and another
+/// subject's call does not.
+#[test]
+fn a_resent_call_finishes_its_attempt_after_a_restart() {
+    let prepared = Site::new(1);
+    prepared.visit(prepared.stream("s"), "a b");
+    prepared.engine.close();
+    let send = |site: &Site, subject, token: u32| {
+        let start = [&0u64.to_le_bytes()[..], &token.to_le_bytes()].concat();
+        block_on(site.start(Request::Erase(as_r(of_subject(subject))), start.into())).is_ok()
+    };
+    let mut interruptions = 0;
+    for operation in 0.. {
+        let before = prepared.on(prepared.disk.duplicate());
+        before.disk.fail_at(before.disk.operations() + operation, DiskFault::Crash);
+        if send(&before, "a", 7) {
+            break;
+        }
+        let site = before.on(before.disk.power_cycle(UnsyncedWrites::Random));
+        if blockers(&site).starts_with("interrupted") && site.texts("s").contains("<a>") {
+            interruptions += 1;
+            assert!(send(&site, "b", 8));
+            assert!(blockers(&site).starts_with("interrupted"), "operation {operation}");
+        }
+        assert!(send(&site, "a", 7));
+        assert!(!blockers(&site).contains("interrupted"), "operation {operation}");
+    }
+    assert!(interruptions > 0);
+}
+
 /// Without a restart, a repeat finishes a call that was abandoned before its first match.
 #[test]
 fn a_repeat_finishes_an_abandoned_call() {
