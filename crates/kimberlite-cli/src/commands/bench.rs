@@ -5,12 +5,12 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
+use hdrhistogram::Histogram;
 use kimberlite::core::ExpectedOffset;
 use kimberlite::{CallOptions, Client, DataClass, EventBatch, StreamId, limit};
 use tokio::task::JoinSet;
 
 use super::read::Pages;
-use crate::commands::histogram::Histogram;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, note};
@@ -143,7 +143,7 @@ async fn appends(
     let interval = args.rate.map(|rate| Duration::from_secs_f64(1.0 / rate as f64));
     let end = start + Duration::from_secs(args.seconds);
     let schedule = Rc::new(RefCell::new(Schedule { start, end, interval, started: 0 }));
-    let latencies = Rc::new(RefCell::new(Histogram::new()));
+    let latencies = Rc::new(RefCell::new(new_histogram()));
     let local = tokio::task::LocalSet::new();
     let mut tasks = JoinSet::new();
     for _ in 0..args.in_flight {
@@ -157,7 +157,7 @@ async fn appends(
                 let (core, options) = (client.as_core(), CallOptions::default());
                 core.append(stream, ExpectedOffset::Any, batch.clone(), &options).await?;
                 let took = begun.elapsed().as_micros();
-                latencies.borrow_mut().record(u64::try_from(took).unwrap_or(u64::MAX));
+                latencies.borrow_mut().saturating_record(u64::try_from(took).unwrap_or(u64::MAX));
             }
         };
         tasks.spawn_local_on(work, &local);
@@ -172,7 +172,7 @@ async fn appends(
         .await?;
     let seconds = start.elapsed().as_secs_f64();
     let latencies = latencies.borrow();
-    let appends = latencies.total();
+    let appends = latencies.len();
     let how = match args.rate {
         None => format!("{} in flight", args.in_flight),
         Some(rate) => format!("{rate} started per second"),
@@ -190,18 +190,18 @@ async fn appends(
 async fn reads(client: &Client, stream: StreamId, from: u64, out: &mut Output) -> CliResult<()> {
     let end = client.stream_info(stream).await?.next_offset;
     let mut pages = Pages::new(client, stream, from..end);
-    let mut latencies = Histogram::new();
+    let mut latencies = new_histogram();
     let (mut events, mut bytes) = (0, 0);
     let start = Instant::now();
     loop {
         let begun = Instant::now();
         let Some(page) = pages.next().await? else { break };
-        latencies.record(u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX));
+        latencies.saturating_record(u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX));
         events += page.count();
         bytes += page.data().len();
     }
     let seconds = start.elapsed().as_secs_f64().max(f64::EPSILON);
-    let pages = latencies.total();
+    let pages = latencies.len();
     out.line(&format!(
         "read    {:.0} events/s, {:.1} MB/s  ({events} events in {pages} pages, {seconds:.1} s)",
         events as f64 / seconds,
@@ -210,9 +210,14 @@ async fn reads(client: &Client, stream: StreamId, from: u64, out: &mut Output) -
     out.line(&percentiles(&latencies))
 }
 
-fn percentiles(latencies: &Histogram) -> String {
+/// For latencies in µs of up to a day, with three significant digits.
+fn new_histogram() -> Histogram<u64> {
+    Histogram::new_with_max(86_400_000_000, 3).expect("the bounds are valid")
+}
+
+fn percentiles(latencies: &Histogram<u64>) -> String {
     let ms = |us: u64| us as f64 / 1_000.0;
-    let [p50, p90, p99, p999] = [0.5, 0.9, 0.99, 0.999].map(|q| ms(latencies.quantile(q)));
-    let max = ms(latencies.largest());
+    let [p50, p90, p99, p999] = [0.5, 0.9, 0.99, 0.999].map(|q| ms(latencies.value_at_quantile(q)));
+    let max = ms(latencies.max());
     format!("        ms: p50 {p50:.3}  p90 {p90:.3}  p99 {p99:.3}  p99.9 {p999:.3}  max {max:.3}")
 }

@@ -18,7 +18,6 @@ pub(crate) mod export;
 mod filter_options;
 pub(crate) mod follow;
 mod generations;
-mod histogram;
 pub(crate) mod holds;
 pub(crate) mod import;
 pub(crate) mod key;
