@@ -92,9 +92,10 @@ fn add_within(
     if used + needed <= max {
         return Ok(staged + needed);
     }
+    // The usage would tell a writer about streams that its grants hide.
     let detail = format!(
-        "the write was rejected: it needs {needed} bytes, but tenant {tenant_id} uses {used} of \
-         its quota of {max}. Expire or erase events, or have the quota raised"
+        "the write was rejected: its {needed} bytes would exceed the quota of tenant {tenant_id}, \
+         which is {max} bytes. Expire or erase events, or have the quota raised"
     );
     let error = Error::new(ErrorCode::LimitExceeded, detail);
     Err(error.with_reason(ErrorReason::QuotaExceeded).with_value(max))

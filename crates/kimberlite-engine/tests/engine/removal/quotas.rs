@@ -72,7 +72,7 @@ fn a_full_tenant_rejects_only_new_events() {
     let committed = append(2).unwrap();
     let error = append(3).unwrap_err();
     assert_eq!((error.reason(), error.value), (ErrorReason::QuotaExceeded, 2 * one));
-    assert!(error.detail.contains(&format!("uses {0} of its quota of {0}", 2 * one)), "{error}");
+    assert!(error.detail.contains(&format!("which is {} bytes", 2 * one)), "{error}");
     assert!(!error.is_retryable() && site.data(streams[1]).is_empty());
 
     site.set_quota(1, 1).unwrap();
@@ -220,4 +220,18 @@ fn released_databases_know_their_usage() {
         admin.engine.close();
         assert_eq!(root(&open(options)).usage(1), Ok((used, 9)));
     }
+}
+
+/// A rejected write learns nothing about the usage of other streams.
+#[test]
+fn a_rejection_does_not_reveal_the_usage() {
+    let site = Site::new(1);
+    let (public, hidden) = (site.stream("public"), site.stream("hidden"));
+    site.set_quota(1, 10_000).unwrap();
+    let probe = || site.append(public, &[&[0; 20_000]]).unwrap_err();
+    let before = probe();
+    site.visit(hidden, "a");
+    let after = probe();
+    assert_eq!(before.reason(), ErrorReason::QuotaExceeded);
+    assert_eq!((before.detail, before.value), (after.detail, after.value));
 }
