@@ -119,7 +119,7 @@ async fn store_committed(commands: &mpsc::UnboundedSender<LogCommand>) -> Result
 /// the leader stores them in little space. A compaction that is failing must not stop replication.
 pub(super) fn is_packing_behind(node: &Node) -> bool {
     let compactor = node.engine.compactor();
-    compactor.unpacked_bytes() > node.options.engine.segment_bytes / 2
+    compactor.is_packing_behind(node.options.engine.segment_bytes / 2)
         && compactor.status().obstacle.is_none()
         && node.observed().roll_failure.is_none()
 }
@@ -166,7 +166,11 @@ pub(super) fn local_status(node: &Node, position: u64, start: bool) -> MemberCom
     if let Some(error) = roll_failure {
         status.obstacle = error.detail;
     } else if !is_current && node.engine.position() < position {
-        status.obstacle = "it has not caught up with the removal yet".into();
+        status.obstacle = match node.tail.lock().is_full() {
+            true => "its disk is too full to receive the removal; add space, or replace it",
+            false => "it has not caught up with the removal yet",
+        }
+        .into();
     }
     status
 }

@@ -178,12 +178,13 @@ impl Compactor {
         self.check_writable().is_ok() && (has_unpacked || self.is_due() || self.has_new_repairs())
     }
 
-    /// Estimates the space of the segments that have arrived with expired blocks and wait to be
-    /// packed, without the one that is being packed.
-    pub fn unpacked_bytes(&self) -> u64 {
-        let unpacked = lock(&self.index.unpacked);
+    /// Whether segments that have arrived with expired blocks wait to be packed, and take more than
+    /// about `max_bytes` besides the first one. On a disk that is nearly full, any are too many.
+    pub fn is_packing_behind(&self, max_bytes: u64) -> bool {
+        let unpacked = lock(&self.index.unpacked).clone();
         let waiting = unpacked.iter().skip(1).filter_map(|segment| self.index.summary(*segment));
-        waiting.map(|summary| summary.end + MIN_FILL_AHEAD_BYTES).sum()
+        waiting.map(|summary| summary.end + MIN_FILL_AHEAD_BYTES).sum::<u64>() > max_bytes
+            || (!unpacked.is_empty() && self.is_urgent())
     }
 
     /// Whether the disk is so full that pending removals should be compacted now.

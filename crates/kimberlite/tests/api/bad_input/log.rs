@@ -98,6 +98,7 @@ fn log() {
         ("Scheduler::add", "takes every kind and function"),
         ("Scheduler::driver", "takes all durations"),
         ("Scrubber::schedule", "takes every duration"),
+        ("Compactor::is_packing_behind", "takes every number"),
         ("Compactor::new", "takes every log; the fuzz target `compaction` alters its files"),
         ("Compactor::precede_conversion", "takes every disk and function"),
         ("Compactor::request", "takes every number"),
