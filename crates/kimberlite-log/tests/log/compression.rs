@@ -243,6 +243,15 @@ fn only_cold_segments_are_compressed() {
     assert_eq!(run_until(u64::MAX), (vec![true, true], None));
 }
 
+/// Wine cannot, nor can some file systems on Windows.
+fn can_replace_open_files() -> bool {
+    let directory = tempfile::tempdir().unwrap();
+    let [old, new] = ["old", "new"].map(|name| directory.path().join(name));
+    let _open = std::fs::File::create(&old).unwrap();
+    std::fs::write(&new, "").unwrap();
+    std::fs::rename(new, old).is_ok()
+}
+
 /// On real files, a thread compresses segments as they are completed, while they are read.
 #[test]
 fn segments_are_compressed_while_the_log_is_used() {
@@ -251,11 +260,13 @@ fn segments_are_compressed_while_the_log_is_used() {
     assert!(log.compactor.is_compression_enabled());
     log.compactor.compress_in_background(Duration::ZERO, Box::new(|| u64::MAX)).unwrap();
     (0..20).for_each(|offset| log.append(offset..offset + 1, 3000));
-    let read_only = ReadOnlyLog::open(Arc::new(FsDisk::new(directory.path()))).unwrap();
+    let open = || ReadOnlyLog::open(Arc::new(FsDisk::new(directory.path()))).unwrap();
+    let early = can_replace_open_files().then(open);
     wait_until("compression", || {
         log.check_readable().unwrap();
         compressed(&log) == [true; 19]
     });
+    let read_only = early.unwrap_or_else(open);
     let entries = read_only.reader.entries(1..21).unwrap().map(|entry| entry.unwrap().0);
     assert_eq!(Vec::from_iter(entries), log.read().unwrap());
     log.compactor.set_compression_enabled(false).unwrap();
