@@ -65,7 +65,7 @@ fn quotas_are_set_listed_and_cleared() {
     assert_eq!(home.ok(&words("quotas set 1 2KiB")), "tenant 1 uses 0 of 2048 bytes\n");
     assert_eq!(home.ok(&words("quotas -f csv")), "tenant,used_bytes,quota_bytes\r\n1,0,2048\r\n");
     let append = format!("append trades {}", "x".repeat(3_000));
-    assert!(home.run(&words(&append)).err.contains("quota of tenant 1, which is 2048"));
+    assert!(home.run(&words(&append)).err.contains("quota of 2048 bytes"));
     for size in ["0", "1.5GB", "5XB", "GB", "99999999999TB"] {
         failed(&home.run(&["quotas", "set", "1", size]), 2, &["500MB"]);
     }

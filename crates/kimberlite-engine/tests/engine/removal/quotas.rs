@@ -72,7 +72,7 @@ fn a_full_tenant_rejects_only_new_events() {
     let committed = append(2).unwrap();
     let error = append(3).unwrap_err();
     assert_eq!((error.reason(), error.value), (ErrorReason::QuotaExceeded, 2 * one));
-    assert!(error.detail.contains(&format!("which is {} bytes", 2 * one)), "{error}");
+    assert!(error.detail.contains(&format!("quota of {} bytes", 2 * one)), "{error}");
     assert!(!error.is_retryable() && site.data(streams[1]).is_empty());
 
     site.set_quota(1, 1).unwrap();
