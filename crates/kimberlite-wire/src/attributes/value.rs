@@ -59,6 +59,11 @@ fn is_printable(value: &[u8]) -> bool {
     is_valid(last) && value.as_chunks().0.iter().all(is_valid)
 }
 
+/// The byte index of the first control character.
+fn find_control(text: &str) -> Option<usize> {
+    if is_printable(text.as_bytes()) { None } else { text.find(char::is_control) }
+}
+
 /// Checks a value that is not a valid time. In the error, `owner` precedes the attribute's name.
 pub(super) fn check_unusual(
     attribute: Attribute,
@@ -80,7 +85,11 @@ pub(super) fn check_unusual(
         let detail = format!("{} is not valid UTF-8 at byte {}", what(), e.valid_up_to());
         Error::new(ErrorCode::InvalidUtf8, detail)
     })?;
-    match text.find(char::is_control).filter(|_| attribute != Attribute::Metadata) {
+    // Metadata is JSON, which may span lines.
+    if attribute == Attribute::Metadata {
+        return Ok(());
+    }
+    match find_control(text) {
         Some(at) => Err(Error::invalid(format!(
             "{} has a control character at byte {at}; remove it",
             what()
@@ -95,7 +104,7 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Error> {
     if len > bound {
         return Err(Error::limit(&format!("the length of {what} in bytes"), len, bound));
     }
-    let detail = match name.find(char::is_control) {
+    let detail = match find_control(name) {
         Some(at) => format!("{what} has a control character at byte {at}; remove it"),
         None if name.is_empty() => format!("{what} is empty; give 1 to {bound} bytes"),
         None => return Ok(()),
