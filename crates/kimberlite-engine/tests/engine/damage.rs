@@ -16,7 +16,7 @@ pub fn on(disk: &FaultyDisk) -> EngineOptions {
 pub fn flip(disk: &FaultyDisk, event: &[u8]) -> String {
     for name in disk.list().unwrap() {
         let content = disk.content(&name).unwrap();
-        if let Some(at) = content.windows(event.len()).position(|window| window == event) {
+        if let Some(at) = memchr::memmem::find(&content, event) {
             assert!(disk.flip(&name, (at + event.len() / 2) as u64, 1));
             return name;
         }

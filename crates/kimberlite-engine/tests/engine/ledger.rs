@@ -177,7 +177,7 @@ fn the_ledger_is_not_an_ordinary_stream() {
     admin.append(admin.stream("within the limit"), &[b"the last event"]).unwrap();
     let following = admin.call(Request::Follow(FollowRequest::default())).unwrap();
     let (mut payload, mut sent) = (following.payload.unwrap(), Vec::new());
-    let contains = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).any(|w| w == part);
+    let contains = |bytes: &[u8], part: &[u8]| memchr::memmem::find(bytes, part).is_some();
     while !contains(&sent, b"the last event") {
         sent.extend(next_chunk(&mut *payload, 1 << 18).unwrap().unwrap());
     }

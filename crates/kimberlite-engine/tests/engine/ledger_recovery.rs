@@ -114,7 +114,7 @@ fn restores_without_a_ledger_write_nothing() {
 fn forge(disk: &FaultyDisk, event: &[u8], with_content_hash: bool) {
     for name in names(disk, "segment-") {
         let mut bytes = disk.content(&name).unwrap();
-        let Some(at) = bytes.windows(event.len()).position(|w| w == event) else { continue };
+        let Some(at) = memchr::memmem::find(&bytes, event) else { continue };
         bytes[at + event.len() - 1] ^= 1;
         let start = bytes[..at].windows(4).rposition(|w| w == BLOCK_MAGIC).unwrap();
         let mut header = BlockHeader::decode(&bytes[start..]).unwrap();

@@ -236,7 +236,7 @@ fn verification_finds_damage() {
 
 fn flip_in(disk: &FaultyDisk, name: &str, needle: &[u8]) -> bool {
     let Some(content) = disk.content(name) else { return false };
-    let found = content.windows(needle.len()).position(|window| window == needle);
+    let found = memchr::memmem::find(&content, needle);
     found.is_some_and(|at| disk.flip(name, at as u64 + 5, 1))
 }
 

@@ -166,7 +166,7 @@ pub fn make_older(disk: &FaultyDisk, name: &str, state: Option<u8>) {
 pub fn damage(disk: &FaultyDisk, data: &str) {
     let is_damaged = disk.list().unwrap().iter().any(|name| {
         let content = disk.content(name).unwrap();
-        let at = content.windows(data.len()).position(|window| window == data.as_bytes());
+        let at = memchr::memmem::find(&content, data.as_bytes());
         at.is_some_and(|at| disk.flip(name, at as u64, 1))
     });
     assert!(is_damaged);

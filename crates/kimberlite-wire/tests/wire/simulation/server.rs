@@ -310,7 +310,10 @@ impl ServerSide {
 pub fn pattern(len: usize) -> Bytes {
     static LONGEST: OnceLock<Bytes> = OnceLock::new();
     let byte = |i: usize| (i * 7 + i / 251) as u8;
-    LONGEST.get_or_init(|| (0..LONGEST_READ).map(byte).collect()).slice(..len)
+    // Computing every byte would be most of the time of an unoptimized test.
+    const PERIOD: usize = 251 * 256;
+    let longest = || Vec::from_iter((0..PERIOD).map(byte)).repeat(LONGEST_READ.div_ceil(PERIOD));
+    LONGEST.get_or_init(|| longest().into()).slice(..len)
 }
 
 pub fn response_header(
