@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use data_encoding::HEXLOWER;
 use kimberlite_client::{Value, ValueRef};
 use serde_json::{Map, Value as Json, json};
 
@@ -36,24 +37,14 @@ pub fn as_integer(value: &Json) -> Option<i128> {
 
 /// The JSON form of bytes.
 pub fn hex(bytes: &[u8]) -> Json {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        text.push(char::from(DIGITS[usize::from(byte & 15)]));
-    }
-    json!({ "hex": text })
+    Map::from_iter([("hex".into(), HEXLOWER.encode(bytes).into())]).into()
 }
 
 /// The bytes that a value holds.
 pub fn bytes(value: &Json) -> Result<Vec<u8>, String> {
     let digits = value["hex"].as_str().ok_or_else(|| format!("{value} is not bytes"))?;
     value.as_object().map_or(Ok(()), |map| check_keys(map, &["hex", "times"]))?;
-    let mut unit = Vec::with_capacity(digits.len() / 2);
-    for i in (0..digits.len()).step_by(2) {
-        let pair = digits.get(i..i + 2).unwrap_or_default();
-        unit.push(u8::from_str_radix(pair, 16).map_err(|e| format!("{pair:?}: {e}"))?);
-    }
+    let unit = HEXLOWER.decode(digits.as_bytes()).map_err(|e| format!("hex: {e}"))?;
     let times = value["times"].as_u64().map_or(1, |n| usize::try_from(n).unwrap_or(0));
     Ok(unit.repeat(times))
 }

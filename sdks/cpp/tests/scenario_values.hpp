@@ -7,6 +7,7 @@
 #include <optional>
 #include <stdexcept>
 #include <string>
+#include <utility>
 
 #include <kimberlite/kimberlite.hpp>
 #include <nlohmann/json.hpp>
@@ -81,27 +82,34 @@ inline std::int64_t signed_of(const Json &value) {
 
 /// Returns the single JSON form of bytes.
 inline Json hex(kimberlite::ByteView bytes) {
-  std::string text;
-  text.reserve(2 * bytes.size());
+  // Events have up to 8 MiB, and without optimization every std::string method is a call.
+  std::string text(2 * bytes.size(), '0');
+  char *digit = text.data();
   for (const std::uint8_t byte : bytes) {
-    text += "0123456789abcdef"[byte >> 4];
-    text += "0123456789abcdef"[byte & 15];
+    *digit++ = "0123456789abcdef"[byte >> 4];
+    *digit++ = "0123456789abcdef"[byte & 15];
   }
-  return {{"hex", text}};
+  return {{"hex", std::move(text)}};
 }
 
 /// Returns the bytes in a JSON value.
 inline std::string bytes_of(const Json &value) {
   only(value, {"hex", "times"});
-  const auto digits = value.at("hex").get<std::string>();
-  std::string one;
-  for (std::size_t at = 0; at + 1 < digits.size(); at += 2) {
-    one += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
+  const auto &digits = value.at("hex").get_ref<const std::string &>();
+  auto next = [digit = digits.data()]() mutable {
+    const char found = *digit++;
+    if (found >= '0' && found <= '9') return found - '0';
+    if (found >= 'a' && found <= 'f') return found - 'a' + 10;
+    throw Mistake("hex has a character that is not a digit");
+  };
+  std::string all(digits.size() / 2, '\0');
+  for (char *byte = all.data(), *end = byte + all.size(); byte != end; ++byte) {
+    const int high = next();
+    *byte = static_cast<char>((high * 16) + next());
   }
-  std::string all;
-  const auto times = value.value("times", std::size_t{1});
-  all.reserve(one.size() * times);
-  for (std::size_t turn = 0; turn < times; ++turn) all += one;
+  const std::size_t size = all.size() * value.value("times", std::size_t{1});
+  while (all.size() < size) all += all;
+  all.resize(size);
   return all;
 }
 

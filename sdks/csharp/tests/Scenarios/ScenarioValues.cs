@@ -101,12 +101,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 throw new ScenarioException(
                     $"a value has an unknown form: {string.Join(", ", keys)}");
             }
-            string hex = json.GetProperty("hex").RequireString();
-            var part = new byte[hex.Length / 2];
-            for (int i = 0; i < part.Length; i++)
-            {
-                part[i] = Convert.ToByte(hex.Substring(i * 2, 2), 16);
-            }
+            byte[] part = Convert.FromHexString(json.GetProperty("hex").RequireString());
             var whole =
                 new byte[part.Length * (repeated ? json.GetProperty("times").GetInt32() : 1)];
             for (int offset = 0; offset < whole.Length; offset += part.Length)
