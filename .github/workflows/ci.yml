@@ -84,7 +84,7 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test scenarios --sdk python --sdk python-asyncio
+      - run: cargo xtask test scenarios --all --sdk python --sdk python-asyncio
 
   nodes:
     strategy:
@@ -99,7 +99,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
       - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test scenarios --sdk typescript
+      - run: cargo xtask test scenarios --all --sdk typescript
 
   javas:
     strategy:
@@ -118,4 +118,4 @@ jobs:
           cache-dependency-path: sdks/java/pom.xml
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask test java
-      - run: cargo xtask test scenarios --sdk java --sdk java-async
+      - run: cargo xtask test scenarios --all --sdk java --sdk java-async

@@ -23,43 +23,75 @@ use crate::contract::Contract;
 /// Where the scenarios are.
 pub const FILE: &str = "test-fixtures/scenarios.yaml";
 
-/// What is run: every scenario on each of its backends, or every mutant on its first one.
+/// Which backends the scenarios run on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection {
+    /// Every backend that a scenario names.
+    All,
+    /// An embedded database and a single server.
+    Standalone,
+    /// A cluster.
+    Cluster,
+    /// The mutants of each scenario, on its first backend.
+    Mutants,
+}
+
+impl Selection {
+    fn includes(self, backend: Backend, is_first: bool) -> bool {
+        let is_cluster = backend == Backend::Cluster;
+        match self {
+            Selection::All => true,
+            Selection::Standalone => !is_cluster,
+            Selection::Cluster => is_cluster,
+            // A runner compares results in the same way on every backend, and a failing mutant
+            // would leave a cluster's members down.
+            Selection::Mutants => is_first && !is_cluster,
+        }
+    }
+}
+
+/// The scenarios of a file, and where to run them.
 pub struct Plan {
     scenarios: Vec<Scenario>,
-    mutants: bool,
+    selection: Selection,
 }
 
 impl Plan {
     /// Reads a file and checks every scenario of it; the project's own file where none is given.
-    pub fn load(root: &Path, file: Option<&Path>, mutants: bool) -> Result<Plan, String> {
+    pub fn load(root: &Path, file: Option<&Path>, selection: Selection) -> Result<Plan, String> {
         let path = file.map_or_else(|| root.join(FILE), PathBuf::from);
         let scenarios = file::load(&path)?;
         let names = Names::of(&Contract::load(root)?);
         names.check(&scenarios).map_err(|e| format!("{}: {e}", path.display()))?;
-        Ok(Plan { scenarios, mutants })
+        Ok(Plan { scenarios, selection })
     }
 
-    /// Every scenario on every backend that it names.
+    fn has_mutants(&self) -> bool {
+        self.selection == Selection::Mutants
+    }
+
+    /// Every scenario on each of its selected backends.
     fn entries(&self) -> Vec<Entry<'_>> {
-        let backends = self.scenarios.iter().flat_map(|scenario| {
-            // A runner's comparing does not depend on the backend, so that a mutant needs one only.
-            let count = if self.mutants { 1 } else { scenario.backends.len() };
-            scenario.backends.iter().take(count).map(move |backend| (scenario, *backend))
-        });
-        backends
-            // Nor would a cluster show more, and a mutant that fails would leave members down.
-            .filter(|(_, backend)| !self.mutants || *backend != Backend::Cluster)
-            .zip(0..)
-            .map(|((scenario, backend), index)| Entry { scenario, backend, index })
-            .collect()
+        let mut entries = Vec::new();
+        for scenario in &self.scenarios {
+            for (at, &backend) in scenario.backends.iter().enumerate() {
+                if self.selection.includes(backend, at == 0) {
+                    entries.push(Entry { scenario, backend, index: entries.len() as u64 });
+                }
+            }
+        }
+        entries
     }
 
     /// Tenants that the server has from the start.
     pub fn tenants(&self) -> Result<Vec<u64>, String> {
         let place =
             ServerPlace { address: "unknown:1".into(), tokens: Default::default(), cluster: None };
-        let count =
-            if self.mutants { self.rendered(Some(&place))?.len() } else { self.entries().len() };
+        let count = if self.has_mutants() {
+            self.rendered(Some(&place))?.len()
+        } else {
+            self.entries().len()
+        };
         Ok((0..count as u64).flat_map(render::tenants_of).collect())
     }
 
@@ -77,7 +109,7 @@ impl Plan {
             Some(place) => (entry.backend == Backend::Cluster) == place.cluster.is_some(),
             None => entry.backend == Backend::Embedded,
         });
-        if !self.mutants {
+        if !self.has_mutants() {
             return entries.map(|entry| entry.render(server)).collect();
         }
         let mut mutants = Vec::new();
@@ -110,7 +142,7 @@ pub fn render_to(
     out: &Path,
     mutants: bool,
 ) -> Result<(), String> {
-    let plan = Plan::load(root, file, mutants)?;
+    let plan = Plan::load(root, file, if mutants { Selection::Mutants } else { Selection::All })?;
     let text = Json::from_iter([("scenarios", plan.rendered(None)?)]).to_string();
     std::fs::write(out, text).map_err(|e| format!("{}: {e}", out.display()))?;
     println!("wrote {} (embedded databases only: no server was started)", out.display());

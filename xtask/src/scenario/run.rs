@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use super::Plan;
 use super::render::{SIGNING_KEY, ServerPlace, fixture};
 use super::report::{self, Report};
 use super::runners::Sdk;
+use super::{Plan, Selection};
 use crate::cluster::TestCluster;
 use crate::server::{Server, Setup, Token};
 use crate::{files, native, process};
@@ -24,7 +24,7 @@ const RUNNER_TIMEOUT: Duration = Duration::from_secs(600);
 /// What to run.
 #[derive(clap::Args)]
 pub struct ScenarioOptions {
-    /// Scenarios to run instead of test-fixtures/scenarios.yaml.
+    /// Scenarios to run instead of test-fixtures/scenarios.yaml, on all of their backends.
     #[arg(long)]
     pub file: Option<PathBuf>,
     /// Makes each expectation false once; every runner must fail.
@@ -36,8 +36,13 @@ pub struct ScenarioOptions {
 }
 
 /// Runs the scenarios, prints the table and fails on any failure or difference.
-pub fn run(root: &Path, options: &ScenarioOptions, mutate: bool) -> Result<(), String> {
-    let plan = Plan::load(root, options.file.as_deref(), mutate)?;
+pub fn run(root: &Path, options: &ScenarioOptions, selection: Selection) -> Result<(), String> {
+    let selection = match selection {
+        _ if options.mutate => Selection::Mutants,
+        Selection::Standalone if options.file.is_some() => Selection::All,
+        selection => selection,
+    };
+    let plan = Plan::load(root, options.file.as_deref(), selection)?;
     let sdks = process::or_all(&options.sdks);
     // Runners share build directories, so one is built at a time. They run concurrently, because
     // they mostly wait for elections.
@@ -80,7 +85,7 @@ fn run_sdk(
         files::write(&rendered(root, sdk), &json.to_string())?;
         succeeded &= process::lines(&mut *runner, RUNNER_TIMEOUT, |line| {
             // Mutants are meant to fail.
-            let is_expected = plan.mutants && line.starts_with("FAIL ");
+            let is_expected = plan.has_mutants() && line.starts_with("FAIL ");
             if !is_expected && !line.starts_with("scenarios ") {
                 println!("{line} ({})", sdk.name());
             }
@@ -100,7 +105,7 @@ fn run_sdk(
     let failed: u64 = report.backends.values().map(|counts| counts.failed).sum();
     let passed = executed.saturating_sub(failed);
     let mut wrong = Vec::new();
-    if plan.mutants {
+    if plan.has_mutants() {
         println!("mutants/{}: {failed} passed, {passed} failed", sdk.name());
         wrong.extend(survivors(&scenarios, &report));
     } else {

@@ -103,6 +103,9 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     let mut outcomes = schedule::run(commands.collect(), jobs, &logs);
     outcomes.sort_by_key(|outcome| parts.iter().position(|part| part.name == outcome.part.name));
     print!("{}", summary(&outcomes, &skipped, start.elapsed()));
+    if parts.iter().all(|part| part.tier == Tier::Default) {
+        println!("CI also runs the slow tests and the linters: cargo xtask test --checks");
+    }
     let failed: Vec<&str> = outcomes.iter().filter(|o| !o.passed).map(|o| o.part.name).collect();
     match &failed[..] {
         [] => Ok(()),

@@ -12,6 +12,7 @@ use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
 use crate::process::{cargo, cmd, run, run_within, words};
+use crate::scenario::Selection;
 use crate::scenario::run::ScenarioOptions;
 use crate::{compatibility, console, cpp, csharp, fuzz, go, java, native, once, prove, python};
 use crate::{quickstart, rust, scenario, site, typescript, wasm, wine};
@@ -46,7 +47,7 @@ type Test = fn(&Path) -> Result<(), String>;
 #[derive(Clone, Copy)]
 enum Action {
     Run(Test),
-    Scenarios { mutate: bool },
+    Scenarios(Selection),
 }
 
 /// A unit of testing that can be named on the command line.
@@ -63,8 +64,8 @@ const fn part(tier: Tier, name: &'static str, about: &'static str, test: Test) -
     Part { name, about, tier, toolchains: &[], action: Action::Run(test) }
 }
 
-const fn scenarios(tier: Tier, name: &'static str, about: &'static str, mutate: bool) -> Part {
-    Part { name, about, tier, toolchains: &[], action: Action::Scenarios { mutate } }
+const fn scenarios(tier: Tier, name: &'static str, about: &'static str, which: Selection) -> Part {
+    Part { name, about, tier, toolchains: &[], action: Action::Scenarios(which) }
 }
 
 /// Marks parts that would otherwise occupy a job while they wait minutes for Cargo's build lock.
@@ -80,17 +81,15 @@ const PACKAGES: &[Toolchain] =
 pub static PARTS: &[Part] = {
     use Tier::{Check, Default, Long, Manual};
     &[
-        part(Default, "rust", "Rust tests, doctests and seeded fuzzing", rust::test),
+        part(Default, "rust", "quick Rust tests and doctests", rust::test),
         part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Default, "oidc", "single sign-on with a real provider", oidc::test).needing(&[NODE]),
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
         part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
         part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
-        part(Default, "console", "the web console in Chromium", |root| console::test(root, false))
-            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Default, "csharp", "C# tests", csharp::test).needing(&[DOTNET]),
-        scenarios(Default, "scenarios", "shared scenarios in every SDK", false),
+        scenarios(Default, "scenarios", "shared scenarios in every SDK", Selection::Standalone),
         part(Default, "cpp", "C++ tests", cpp::test).needing(&[CPP, CMAKE, GTEST, JSON]),
         part(Default, "go", "Go tests", go::test).needing(&[GO]),
         part(Default, "c", "C ABI tests", |root| c(root, &["header", "symbols", "plain", "panic"])),
@@ -99,6 +98,10 @@ pub static PARTS: &[Part] = {
             .needing(SDKS),
         part(Check, "codegen", "generated files and the frozen ABI", codegen).needing(&[BINUTILS]),
         part(Check, "package", "packages, installed in clean projects", package).needing(PACKAGES),
+        part(Check, "rust-slow", "simulations, crash tests and seeded fuzzing", rust::test_slow),
+        scenarios(Check, "scenarios-cluster", "failovers in every SDK", Selection::Cluster),
+        part(Check, "console", "the web console in Chromium", |root| console::test(root, false))
+            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
         part(Check, "python-lint", "style, types, reference and coverage", python::lint)
             .needing(&[PYTHON]),
@@ -147,7 +150,7 @@ pub static PARTS: &[Part] = {
         part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),
         part(Long, "console-long", "the console on large data", |root| console::test(root, true))
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
-        scenarios(Long, "mutants", "falsified scenarios, which must all fail", true),
+        scenarios(Long, "mutants", "falsified scenarios, which must all fail", Selection::Mutants),
         part(Long, "c-sanitizers", "Valgrind and sanitizers", |root| {
             c(root, &["valgrind", "asan"])
         })
@@ -186,7 +189,7 @@ impl Part {
     }
 
     pub fn runs_scenarios(&self) -> bool {
-        matches!(self.action, Action::Scenarios { .. })
+        matches!(self.action, Action::Scenarios(_))
     }
 
     /// Whether the two parts write to the same directories.
@@ -201,9 +204,7 @@ impl Part {
     pub fn run(&self, root: &Path, options: &ScenarioOptions) -> Result<(), String> {
         match self.action {
             Action::Run(test) => test(root),
-            Action::Scenarios { mutate } => {
-                scenario::run::run(root, options, mutate || options.mutate)
-            }
+            Action::Scenarios(selection) => scenario::run::run(root, options, selection),
         }
     }
 }

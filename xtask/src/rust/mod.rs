@@ -2,6 +2,9 @@
 //!
 //! Cargo's runner has no timeout, and cargo-nextest takes longer to compile than the tests to run.
 
+mod slow;
+
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
@@ -9,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
 
+use self::slow::SlowTests;
 use crate::counts::Counts;
 use crate::native;
 use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, words};
@@ -36,20 +40,53 @@ pub struct Suite {
     limit: Duration,
 }
 
-/// The workspace's tests and doctests.
+/// A test of a [`Suite`].
+struct Test<'a> {
+    suite: &'a Suite,
+    name: String,
+}
+
+impl Test<'_> {
+    /// How the output and the list of slow tests name it.
+    fn label(&self) -> String {
+        format!("{} {}", self.suite.name, self.name)
+    }
+}
+
+/// The workspace's tests and doctests, except the slow tests.
 pub fn test(root: &Path) -> Result<(), String> {
+    let slow = SlowTests::load(root)?;
+    let run_quick = |suites: &[Suite]| {
+        let mut tests = list(suites, &["--skip", C_TESTS])?;
+        tests.retain(|test| !slow.contains(&test.label()));
+        run_listed(tests, false)
+    };
     let first = build(root, &FIRST)?;
-    let first_result = run(&first, &[]);
+    let first_result = run_quick(&first);
     // Other parts wait for these, and can run while the remaining tests compile.
     native::build_all(root)?;
     let mut others = build(root, &["--tests"])?;
     others.retain(|suite| first.iter().all(|done| done.name != suite.name));
-    let result = run(&others, &["--skip", C_TESTS]);
+    let result = run_quick(&others);
     let doctests = cargo(root, words!("test --quiet --workspace --locked --no-fail-fast --doc"));
     first_result.and(result).and(process::run(doctests))
 }
 
-/// The same tests with the larger inputs and additional seeds that KIMBERLITE_LONG selects.
+/// The tests that [`test`] leaves out.
+pub fn test_slow(root: &Path) -> Result<(), String> {
+    let slow = SlowTests::load(root)?;
+    native::build_all(root)?;
+    let suites = build(root, &["--tests"])?;
+    let mut tests = list(&suites, &[])?;
+    tests.retain(|test| slow.contains(&test.label()));
+    // Other systems do not compile every test.
+    if cfg!(target_os = "linux") {
+        slow.check_all_exist(tests.iter().map(Test::label))?;
+    }
+    run_listed(tests, false)
+}
+
+/// All tests, with the larger inputs and additional seeds that KIMBERLITE_LONG selects.
 pub fn test_long(root: &Path) -> Result<(), String> {
     let mut suites = build(root, &["--tests"])?;
     for suite in &mut suites {
@@ -101,26 +138,36 @@ pub fn compile(
 
 /// Runs the tests that `filter`, a list of libtest arguments, selects.
 pub fn run(suites: &[Suite], filter: &[&str]) -> Result<(), String> {
+    run_listed(list(suites, filter)?, filter.contains(&"--include-ignored"))
+}
+
+/// Suites take turns, so that tests that wait for timers overlap with tests that compute.
+fn list<'a>(suites: &'a [Suite], filter: &[&str]) -> Result<Vec<Test<'a>>, String> {
     let mut tests = Vec::new();
-    let mut progress = Vec::new();
-    for (index, suite) in suites.iter().enumerate() {
+    for suite in suites {
         let listed = quiet(again(&suite.command).args(["--list", "--format=terse"]).args(filter))?;
         let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
-        progress.push(Mutex::new((names.clone().count(), Counts::default())));
-        tests.extend(names.enumerate().map(|(turn, name)| (turn, index, name.to_string())));
+        tests.extend(names.map(|name| Test { suite, name: name.into() }).enumerate());
     }
+    tests.sort_by_key(|(turn, _)| *turn);
+    Ok(tests.into_iter().map(|(_, test)| test).collect())
+}
+
+fn run_listed(tests: Vec<Test<'_>>, include_ignored: bool) -> Result<(), String> {
     if tests.is_empty() {
         return Err("no Rust test was found".into());
     }
-    // Suites take turns, so that tests that wait for timers overlap with tests that compute.
-    tests.sort();
-    let ignored = filter.iter().find(|word| **word == "--include-ignored");
+    let mut progress = HashMap::<&str, (usize, Counts)>::new();
+    tests.iter().for_each(|test| progress.entry(&test.suite.name).or_default().0 += 1);
+    let progress = Mutex::new(progress);
     // Many tests wait for the disk or a timer.
-    let failures = in_parallel(2 * process::cores(), tests.iter(), |(_, index, test)| {
-        let Suite { name, command, limit } = &suites[*index];
-        let label = format!("{name} {test}");
-        let counts = run_one(&label, again(command).args(["--exact", test]).args(ignored), *limit);
-        let (left, sum) = &mut *process::lock(&progress[*index]);
+    let failures = in_parallel(2 * process::cores(), tests.iter(), |test| {
+        let Suite { name, command, limit } = test.suite;
+        let (label, mut command) = (test.label(), again(command));
+        command.args(["--exact", &test.name]).args(include_ignored.then_some("--include-ignored"));
+        let counts = run_one(&label, &mut command, *limit);
+        let mut progress = process::lock(&progress);
+        let (left, sum) = progress.entry(name).or_default();
         *sum += counts;
         *left -= 1;
         if *left == 0 {
