@@ -10,6 +10,7 @@ use kimberlite_log::{ReadOnlyLog, has_database_files, open_directory};
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::key_options::{DataKeyOptions, load, parse_command};
+use crate::output::note;
 use crate::signals::Signals;
 use crate::transfer::encoding::decode_text;
 
@@ -290,7 +291,13 @@ pub(crate) fn read_token_file(file: &Path) -> CliResult<String> {
         .map_err(|e| Failure::usage(format!("--token-file {} {e}", file.display())))?;
     match text.trim() {
         "" => Err(Failure::usage(format!("--token-file {}: the file is empty", file.display()))),
-        token => Ok(token.to_string()),
+        token => {
+            if token.contains('\n') {
+                let file = file.display();
+                note(&format!("warning: {file} has several lines; it must contain only the token"));
+            }
+            Ok(token.to_string())
+        }
     }
 }
 

@@ -203,7 +203,7 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
             "check --address and that the server is running; `kimberlite dev` starts one"
         }
         ErrorCode::AuthFailed => "pass the token with --token-file FILE or KIMBERLITE_TOKEN",
-        ErrorCode::PermissionDenied => "use a token with the required role on this tenant",
+        ErrorCode::PermissionDenied => "use a token whose role and grants allow this on the tenant",
         ErrorCode::TenantNotFound => "check --tenant",
         ErrorCode::StreamNotFound => {
             "`kimberlite streams list` shows all streams, `kimberlite streams create` creates one"

@@ -75,7 +75,7 @@ async fn erase(args: &Args, client: &Client) -> CliResult<()> {
         let hint = args.subject.as_ref().map_or("", |_| "; subjects are compared byte for byte");
         note(&format!("warning: no remaining event matches{hint}"));
     } else if preview.erased_earlier > 0 {
-        note("warning: this reference was used before; another request needs a new one");
+        note("warning: continuing the request with this reference; a new request needs a new one");
     }
     if args.removal.dry_run {
         return Ok(());

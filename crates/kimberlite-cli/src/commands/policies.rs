@@ -8,8 +8,8 @@ use kimberlite::{Client, ErrorCode, SetPolicyOptions, SetPolicyResult};
 use super::holds::ListArgs;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::CliResult;
-use crate::output::Output;
 use crate::output::confirm::confirm;
+use crate::output::{Output, note};
 use crate::signals::Signals;
 use crate::time::parse_duration;
 
@@ -147,6 +147,10 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     (options.delete_empty, options.dry_run) = (args.delete_empty, true);
     let preview = client.set_policy(&options).await?;
     let summary = describe(args, &preview);
+    // Grants write a prefix with an asterisk, so this is an easy mistake.
+    if preview.streams == 0 && args.prefix.as_ref().is_some_and(|prefix| prefix.contains('*')) {
+        note("warning: no stream matches, because --prefix is not a pattern; omit the *");
+    }
     if !args.dry_run {
         let question = match (args.locked, args.expires() || preview.expiring > 0) {
             (true, true) => Some("Neither a lock nor expiry can be undone. Continue?"),

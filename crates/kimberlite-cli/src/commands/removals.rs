@@ -243,7 +243,10 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
         status.members.iter().try_for_each(|member| out.line(&describe(member)))?;
         out.line(match status.is_backed_up {
             true => "backup: has the removal's records",
-            false => "backup: none has reported the removal's records",
+            false => {
+                "backup: none has reported the removal's records, so a restore could bring the \
+                 events back"
+            }
         })?;
     } else {
         out.line("nothing has been removed")?;

@@ -44,6 +44,9 @@ fn refused() {
     failed(&crate::common::ran(none.expect("runs")), 4, &["--token-file"]);
     home.write("token", "secret\n");
     home.ok(&["streams", "list", "--token-file", "token"]);
+    home.write("token", "The token of clerk, shown only once:\n\nsecret\n");
+    let whole_output = home.run(&["streams", "list", "--token-file", "token"]);
+    assert!(whole_output.code == 4 && whole_output.err.contains("token has several lines"));
 }
 
 /// 5: no server listens.
