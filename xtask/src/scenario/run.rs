@@ -27,10 +27,10 @@ pub struct ScenarioOptions {
     /// Scenarios to run instead of test-fixtures/scenarios.yaml, on all of their backends.
     #[arg(long)]
     pub file: Option<PathBuf>,
-    /// Makes each expectation false once; every runner must fail.
+    /// Make each expectation false once; every runner must fail.
     #[arg(long)]
     pub mutate: bool,
-    /// Runs the scenarios of this SDK only; may be repeated.
+    /// Run the scenarios of this SDK only; may be repeated.
     #[arg(long = "sdk")]
     pub sdks: Vec<Sdk>,
 }

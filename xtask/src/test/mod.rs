@@ -31,7 +31,7 @@ pub struct Options {
     /// The parts to run instead of the default tests.
     #[arg(value_parser = parts::named)]
     parts: Vec<&'static Part>,
-    /// Run every part except `platforms`. With a language, run all parts of that language.
+    /// Run every part except `spark` and `platforms`. With a language, run all parts of that language.
     #[arg(long)]
     all: bool,
     /// Run the checks that CI adds to the default tests.
@@ -46,7 +46,8 @@ pub struct Options {
     /// Install missing system packages with apt-get first; needs root.
     #[arg(long)]
     install: bool,
-    /// How many parts run at a time. With 1, their full output is shown.
+    /// How many parts run at a time; by default one more than the cores, up to 6. With 1,
+    /// their full output is shown.
     #[arg(long, short)]
     jobs: Option<NonZeroUsize>,
     #[command(flatten)]
@@ -177,7 +178,7 @@ mod tests {
         PARTS.iter().filter(|part| options(line).selects(part)).map(|part| part.name).collect()
     }
 
-    /// `--all` leaves out only `platforms`, and extends a language to its other parts.
+    /// `--all` leaves out only the manual parts, and extends a language to its other parts.
     #[test]
     fn selects_parts() {
         let all = selected("test --all");

@@ -84,7 +84,7 @@ pub static PARTS: &[Part] = {
         part(Default, "rust", "quick Rust tests and doctests", rust::test),
         part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
-        part(Default, "oidc", "single sign-on with a real provider", oidc::test).needing(&[NODE]),
+        part(Default, "oidc", "single sign-on with a local provider", oidc::test).needing(&[NODE]),
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
         part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
         part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
