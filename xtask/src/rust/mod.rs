@@ -20,6 +20,9 @@ use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, wo
 /// Longer than the tests' own waits, whose errors say what they were waiting for.
 const TEST_LIMIT: Duration = Duration::from_secs(600);
 
+/// The cluster's stories take over six minutes while other parts keep two cores busy.
+const SLOW_TEST_LIMIT: Duration = Duration::from_secs(1_800);
+
 /// With KIMBERLITE_LONG, a test runs up to 100 times as many cases.
 const LONG_TEST_LIMIT: Duration = Duration::from_secs(3_600);
 
@@ -72,11 +75,12 @@ pub fn test(root: &Path) -> Result<(), String> {
     first_result.and(result).and(process::run(doctests))
 }
 
-/// The tests that [`test`] leaves out.
+/// The tests that the part `rust` leaves out.
 pub fn test_slow(root: &Path) -> Result<(), String> {
     let slow = SlowTests::load(root)?;
     native::build_all(root)?;
-    let suites = build(root, &["--tests"])?;
+    let mut suites = build(root, &["--tests"])?;
+    suites.iter_mut().for_each(|suite| suite.limit = SLOW_TEST_LIMIT);
     let mut tests = list(&suites, &[])?;
     tests.retain(|test| slow.contains(&test.label()));
     // Other systems do not compile every test.
