@@ -31,7 +31,7 @@ pub struct Options {
     /// The parts to run instead of the default tests.
     #[arg(value_parser = parts::named)]
     parts: Vec<&'static Part>,
-    /// Run every part except `spark` and `platforms`. With a language, run all parts of that language.
+    /// Run every part except `spark` and `platforms`. With a language, run all of its parts.
     #[arg(long)]
     all: bool,
     /// Run the checks that CI adds to the default tests.
