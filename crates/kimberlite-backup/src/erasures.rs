@@ -99,8 +99,8 @@ impl ErasureObjects {
     /// CORRUPTION for the records at these positions.
     pub(crate) fn damaged(&self, first: u64, last: u64) -> Error {
         let detail = format!(
-            "in {}, the records for positions {first} to {last} are missing or damaged; take them \
-             from another copy of the backup, or back up with --renew now",
+            "in {}, the records for positions {first} to {last} are missing or damaged; recover \
+             them from another copy of the backup, or back up with --renew now",
             self.store.place(&self.folder)
         );
         Error::new(ErrorCode::Corruption, detail)

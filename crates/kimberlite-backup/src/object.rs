@@ -105,7 +105,7 @@ pub(crate) fn take_entry(
 
 /// What to do about an object that is damaged or missing and begins with this entry.
 pub(crate) fn remedies(first: u64) -> String {
-    let always = "take it from another copy of the backup, or start a new backup elsewhere";
+    let always = "recover it from another copy of the backup, or start a new backup elsewhere";
     match first - 1 {
         0 => always.to_string(),
         before => format!("{always}; --at-position {before} restores what comes before it"),

@@ -52,7 +52,7 @@ pub async fn repair_with(
     let shared = former.map_or(u64::MAX, |former| former.position);
     if log.log_id() != source.log_id() && former.is_none() {
         let detail = format!(
-            "{} holds the database {}, but the copy is of the database {}; name a backup or a \
+            "{} holds the database {}, but the copy is of the database {}; use a backup or a \
              member of this one (a restored database is a new one)",
             folder.display(),
             hex(&log.log_id()),

@@ -335,7 +335,7 @@ pub(crate) fn check_exists(config: &Config) -> CliResult<()> {
 /// Refuses an empty name, for example from an unset shell variable.
 pub(crate) fn check_stream_name(name: &str) -> CliResult<()> {
     match name {
-        "" => Err(Failure::usage("the stream's name is empty").hint("give the name of a stream")),
+        "" => Err(Failure::usage("the stream's name is empty").hint("specify a stream name")),
         _ => Ok(()),
     }
 }

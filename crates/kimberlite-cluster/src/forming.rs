@@ -141,7 +141,7 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
     Ok(if founder.info.address == own.info.address {
         Step::Found
     } else {
-        Step::Wait(format!("{} has not founded it yet", founder.info.address))
+        Step::Wait(format!("{} has not created it yet", founder.info.address))
     })
 }
 

@@ -61,7 +61,7 @@ impl LinkTls {
         );
         checked.map_err(|e| {
             Error::invalid(format!(
-                "other members would refuse cluster.certificate_file: {e}; it must be signed by \
+                "other members would reject cluster.certificate_file: {e}; it must be signed by \
                  cluster.ca_file, name the host of {address}, and allow serverAuth and clientAuth"
             ))
         })?;
@@ -133,7 +133,7 @@ impl Environment for SystemEnvironment {
                     Some(done) = handshakes.join_next() => match done {
                         Ok(Ok(connection)) => return Some(connection),
                         // The member that was refused logs why.
-                        Ok(Err(error)) => tracing::debug!(%error, "a link was refused"),
+                        Ok(Err(error)) => tracing::debug!(%error, "a link was rejected"),
                         Err(_) => {}
                     },
                     accepted = listener.accept() => match accepted {

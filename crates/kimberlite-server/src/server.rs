@@ -394,8 +394,8 @@ fn open_alone(config: &ServerSettings, options: EngineOptions) -> Result<Engine,
 fn log_notes(config: &ServerConfig) {
     if config.read_only {
         tracing::warn!(
-            "the database is read-only: it stays as it was at startup, writes are refused, and \
-             reads of health data are recorded in this log instead of _audit"
+            "the database is read-only: it stays as it was at startup, writes are rejected, \
+             and reads of PHI are recorded in this log instead of _audit"
         );
     }
     for note in &config.notes {

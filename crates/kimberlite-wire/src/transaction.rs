@@ -23,7 +23,7 @@ impl TransactRequest {
                 return Err(Error::invalid(detail));
             }
             if self.appends[..index].iter().any(|earlier| earlier.stream_id == stream_id) {
-                let detail = format!("stream {stream_id} has two appends; join their events");
+                let detail = format!("stream {stream_id} has two appends; merge them");
                 return Err(Error::invalid(detail));
             }
         }

@@ -51,7 +51,7 @@ impl Store {
             && ["s3", "az", "gs", "embedded"].iter().any(|s| s.eq_ignore_ascii_case(scheme))
         {
             return Err(Error::invalid(format!(
-                "the backup's location is {location:?}; write a bucket as s3://BUCKET/PATH, with \
+                "the backup location is {location:?}; write a bucket as s3://BUCKET/PATH, with \
                  two slashes, or put ./ before a directory of this name"
             )));
         }
@@ -191,8 +191,8 @@ impl Store {
     /// The error for an existing object that differs from the intended one.
     pub(crate) fn conflict(&self, path: &str) -> Error {
         let detail = format!(
-            "{} exists with other content: another database is backed up to the same location; use \
-             one location per database",
+            "{} exists with different content: another database is backed up to the same location; \
+             use one location per database",
             self.place(path)
         );
         Error::new(ErrorCode::OffsetMismatch, detail)

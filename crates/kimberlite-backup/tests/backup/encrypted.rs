@@ -153,7 +153,7 @@ fn concurrent_writes_compare_decrypted_content() {
         let slower = run("db", &mut |_, _| std::thread::scope(|scope| drop(scope.spawn(overtake))));
         match faster {
             "db" => assert!(slower.unwrap().written_bytes > 0),
-            _ => assert_refused(slower, kimberlite::ErrorCode::OffsetMismatch, "other content"),
+            _ => assert_refused(slower, kimberlite::ErrorCode::OffsetMismatch, "different content"),
         }
     }
 }

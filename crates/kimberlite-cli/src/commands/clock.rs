@@ -60,8 +60,8 @@ async fn show(client: &Client, confirmed_date: Option<&str>) -> CliResult<()> {
     out.line(&format!("log:   {log}"))?;
     if let Some(done) = confirmation {
         out.line(match (done.accepted_jump, done.resumed) {
-            (true, true) => "the jump is accepted, and expiry is resumed",
-            (true, false) => "the jump is accepted",
+            (true, true) => "the clock jump is accepted, and expiry is resumed",
+            (true, false) => "the clock jump is accepted",
             (false, true) => "expiry is resumed",
             (false, false) => "nothing needed confirmation",
         })?;

@@ -142,7 +142,7 @@ fn check_is_member(status: &ClusterStatusResponse, name: &str) -> CliResult<()> 
         return Ok(());
     }
     Err(Failure::new(exit::NOT_FOUND, format!("{name:?} is not a member of this cluster"))
-        .hint("give the id or the address that `kimberlite cluster status` shows"))
+        .hint("use the id or the address that `kimberlite cluster status` shows"))
 }
 
 async fn status(client: &Client, format: RowFormat) -> CliResult<()> {

@@ -96,9 +96,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 
 fn start_single(args: &Args, config: ServerConfig) -> CliResult<Server> {
     if dev_cluster::holds_members(&config.data_dir) {
-        let message = format!("{} holds the members of a cluster", config.data_dir.display());
+        let message = format!("{} contains a cluster's members", config.data_dir.display());
         return Err(Failure::new(exit::CONFLICT, message)
-            .hint("give --members as before, or another --data-dir"));
+            .hint("use the original --members, or another --data-dir"));
     }
     Server::start_with(settings(args, config)).map_err(|e| match e.reason() {
         ErrorReason::InsecureListener => beyond_loopback(&args.listen),

@@ -100,14 +100,14 @@ fn member_addresses(folder: &Path, first: SocketAddr, count: usize) -> CliResult
         if found.len() != count {
             let message = format!("{name} holds {} members, not {count}", found.len());
             return Err(Failure::new(exit::CONFLICT, message)
-                .hint("give --members as before, or another --data-dir"));
+                .hint("use the original --members, or another --data-dir"));
         }
         return Ok(found);
     }
     std::fs::create_dir_all(folder).map_err(|e| Failure::file(folder, &e))?;
     if std::fs::read_dir(folder).map_err(|e| Failure::file(folder, &e))?.next().is_some() {
         let message = format!("{name} is not empty, and holds no members of `kimberlite dev`");
-        return Err(Failure::new(exit::CONFLICT, message).hint("give an empty --data-dir"));
+        return Err(Failure::new(exit::CONFLICT, message).hint("use an empty --data-dir"));
     }
     let taken = (count..2 * count).map(|index| reserve(first, index));
     let taken = taken.collect::<CliResult<Vec<_>>>()?;

@@ -81,7 +81,7 @@ pub(crate) struct Args {
 fn parse_from(text: &str) -> Result<u64, &'static str> {
     match text {
         "now" => Ok(FROM_NOW),
-        _ => text.parse().ok().filter(|n| *n != FROM_NOW).ok_or("give a position from 0, or now"),
+        _ => text.parse().ok().filter(|n| *n != FROM_NOW).ok_or("use a position from 0, or now"),
     }
 }
 

@@ -431,8 +431,8 @@ async fn continued(
             reader.learn_line_ends(progress.position);
         }
         note(&format!(
-            "the event at offset {} is an incomplete line of {name}, which had not been written to \
-             its end\n  the complete line becomes another event",
+            "the event at offset {} is an incomplete line of {name}, which was still being \
+             written\n  the complete line becomes another event",
             done - 1
         ));
         return Ok(Some(reader));
@@ -482,7 +482,7 @@ fn other_file(reader: &EventReader, before: Option<&str>, options: &str) -> Fail
     if let Some(before) = before.filter(|before| *before != options) {
         let message = match before {
             "" => format!("{name} was imported without these options so far: {options}"),
-            _ => format!("{name} was imported with other options so far: {before}"),
+            _ => format!("{name} was imported with different options: {before}"),
         };
         return Failure::new(exit::CONFLICT, message).hint(
             "use the same options to continue; to import all of it again, use another stream and \
@@ -491,7 +491,7 @@ fn other_file(reader: &EventReader, before: Option<&str>, options: &str) -> Fail
     }
     let header = if reader.header_line().is_some() { ", below the column names," } else { "" };
     let options =
-        if before.is_none() { "\n  if the options were others, use the same" } else { "" };
+        if before.is_none() { "\n  if the options changed, use the old ones" } else { "" };
     let message = format!("{name} is not the file that was imported so far");
     Failure::new(exit::CONFLICT, message).hint(format!(
         "if it is a new file with an old name, --progress FILE imports all of it\n  if it was \
@@ -598,7 +598,7 @@ impl<'a> Import<'a> {
                     held = Some(wanted);
                 } else {
                     let message = format!(
-                        "somebody else appended to the stream: its event at offset {} is not the \
+                        "another writer appended to the stream: its event at offset {} is not the \
                          file's next",
                         event.offset
                     );
@@ -699,7 +699,7 @@ impl<'a> Import<'a> {
     fn again_hint(&self) -> String {
         format!(
             "{} events of the file are in the stream; run the same command again to append the \
-             others after those of somebody else",
+             rest after the other writer's events",
             self.progress.events
         )
     }
@@ -715,10 +715,10 @@ impl<'a> Import<'a> {
             None => String::new(),
         };
         match self.progress.events {
-            0 => "import into a stream that nobody else appends to".to_string(),
+            0 => "import into a stream that has no other writers".to_string(),
             count => format!(
                 "its first {count} events are in the stream{place}; write the others to a separate \
-                 file{header} and import that into a stream that nobody else appends to"
+                 file{header} and import that into a stream that has no other writers"
             ),
         }
     }
@@ -728,7 +728,7 @@ impl<'a> Import<'a> {
         if failure.code() == exit::CONFLICT {
             // An unexpected offset means that somebody else appended.
             let can_continue = self.path.is_some();
-            return failure.during("somebody else appended to the stream").hint(if can_continue {
+            return failure.during("another writer appended to the stream").hint(if can_continue {
                 self.again_hint()
             } else {
                 self.remaining_hint()

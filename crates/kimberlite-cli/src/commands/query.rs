@@ -151,7 +151,7 @@ pub(super) fn check_destination(format: RowFormat, file: Option<&Path>) -> CliRe
         && file.is_none()
         && io::stdout().is_terminal()
     {
-        return Err(Failure::usage(format!("--format {name} is not for a terminal"))
+        return Err(Failure::usage(format!("--format {name} needs a file or a pipe"))
             .hint("add --output FILE, or pipe it to a program"));
     }
     Ok(())

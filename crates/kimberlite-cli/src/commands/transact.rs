@@ -112,7 +112,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 async fn from_json(args: &Args, template: &NewEvent) -> CliResult<NamedTransaction> {
     if *template != NewEvent::default() {
         return Err(Failure::usage("attributes as options apply only to the events of --append")
-            .hint("give each event in the JSON its own"));
+            .hint("set them on each event in the JSON"));
     }
     let source = args.file.as_deref().map_or_else(Source::stdin, Source::of);
     if matches!(source, Source::Stdin) && io::stdin().is_terminal() {
@@ -180,7 +180,7 @@ fn check(named: &NamedTransaction) -> CliResult<()> {
                 .hint("give at least one, or make it a condition in unchanged"));
         }
         if appends[..index].iter().any(|earlier| earlier.stream.eq_ignore_ascii_case(stream)) {
-            let message = format!("stream {stream:?} has two appends; join their events");
+            let message = format!("stream {stream:?} has two appends; merge them");
             return Err(Failure::usage(message));
         }
     }

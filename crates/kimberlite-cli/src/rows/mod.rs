@@ -49,7 +49,7 @@ pub(crate) fn check_printable(format: RowFormat) -> CliResult<()> {
     if let Some(name) = format.binary_name()
         && io::stdout().is_terminal()
     {
-        return Err(Failure::usage(format!("--format {name} is not for a terminal"))
+        return Err(Failure::usage(format!("--format {name} needs a file or a pipe"))
             .hint("redirect it to a file, or pipe it to a program"));
     }
     Ok(())

@@ -190,7 +190,7 @@ impl Shell {
                 let format = RowFormat::from_str(name, true).ok();
                 let format = format.filter(|format| format.binary_name().is_none());
                 self.style.format = format.ok_or_else(|| {
-                    Failure::usage(format!("{name:?} is not a format of the shell"))
+                    Failure::usage(format!("{name:?} is not supported in the shell"))
                         .hint("use table, json, ndjson, csv, excel or excel-comma")
                 })?;
                 Ok(())

@@ -108,7 +108,7 @@ fn explain(error: kimberlite::Error, statement: &str, moment: At) -> Failure {
         && matches!(moment, At::TimestampNs(ns) if u128::from(ns) > now)
     {
         return Failure::from(error)
-            .hint("that time is in the future; leave it out to see the current data");
+            .hint("that time is in the future; omit it to see the current data");
     }
     if error.code == ErrorCode::StreamNotFound && !matches!(moment, At::Now) {
         return Failure::from(error).hint("use a later time");

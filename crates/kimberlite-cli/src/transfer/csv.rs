@@ -246,7 +246,7 @@ impl TableReader {
         let footer = self.footer.notes(file).into_iter().flatten();
         let quotes = self.quotes.as_ref().and_then(|quotes| quotes.note(file));
         let underline =
-            self.underline.note(file, ["is", "are"], "left out as the header's underline");
+            self.underline.note(file, ["is", "are"], "skipped as the header's underline");
         underline
             .into_iter()
             .chain(repeated)

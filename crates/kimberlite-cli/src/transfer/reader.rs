@@ -479,7 +479,7 @@ impl EventReader {
             self.input.advance(count);
             if data.len() as u64 > limit::EVENT_BYTES {
                 let (name, bound) = (&self.input.name, limit::EVENT_BYTES);
-                let message = format!("{name} is larger than the limit of an event, {bound} bytes");
+                let message = format!("{name} is larger than the event size limit, {bound} bytes");
                 return Err(Failure::usage(message));
             }
             if count == 0 {

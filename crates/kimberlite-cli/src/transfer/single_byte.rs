@@ -123,14 +123,14 @@ fn convert(
     with_utf8: bool,
 ) -> Result<String, TextProblem> {
     let name = encoding.name().to_lowercase();
-    let iconv = format!("if it is {name} all the same, use `iconv -f {name} -t utf-8`");
+    let iconv = format!("if it really is {name}, use `iconv -f {name} -t utf-8`");
     match std::str::from_utf8(line) {
         Ok(text) if with_utf8 => return Ok(text.to_string()),
         Ok(_) => {
             return Err(TextProblem {
                 what: format!("the line is UTF-8, not {name}"),
                 hint: format!(
-                    "leave out --encoding if the whole file is UTF-8; --encoding utf-8,{name} \
+                    "omit --encoding if the whole file is UTF-8; --encoding utf-8,{name} \
                      reads files that mix both; {iconv}"
                 ),
             });
@@ -143,7 +143,7 @@ fn convert(
         }
         Err(_) if encoding == WINDOWS_1252 && has_dos_letter(line) => {
             return Err(TextProblem {
-                what: format!("the line has letters of DOS, not of {name}"),
+                what: format!("the line uses a DOS code page, not {name}"),
                 hint: format!("{DOS_HINT}; {iconv}"),
             });
         }
@@ -166,7 +166,7 @@ fn other_encoding(line: &[u8]) -> String {
 }
 
 /// What to do with text of DOS, which shares no letter with the encodings of Windows.
-const DOS_HINT: &str = "`iconv -f cp850 -t utf-8` converts the text of DOS and of older programs";
+const DOS_HINT: &str = "`iconv -f cp850 -t utf-8` converts text from a DOS code page";
 
 /// Whether a line has one of the letters from `À` to `ÿ` in UTF-8. In windows-1252 their two bytes
 /// are `Ã` and a character that hardly ever follows it.
@@ -204,7 +204,7 @@ mod tests {
         for (line, words) in [
             (&b"J\xc3\xbcrgen\nx"[..], "is UTF-8"),
             (b"J\xc3\xbcrgen M\xfcller", "mixes"),
-            (b"M\x81ller\r", "letters of DOS"),
+            (b"M\x81ller\r", "DOS code page"),
             (b"\x8d", "does not define"),
         ] {
             let (text, error) = read(&[b"\xfc\n", line].concat(), false);

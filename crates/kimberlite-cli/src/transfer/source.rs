@@ -52,7 +52,7 @@ impl Source {
         };
         let about = std::fs::metadata(path).map_err(|e| Failure::file(path, &e))?;
         if about.is_dir() {
-            return Err(Failure::usage(format!("{} is a folder; give a file", path.display())));
+            return Err(Failure::usage(format!("{} is a directory, not a file", path.display())));
         }
         Ok(about.is_file())
     }

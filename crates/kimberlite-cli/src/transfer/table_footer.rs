@@ -186,7 +186,7 @@ impl FooterGuard {
         [
             self.possible_total.note(file, ["is", "are"], total),
             self.unusual.note(file, ["is", "are"], unusual),
-            self.skipped.note(file, ["is", "are"], "left out as the footer"),
+            self.skipped.note(file, ["is", "are"], "skipped as the footer"),
         ]
     }
 }

@@ -365,7 +365,7 @@ fn place(name: &str, lines_before: u64) -> String {
 }
 
 fn too_long(place: &str, max_bytes: u64) -> Failure {
-    Failure::usage(format!("{place} is longer than the limit of an event, {max_bytes} bytes"))
+    Failure::usage(format!("{place} is longer than the event size limit, {max_bytes} bytes"))
         .hint("remove it from the file, or split it")
 }
 

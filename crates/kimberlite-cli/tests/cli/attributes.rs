@@ -170,7 +170,7 @@ fn import_compares_attributes() {
     ok(&home, "append source y --type mine");
     ok(&home, "export source -o in --resume");
     ok(&home, "append s y --type theirs");
-    assert_refused(&run(&home, "import s in"), 6, "somebody else");
+    assert_refused(&run(&home, "import s in"), 6, "another writer");
     ok(&home, "import s in");
     assert_eq!(events(&home, "s")[2], json!({"data": "y", "type": "mine"}));
 }

@@ -137,7 +137,7 @@ fn three_members_in_one_command() {
 
     for args in [&["dev", "--members", "5"][..], &["dev"]] {
         let ran = home.run(&[args, &["--listen", "127.0.0.1:0", "--data-dir", "db"]].concat());
-        assert!(ran.code == 6 && ran.err.contains("--members as before"), "{ran:?}");
+        assert!(ran.code == 6 && ran.err.contains("original --members"), "{ran:?}");
     }
     let dev = DevCluster::start(&mut home, &listen);
     let ids = |members: &[Value]| members.iter().map(|m| m["member"].clone()).collect::<Vec<_>>();

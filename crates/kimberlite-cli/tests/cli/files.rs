@@ -152,7 +152,7 @@ fn encodings_are_checked() {
         (hl7, &windows, &["line 4: the line is UTF-8"]),
         (b"name\nM\xfcller\n", &[], &["line 2", "--encoding windows-1252", "Müller\n"]),
         (b"name\nM\x81ller\n", &[], &["line 2", "iconv -f cp850"]),
-        (b"name\nM\x81ller\n", &windows, &["line 2", "letters of DOS", "iconv -f cp850"]),
+        (b"name\nM\x81ller\n", &windows, &["line 2", "DOS code page", "iconv -f cp850"]),
         (b"name\nAndr\x82\nRen\x82e\n", &[], &["line 2", "iconv -f cp850"]),
         (b"a;b\nJ\xc3\xbcrgen;M\xfcller\n", &windows, &["line 2: the line mixes UTF-8"]),
     ];

@@ -166,7 +166,7 @@ fn import_refuses_what_does_not_fit() {
     home.write("in.ndjson", ndjson(0..20));
     home.ok(&["append", "s", "somebody else's"]);
     let foreign = home.run(&import);
-    assert!(foreign.code == 6 && foreign.err.contains("somebody else"), "{foreign:?}");
+    assert!(foreign.code == 6 && foreign.err.contains("another writer"), "{foreign:?}");
 
     home.ok(&["streams", "create", "t", "--class", "non-phi"]);
     let moved = home.run(&["import", "t", "in.ndjson"]);
@@ -204,7 +204,7 @@ fn import_of_a_file_that_grows() {
         assert!(home.ok(&import).starts_with("was imported before: 7 events"));
         home.write("in.ndjson", [home.file("in.ndjson"), ndjson(7..8).into_bytes()].concat());
         let foreign = home.run(&import);
-        assert!(foreign.code == 6 && foreign.err.contains("somebody else"), "{foreign:?}");
+        assert!(foreign.code == 6 && foreign.err.contains("another writer"), "{foreign:?}");
 
         home.run_with(&["append", "source", "--create", "non-phi"], lines(0..3).as_bytes());
         let raw = ["import", "t", "in.raw", "--format", "raw", "--create", "non-phi"];

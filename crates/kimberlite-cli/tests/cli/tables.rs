@@ -294,7 +294,7 @@ fn footers_in_pipes_and_growing_files() {
         let more = "13.01.2026;Tea;3\n".repeat(added);
         home.write("f.csv", format!("\"Title\n{STATEMENT}{more}Total;;540"));
         let ran = home.run(&import.split(' ').collect::<Vec<_>>());
-        assert!(ran.err.contains(&format!("line {} is left out", 6 + added)), "{ran:?}");
+        assert!(ran.err.contains(&format!("line {} is skipped", 6 + added)), "{ran:?}");
         assert_eq!(home.ok(&["read", "s"]).lines().count(), 3 + added);
     }
 }

@@ -402,7 +402,7 @@ fn typing_events() {
     assert!(arrow.0 == Some(2) && arrow.1.contains("--output"), "{arrow:?}");
     for [command, argument] in [["query", "SELECT 1"], ["export", "visits"], ["holds", "list"]] {
         let (code, text) = Terminal::start(&home, &[command, argument, "-f", "parquet"]).finish();
-        assert!(code == Some(2) && text.contains("parquet is not for a terminal"), "{text}");
+        assert!(code == Some(2) && text.contains("parquet needs a file or a pipe"), "{text}");
     }
 }
 

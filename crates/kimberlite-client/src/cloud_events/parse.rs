@@ -115,5 +115,5 @@ fn time_ns(text: &str) -> Result<i64, String> {
     let time = DateTime::parse_from_rfc3339(&text).map_err(
         |_| "its time must exist and have an offset, like 2026-03-01T12:00:00Z (RFC 3339)",
     )?;
-    time.timestamp_nanos_opt().ok_or_else(|| "its time must lie in the years 1678 to 2261".into())
+    time.timestamp_nanos_opt().ok_or_else(|| "its time must be in the years 1678 to 2261".into())
 }

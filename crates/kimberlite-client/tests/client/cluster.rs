@@ -190,7 +190,7 @@ fn strangers_and_copies_do_not_join() {
     let mut links =
         ClusterConfig { members, address, form_timeout_ms: 500, ca_file, ..other.clone() };
     let detail = refusal(ServerConfig { cluster: links.clone(), ..elsewhere.clone() });
-    assert!(detail.contains("other members would refuse cluster.certificate_file"), "{detail}");
+    assert!(detail.contains("other members would reject cluster.certificate_file"), "{detail}");
     // It trusts the members, but they do not trust it.
     let both = [&own.cluster.ca_file, &other.ca_file].map(|file| std::fs::read(file).unwrap());
     links.ca_file = cluster.folder.path().join("both.pem");

@@ -29,7 +29,7 @@ async fn log_change(node: &Node, decided_on: &Membership, change: Change) -> Res
     let logged = async {
         let mut epoch_term = node.proposer.lock().await;
         if node.members().membership() != decided_on {
-            return Err(unavailable("another membership change came first"));
+            return Err(unavailable("a concurrent membership change won"));
         }
         *epoch_term = None;
         let done = node.raft.change_membership(change, false).await;
@@ -239,7 +239,7 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
         return Err(unavailable("too few of the old and new voters respond"));
     }
     for (id, info) in members.nodes().filter(|(id, _)| promoted.contains(id)) {
-        info!(member = %format!("{id:016x}"), info.address, "a member has caught up and votes");
+        info!(member = %format!("{id:016x}"), info.address, "a member is promoted to voter");
     }
     log_change(node, members, Change::ReplaceAllVoters(voters)).await.map(drop)
 }

@@ -35,7 +35,7 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
         let mut peers = BTreeMap::new();
         for (id, info, answer) in answers {
             match &answer {
-                Ok(_) if silent.remove(&id) => info!(info.address, "a member responds again"),
+                Ok(_) if silent.remove(&id) => info!(info.address, "a member is back online"),
                 Err(error) if silent.insert(id) => warn!(error.detail, "a member does not respond"),
                 _ => {}
             }

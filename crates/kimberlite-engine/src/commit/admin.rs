@@ -155,7 +155,7 @@ impl CommitGroup<'_> {
             tenant = tenant_id,
             by = caller.principal(),
             by_tenant = caller.tenant_id(),
-            "a tenant is deleted; its audit trail stays"
+            "deleted a tenant; its audit trail is kept"
         );
         let position = self.push_command(&Command::DeleteTenant { tenant_id });
         self.staged.tenants.insert(tenant_id, StagedTenant::Deleted { position });

@@ -95,7 +95,7 @@ fn add_within(
     // The usage would tell a writer about streams that its grants hide.
     let detail = format!(
         "the write to tenant {tenant_id} was rejected: its {needed} bytes would exceed the quota \
-         of {max} bytes. Expire or erase events, or have the quota raised"
+         of {max} bytes. Have the quota raised, or expire events"
     );
     let error = Error::new(ErrorCode::LimitExceeded, detail);
     Err(error.with_reason(ErrorReason::QuotaExceeded).with_value(max))

@@ -66,13 +66,13 @@ fn check_policy(request: &SetPolicyRequest, delete_empty: bool) -> Result<(), Er
         }
     }
     if request.whole_stream && request.expire_after_ms == 0 {
-        return Err(Error::invalid("whole_stream is set, but expire_after is 0; give the period"));
+        return Err(Error::invalid("whole_stream requires expire_after in the same call"));
     }
     if delete_empty && (request.expire_after_ms == 0 || request.preserve_expire_after) {
-        return Err(Error::invalid("delete_empty is set, but expire_after is 0; give the period"));
+        return Err(Error::invalid("delete_empty requires expire_after in the same call"));
     }
     if request.locked && request.keep_for_ms == 0 {
-        return Err(Error::invalid("locked is set, but keep_for is 0; give the period to lock"));
+        return Err(Error::invalid("locked requires keep_for in the same call"));
     }
     Ok(())
 }

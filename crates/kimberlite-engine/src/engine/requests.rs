@@ -304,7 +304,7 @@ impl Engine {
 /// The server of a cluster's member answers the operations about the cluster by itself.
 fn no_cluster(operation: Operation) -> Error {
     Error::invalid(format!(
-        "{} was refused: this database is not in a cluster. Connect to a server whose \
+        "{} was rejected: this database is not in a cluster. Connect to a server whose \
          configuration has the section [cluster]",
         operation.name()
     ))

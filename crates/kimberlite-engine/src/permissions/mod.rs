@@ -228,7 +228,7 @@ impl Caller {
         }
         let remedy = match self.principal() {
             LOCAL_PRINCIPAL => "add allow_removal=true to the database's address",
-            _ => "use an admin token created with --allow-removal",
+            _ => "create an admin token with --allow-removal, or pass that to `kimberlite dev`",
         };
         let (operation, principal) = (operation.name(), self.principal());
         let detail =

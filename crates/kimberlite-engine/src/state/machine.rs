@@ -275,20 +275,20 @@ impl EngineStateMachine {
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
             Command::SetGroup { tenant_id, name, record, changes } => {
                 if !catalogue.set_group(tenant_id, name, record, changes) {
-                    let detail = format!("entry {index} has a worker group of no tenant");
+                    let detail = format!("entry {index} has a worker group of an unknown tenant");
                     return Err(Error::new(ErrorCode::Corruption, detail));
                 }
             }
             Command::SetView { tenant_id, view } => {
                 let Some(views) = catalogue.views_mut(tenant_id) else {
-                    let detail = format!("entry {index} has a view of no tenant");
+                    let detail = format!("entry {index} has a view of an unknown tenant");
                     return Err(Error::new(ErrorCode::Corruption, detail));
                 };
                 views.set(view);
             }
             Command::SetReader { tenant_id, name, record } => {
                 if !catalogue.set_reader(tenant_id, name, record) {
-                    let detail = format!("entry {index} has a reader of no tenant");
+                    let detail = format!("entry {index} has a reader of an unknown tenant");
                     return Err(Error::new(ErrorCode::Corruption, detail));
                 }
             }

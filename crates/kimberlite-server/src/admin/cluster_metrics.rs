@@ -29,7 +29,7 @@ pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
         |wanted: fn(&MemberStatus) -> bool| status.members.iter().filter(|m| wanted(m)).count();
     let help = "Members that vote; each keeps a copy of the database.";
     page.gauge("kimberlite_cluster_voters", help, count(|member| member.is_voter));
-    let help = "Voters that answer this member, itself included.";
+    let help = "Voters that respond to this member, itself included.";
     let reachable = count(|member| member.is_voter && member.is_reachable);
     page.gauge("kimberlite_cluster_voters_reachable", help, reachable);
     let help = "Members that are catching up and do not vote yet.";
@@ -39,7 +39,7 @@ pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
     for (setting, members) in cluster.member.differing_settings() {
         page.value(&[("setting", &setting)], members);
     }
-    let help = "How far the clock of each member that answers is ahead of this one's.";
+    let help = "How far the clock of each responding member is ahead of this one's.";
     page.metric("kimberlite_cluster_clock_offset_seconds", MetricType::GAUGE, help);
     for member in status.members.iter().filter(|member| member.is_reachable) {
         page.value(&[("member", &member.address)], member.clock_offset_ms as f64 / 1e3);

@@ -221,7 +221,7 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
     let damage = shared.engine.damage();
     let help = "Requests that encountered damaged data; the log names the file to restore.";
     page.counter("kimberlite_corruption_total", help, damage.met());
-    let help = "Known damaged places in the log, at most 1000.";
+    let help = "Known damaged ranges in the log, at most 1000.";
     page.gauge("kimberlite_damaged_places", help, damage.places().len());
     let help = "The maximum read rate of the background scrub; 0 if it is disabled.";
     page.gauge("kimberlite_scrub_limit_bytes_per_second", help, shared.engine.scrubber().rate());

@@ -107,7 +107,7 @@ fn allow_more_files() {
             setrlimit(Resource::Nofile, limit)
         });
         if let Err(error) = raised {
-            warn!(%error, "cannot raise the limit of open files");
+            warn!(%error, "cannot raise the open file limit");
         }
     }
 }
@@ -198,7 +198,7 @@ fn print_greeting(text: String) {
     let thread = std::thread::Builder::new().name("kimberlite-greet".to_string());
     let spawned = thread.spawn(move || done.send(print(&text)));
     if let (Ok(_), Ok(Err(error))) = (spawned, written.recv_timeout(GREETING_TIMEOUT)) {
-        warn!(detail = error.detail, "cannot print where the server listens");
+        warn!(detail = error.detail, "cannot print the listen addresses");
     }
 }
 

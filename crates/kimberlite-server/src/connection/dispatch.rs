@@ -327,7 +327,7 @@ fn decode_request(operation: Operation, frame: &Frame) -> Result<(Option<Actor>,
 
 /// The error for requests that arrive after a member has asked the client to go elsewhere.
 fn sent_on() -> Error {
-    let detail = "this member has refused an earlier request of the connection, so it did not \
+    let detail = "this member rejected an earlier request on the connection, so it did not \
                   execute this one; reconnect";
     Error::new(ErrorCode::ClusterUnavailable, detail)
 }

@@ -53,7 +53,7 @@ pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         match parse(&buffer)? {
             Some(found) => break found,
             None if buffer.len() >= MAX_HEAD_BYTES => {
-                return Err(invalid("the head of the HTTP request is too long"));
+                return Err(invalid("the HTTP request header is too long"));
             }
             None if transport.read_buf(&mut buffer).await? == 0 => {
                 return Err(io::ErrorKind::UnexpectedEof.into());

@@ -556,7 +556,7 @@ fn a_deleted_tenant_is_logged() {
     process.signal("TERM");
     assert_eq!(process.exit_code(), Some(0));
     let log = process.errors();
-    assert!(log.contains("a tenant is deleted") && log.contains("by=\"development\""), "{log}");
+    assert!(log.contains("deleted a tenant") && log.contains("by=\"development\""), "{log}");
     let process = ServerProcess::start(folder.path(), &args);
     process.wait_for_log("the configuration names a deleted tenant tenant=2");
 }

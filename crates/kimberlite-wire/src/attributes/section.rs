@@ -209,7 +209,9 @@ impl From<SectionError> for Error {
             }
             SectionError::UnknownField(number) => Error::new(
                 ErrorCode::VersionMismatch,
-                format!("events have the attribute {number} of a later version; upgrade this side"),
+                format!(
+                    "events have the attribute {number} of a later version; upgrade Kimberlite"
+                ),
             ),
         }
     }

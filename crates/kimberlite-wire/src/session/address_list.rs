@@ -244,7 +244,7 @@ impl AddressList {
         let found = self.find_or_add(name, named_by, busy);
         self.ignored_leader = found.err().map(|why| {
             let shown: String = name.chars().take(100).collect();
-            format!("The leader {shown:?} is not dialled, because {why}; add its address.")
+            format!("The leader {shown:?} is not contacted, because {why}; add its address.")
         });
         found.ok()
     }

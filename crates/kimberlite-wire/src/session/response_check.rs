@@ -53,7 +53,7 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
             if body.tenant_ids.is_sorted_by(|one, next| one < next) {
                 return Ok(());
             }
-            Err(invalid("list_tenants", "tenant_ids do not ascend"))
+            Err(invalid("list_tenants", "tenant_ids are not sorted"))
         }
         _ => Ok(()),
     }
@@ -285,6 +285,6 @@ mod tests {
         assert!(why(&open, &opened).contains("producer_id is 0"));
         let list = Request::ListTenants(ListTenantsRequest {});
         let body = ListTenantsResponse { tenant_ids: vec![1, 1], position: 1 };
-        assert!(why(&list, &Response::ListTenants(body)).contains("ascend"));
+        assert!(why(&list, &Response::ListTenants(body)).contains("sorted"));
     }
 }

@@ -198,7 +198,7 @@ fn publish(release: &Release, registries: &[Registry]) -> Result<(), String> {
             Found::Nothing => missing.push(step),
             Found::Same => println!("already there: {}", step.what),
             Found::Other => problems.push(format!(
-                "{} exists with other contents. Use the files of the run that published it, or \
+                "{} exists with different contents. Use the files of the run that published it, or \
                  choose another version or name.",
                 step.what
             )),

@@ -170,7 +170,7 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
 
 fn report(count: u64, added: u64) -> CliResult<()> {
     let mut out = Output::stdout();
-    out.line(&format!("exported: {count} events, {added} of them now"))?;
+    out.line(&format!("exported: {count} events, {added} in this run"))?;
     out.flush()
 }
 

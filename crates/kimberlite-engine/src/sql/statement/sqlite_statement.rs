@@ -85,7 +85,9 @@ impl SqliteStatement {
                 let what = format!("the size of parameter {number} in bytes");
                 Err(Error::limit(&what, bytes as u64, VALUE_BYTES))
             }
-            code => Err(Error::invalid(format!("parameter {number} was refused with code {code}"))),
+            code => {
+                Err(Error::invalid(format!("parameter {number} was rejected with code {code}")))
+            }
         }
     }
 

@@ -142,7 +142,7 @@ fn nothing_is_sent_too_early(release: &mut Release, stand_in: &StandIn) -> Resul
     let path = format!("/npm/@{NAME}%2fwasm");
     let foreign = json!({ "versions": { VERSION: { "dist": { "shasum": "another" } } } });
     stand_in.state().pages.insert(path.clone(), foreign.to_string().into());
-    refused(release, &format!("@{NAME}/wasm@{VERSION} exists with other contents"))?;
+    refused(release, &format!("@{NAME}/wasm@{VERSION} exists with different contents"))?;
     stand_in.state().pages.remove(&path);
     ensure(stand_in.state().uploads.is_empty(), "nothing is uploaded so far")
 }
