@@ -39,6 +39,8 @@ fn open_sql(format: RowFormat) -> String {
 const BLOCKERS_SQL: &str = "SELECT coalesce('kept in ' || stream || ': ' || events || '; ', '') || \
     detail FROM _erasures WHERE reference = ? AND blocker <> 'member'";
 
+const STATE_SQL: &str = "SELECT DISTINCT state FROM _erasures WHERE reference = ?";
+
 /// Lists erased and expired events, or shows whether they have left the disks
 #[derive(Debug, clap::Args)]
 #[command(
@@ -66,7 +68,8 @@ enum Action {
     /// Shows which members have compacted their files; exits with code 5 until all have
     ///
     /// The exit code is 6 if a hold or retention period kept some of an erasure's events, and 5
-    /// while a reader has not committed its removal notices.
+    /// while a reader has not committed its removal notices. With a reference, the last line says
+    /// whether the request is open or complete; a backup keeps it open even with exit code 0.
     Status(StatusArgs),
     /// States that a request's calls have been repeated, where the database cannot tell
     ///
@@ -217,7 +220,13 @@ pub(super) async fn print_blockers(
     client: &Client,
     reference: &str,
 ) -> CliResult<()> {
-    let result = match client.query_as::<(String,)>(BLOCKERS_SQL, (reference,)).await {
+    let blockers = query_request(client, BLOCKERS_SQL, reference).await?;
+    blockers.iter().try_for_each(|line| out.line(&format!("  {line}")))
+}
+
+/// One column of a request's rows in `_erasures`, escaped for the terminal.
+async fn query_request(client: &Client, sql: &str, reference: &str) -> CliResult<Vec<String>> {
+    match client.query_as::<(String,)>(sql, (reference,)).await {
         // An older server lacks the table, and a token may need an actor for queries.
         Err(error)
             if matches!(
@@ -225,11 +234,10 @@ pub(super) async fn print_blockers(
                 ErrorCode::QuerySyntax | ErrorCode::StreamNotFound | ErrorCode::PermissionDenied
             ) =>
         {
-            return Ok(());
+            Ok(Vec::new())
         }
-        result => result?,
-    };
-    result.iter().try_for_each(|(line,)| out.line(&format!("  {}", escape::text(line))))
+        result => Ok(result?.iter().map(|(value,)| escape::text(value)).collect()),
+    }
 }
 
 async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
@@ -253,6 +261,10 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     }
     if print_warnings(&mut out, client).await?.is_none() && status.is_expiry_suspended {
         out.line("automatic expiry is suspended; check the clock, then run `kimberlite expire`")?;
+    }
+    if let Some(reference) = &args.reference {
+        let states = query_request(client, STATE_SQL, reference).await?;
+        states.iter().try_for_each(|state| out.line(&format!("request: {state}")))?;
     }
     out.flush()?;
     if status.is_removed || status.position == 0 {

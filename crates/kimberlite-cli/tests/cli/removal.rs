@@ -322,6 +322,7 @@ fn a_server_reports_pending_removals() {
     succeeds(&home, "backup copy");
     let status = succeeds(&home, "removals status r1 --now");
     let mut lines = Vec::from_iter(status.lines());
+    assert_eq!(lines.pop(), Some("request: open"));
     assert!(lines.remove(1).starts_with("  backup generation 0 of "), "{status}");
     assert_eq!(
         lines,
@@ -355,5 +356,5 @@ fn a_request_waits_for_a_reader() {
     failed(&home.run(&words("follow --reader archive -l 0")), 2, &["notices"]);
     let notice = succeeds(&home, &format!("{follow} 1"));
     assert!(notice.contains(r#""ranges":[[0,1],[2,3]],"reference":"r1""#), "{notice}");
-    succeeds(&home, "removals status r1");
+    assert!(succeeds(&home, "removals status r1").ends_with("request: complete\n"));
 }
