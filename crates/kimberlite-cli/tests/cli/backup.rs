@@ -54,6 +54,20 @@ fn killed_backups_and_restores_go_on() {
     }
 }
 
+/// A destination inside a data directory gets a warning, however its path is written.
+#[test]
+fn a_backup_inside_the_database_warns() {
+    let home = Home::new();
+    home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
+    std::os::unix::fs::symlink("db", home.path("link")).unwrap();
+    for (to, is_inside) in [("db/a/b", true), ("link/c", true), ("db/../d", false), ("db2", false)]
+    {
+        let ran = home.run(&["backup", to]);
+        let warned = ran.err.contains("inside the data directory");
+        assert_eq!((ran.code, warned), (0, is_inside), "{to}: {ran:?}");
+    }
+}
+
 /// A folder is repaired from a backup and from another folder, and mistakes have their exit codes.
 #[test]
 fn repairs_and_exit_codes() {
