@@ -1,9 +1,10 @@
-"""The tutorial and the repository's README print the output that they show."""
+"""The tutorial, the access guide and the repository's README print the output that they show."""
 
 from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -27,6 +28,31 @@ def code_blocks(page: str, language: str) -> str:
     return "".join(re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL))
 
 
+def check_transcript(page: str, script: str, directory: Path) -> None:
+    """Run a shell script, and compare its output with the page's text blocks."""
+    environment = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith(("KIMBERLITE_", "PYTHONPATH"))
+    }
+    done = subprocess.run(
+        ["sh", "-euc", script],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=TIMEOUT_S,
+        cwd=directory,
+        env={**environment, "INTERPRETER": sys.executable},
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout
+    printed, shown = done.stdout.splitlines(), code_blocks(page, "text").splitlines()
+    assert len(printed) == len(shown), done.stdout
+    for line, expected in zip(printed, shown):
+        assert re.fullmatch(".+".join(map(re.escape, expected.split("..."))), line), done.stdout
+
+
 def test_readme(tmp_path: Path) -> None:
     """The first program prints exactly what the README shows."""
     assert run_example("typed_events.py", cwd=tmp_path) == code_blocks("README.md", "text")
@@ -40,30 +66,18 @@ def test_tutorial(tmp_path: Path) -> None:
     for name in ("examples", "sdks"):
         (tmp_path / name).symlink_to(ROOT / name)
     script = code_blocks("docs/tutorial.md", "sh").replace("libkimberlite_ffi.so", built.LIBRARY)
-    environment = {
-        name: value
-        for name, value in os.environ.items()
-        if not name.startswith(("KIMBERLITE_", "PYTHONPATH"))
-    }
-    done = subprocess.run(
-        ["sh", "-euc", PRELUDE + script],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        timeout=TIMEOUT_S,
-        cwd=tmp_path,
-        env={**environment, "INTERPRETER": sys.executable},
-        check=False,
-    )
-    assert done.returncode == 0, done.stdout
-    printed, shown = done.stdout.splitlines(), code_blocks("docs/tutorial.md", "text").splitlines()
-    assert len(printed) == len(shown), done.stdout
-    for line, expected in zip(printed, shown):
-        assert re.fullmatch(".+".join(map(re.escape, expected.split("..."))), line), done.stdout
+    check_transcript("docs/tutorial.md", PRELUDE + script, tmp_path)
 
     files = (path for path in (tmp_path / "target/tutorial/data").rglob("*") if path.is_file())
     found = {
         word for path in files for word in (b"asthma", b"fracture") if word in path.read_bytes()
     }
     assert found == {b"fracture"}
+
+
+@pytest.mark.skipif(os.name != "posix", reason="the guide needs a POSIX shell")
+def test_access_guide(tmp_path: Path) -> None:
+    """A real server enforces the guide's grant, and audits the denied read."""
+    script = (ROOT / "examples/cli/access.sh").read_text("utf-8")
+    path = f'PATH={shlex.quote(str(built.FOLDER.resolve()))}:"$PATH"\n'
+    check_transcript("docs/guides/access-control.md", path + script, tmp_path)
