@@ -227,6 +227,7 @@ async fn connect(
         show_warnings();
     }
     let with_token = config.auth_token.is_some();
+    let with_tls = config.addresses.iter().any(|address| address.contains("tls://"));
     let (data, signing) = (connection.data_keys.source(), connection.signing_key_command.clone());
     if (data.is_some() || signing.is_some()) && config.folder()?.is_none() {
         return Err(Failure::usage("data and signing keys require --address embedded:DIRECTORY")
@@ -241,12 +242,14 @@ async fn connect(
         (config.auth_token, options) = (None, options.token_file(file));
     }
     Client::connect_with(config, options).await.map_err(|e| {
-        let refused = e.code == kimberlite::ErrorCode::AuthFailed;
-        let failure = Failure::from(e).during("connecting");
-        if refused && with_token {
-            failure.hint("check the token: the server does not accept it")
-        } else {
-            failure
+        let (code, failure) = (e.code, Failure::from(e).during("connecting"));
+        match code {
+            kimberlite::ErrorCode::AuthFailed if with_token => {
+                failure.hint("check the token: the server does not accept it")
+            }
+            kimberlite::ErrorCode::ConnectionFailed if with_tls => failure
+                .hint("check --address, --tls-ca and --tls-server-name, and that the server is up"),
+            _ => failure,
         }
     })
 }

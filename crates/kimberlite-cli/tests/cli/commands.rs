@@ -290,5 +290,6 @@ fn tls() {
     let named = ["--tls-server-name", "localhost", "--tls-ca", "server.pem"];
     home.ok(&[&["read", "s", "-a", &numbered], &named[..]].concat());
     let ran = home.run(&["read", "s"]);
+    assert!(ran.err.contains("--tls-ca"), "{ran:?}");
     assert!(ran.code == 5 && ran.err.contains("certificate"), "{ran:?}");
 }
