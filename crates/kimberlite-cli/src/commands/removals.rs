@@ -1,5 +1,6 @@
 //! The command `kimberlite removals`, and what `erase` and `expire` have in common.
 
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -208,6 +209,10 @@ async fn add_backup(args: &AddBackupArgs, signals: &Signals) -> CliResult<()> {
 
 async fn forget(client: &Client, location: &str) -> CliResult<()> {
     if kimberlite_backup::forget(client, location).await? {
+        if Path::new(location).read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            note(&format!("warning: {location:?} still exists, and may contain erased events"));
+            note("  delete it, or undo this with `kimberlite removals add-backup`");
+        }
         return Ok(());
     }
     Err(Failure::failed(format!("no backup has reported the location {location:?}"))
@@ -252,8 +257,8 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
         out.line(match status.is_backed_up {
             true => "backup: has the removal's records",
             false => {
-                "backup: none has reported the removal's records, so a restore could bring the \
-                 events back"
+                "backup: none has reported the removal's records, so restoring an earlier copy \
+                 could bring the events back"
             }
         })?;
     } else {

@@ -218,13 +218,15 @@ fn restores_know_the_backups() {
     for line in ["backup other", "backup gone", &erase, "backup clean", "backup clean"] {
         succeeds(&home, line);
     }
-    succeeds(&home, "removals forget-backup gone");
+    std::fs::remove_dir_all(home.path("gone")).unwrap();
+    home.ok(&words("removals forget-backup gone"));
     succeeds(&home, unreported);
     succeeds(&home, &format!("restore source new --at-position {position}"));
     home.address = "embedded:new".into();
     for (left, name) in [(3, "unlisted-backups"), (2, "source"), (1, "other"), (0, "clean")] {
         assert_eq!(blocking_backups(&home), left);
-        succeeds(&home, &format!("removals forget-backup {name}"));
+        let ran = home.run(&["removals", "forget-backup", name]);
+        assert_eq!((ran.code, ran.err.contains("still exists")), (0, exists(home.path(name))));
     }
 }
 

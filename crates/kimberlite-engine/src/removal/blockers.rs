@@ -225,9 +225,10 @@ impl Situation<'_> {
                 } else if may_contain {
                     let name = format!("generation {} of {location}", generation.number);
                     let detail = format!(
-                        "backup {name} may contain removed events; renew the backup, delete this \
-                         generation, and run or add the backup again. If it cannot be renewed, as \
-                         after a restore, delete and forget the whole backup"
+                        "backup {name} may contain removed events; renew the backup (--renew \
+                         now), delete this generation (see --list), and run or add the backup \
+                         again. If it cannot be renewed, as after a restore, delete and forget the \
+                         whole backup"
                     );
                     all.push(Blocker { name, ..Blocker::new("backup", detail) });
                 }
