@@ -479,7 +479,7 @@ namespace Kimberlite.Client.Tests
             return (subscription, subscription.NextPageAsync(Timeout.InfiniteTimeSpan));
         }
 
-        /// <summary>Reading 400 MB in pages of 1 MB creates no large objects, which would cause
+        /// <summary>Reading 40 MB in pages of 1 MB creates no large objects, which would cause
         /// collections of the whole heap.</summary>
         [Test]
         public async Task PagesAreNoLargeObjects()
@@ -492,18 +492,25 @@ namespace Kimberlite.Client.Tests
                     stream, Enumerable.Range(0, 10_000).Select(_ => new byte[100]).ToArray());
             }
             GC.Collect();
-            int before = GC.CollectionCount(2);
-            long size = 0;
-            for (int i = 0; i < 40; i++)
+            GCGenerationInfo before = LargeObjectHeap();
+            var pages = new List<Page>();
+            for (int i = 0; i < 4; i++)
             {
                 await foreach (Page page in client.ReadPagesAsync(stream))
                 {
-                    size += page.DataBytes;
+                    pages.Add(page);
                 }
             }
-            int collections = GC.CollectionCount(2) - before;
-            Check.Equal(400_000_000L, size);
-            Check.True(collections <= 5, $"the whole heap was collected {collections} times");
+            GC.Collect();
+            GCGenerationInfo after = LargeObjectHeap();
+            // The size before the second collection includes temporary arrays.
+            long growth = after.SizeBeforeBytes - after.FragmentationBeforeBytes
+                - (before.SizeAfterBytes - before.FragmentationAfterBytes);
+            Check.Equal(40_000_000L, pages.Sum(page => (long)page.DataBytes));
+            Check.True(growth < 1_000_000, $"the large object heap grew by {growth} bytes");
+
+            static GCGenerationInfo LargeObjectHeap() =>
+                GC.GetGCMemoryInfo(GCKind.FullBlocking).GenerationInfo[3];
         }
 
         /// <summary>A program can exit cleanly with open clients, pending calls and a
