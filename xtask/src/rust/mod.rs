@@ -32,6 +32,10 @@ const SLOW: Duration = Duration::from_secs(10);
 /// The test programs that compile first, because they do not need SQLite.
 const FIRST: [&str; 2] = ["--test", "wire"];
 
+/// The test programs whose long runs take more time than optimizing them.
+const OPTIMIZED: [&str; 5] =
+    ["--profile=long", "--test=backup", "--test=engine", "--test=log", "--test=simulation"];
+
 /// This test is for users of plain `cargo test`; the part `c` runs the same programs.
 const C_TESTS: &str = "c_tests_pass";
 
@@ -93,6 +97,9 @@ pub fn test_slow(root: &Path) -> Result<(), String> {
 /// All tests, with the larger inputs and additional seeds that KIMBERLITE_LONG selects.
 pub fn test_long(root: &Path) -> Result<(), String> {
     let mut suites = build(root, &["--tests"])?;
+    let optimized = build(root, &OPTIMIZED)?;
+    suites.retain(|suite| optimized.iter().all(|other| other.name != suite.name));
+    suites.extend(optimized);
     for suite in &mut suites {
         suite.command.env("KIMBERLITE_LONG", "1");
         suite.limit = LONG_TEST_LIMIT;
@@ -100,7 +107,7 @@ pub fn test_long(root: &Path) -> Result<(), String> {
     run(&suites, &["--skip", C_TESTS])
 }
 
-/// Compiles these targets of the shared development build as tests.
+/// Compiles these targets as tests, by default in the shared development build.
 pub fn build(root: &Path, targets: &[&str]) -> Result<Vec<Suite>, String> {
     compile(&mut cargo(root, words!("test --workspace --locked {targets...}")), |program| {
         Ok(Command::new(program))
