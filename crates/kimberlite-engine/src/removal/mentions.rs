@@ -20,7 +20,7 @@ pub(super) struct Mention {
     /// The subject in lower case, and in the hexadecimal form of an SQL blob.
     text: String,
     hex: String,
-    /// Its longest part that no quoting changes.
+    /// Its longest part that only backslash escapes can change.
     plain: String,
 }
 
@@ -35,7 +35,8 @@ impl Mention {
     /// Whether any string in a JSON record mentions the subject. Most records are not parsed.
     fn is_in_record(&self, record: &[u8]) -> bool {
         let folded = String::from_utf8_lossy(record).to_ascii_lowercase();
-        [&self.plain[..], &self.hex, "\\u"].iter().any(|part| folded.contains(part))
+        // An escape can spell part of a word, or stand between its letters.
+        [&self.plain[..], &self.hex, r"\u", r"\\"].iter().any(|part| folded.contains(part))
             && serde_json::from_slice(record).is_ok_and(|value| self.is_in_value(&value))
     }
 

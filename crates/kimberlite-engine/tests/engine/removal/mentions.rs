@@ -100,6 +100,16 @@ fn the_index_finds_what_a_scan_finds() {
     }
 }
 
+/// A backslash within a word or a blob literal does not hide a mention.
+#[test]
+fn escaped_letters_are_found() {
+    let site = Site::new(1);
+    for text in [r"LIKE 'p\7' ESCAPE '\'", r"p\\7", r"x'70\37'", r"p\70"] {
+        note(&site, text);
+    }
+    assert_eq!(compare_with_scan(&site, ["p7".to_string()]), 3);
+}
+
 /// The footers of released versions list no words.
 #[test]
 fn trails_of_released_versions_are_searched() {
