@@ -179,7 +179,8 @@ impl Caller {
     }
 
     /// Appends and reads as client `number` for as long as `next`, which gets the number of calls
-    /// so far and may pause, says so.
+    /// so far and may pause, says so. If faults have rejected all its appends, it continues until
+    /// one succeeds, because a busy machine may recover slowly.
     pub fn run(
         mut self,
         number: usize,
@@ -189,7 +190,10 @@ impl Caller {
     ) -> Result<(), String> {
         let mut input = self.child.stdin.take().ok_or("a client has no input")?;
         let (mut calls, mut successes) = (0, 0);
-        while next(calls, &mut random) {
+        let mut overtime = None;
+        while next(calls, &mut random)
+            || successes == 0 && overtime.get_or_insert_with(Instant::now).elapsed() < HANG_TIMEOUT
+        {
             let value = (random.between(0, 1) == 0).then_some((number as u64) << 32 | calls);
             let line = value.map_or("read\n".into(), |value| format!("{value}\n"));
             history.record(number, value, || {
