@@ -117,7 +117,12 @@ fn packed_segment(input: &mut Input<'_>) {
         let row = RequestRow { producer_id, sequence, first_offset, ..RequestRow::default() };
         let (rows, empty) = (vec![row; input.below(3)], EntryDraft::of_kind(EntryKind::Append));
         let timestamp_ns = 4 * (ordinal - 1);
-        let draft = EntryDraft { ordinal, timestamp_ns, rows, blocks, block_count: 1, ..empty };
+        let mut draft = EntryDraft { ordinal, timestamp_ns, rows, blocks, block_count: 1, ..empty };
+        // In a row without a stream, this tag marks a checksum of the blocks, which must be valid.
+        if first_offset >> 32 == 1 {
+            draft.rows.truncate(1);
+            draft.bind_blocks();
+        }
         writer.commit(&[draft]).expect("a valid entry");
     }
     let read = || reader.entries(1..position + 1)?.collect::<Result<Vec<_>, _>>();
