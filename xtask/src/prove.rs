@@ -212,7 +212,8 @@ pub fn test(root: &Path) -> Result<(), String> {
     run(go(root).args(["vet", "./..."]))?;
     run(go(root).args(["test", "./..."]))?;
     run_proof(root, &Proof::History { calls: 300, seed: 13 })?;
-    cluster(root, &ClusterRuns { runs: 6, seconds: 20, parallel: 6, seed: 1, faults: None })?;
+    // Other parts run at the same time, and members without CPU time cannot keep a leader.
+    cluster(root, &ClusterRuns { runs: 6, seconds: 20, parallel: 2, seed: 1, faults: None })?;
     run_proof(root, &Proof::Leaks { calls: 2_000, connects: 60, more_kib: 8_192 })
 }
 
