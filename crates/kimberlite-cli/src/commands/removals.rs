@@ -225,24 +225,27 @@ pub(super) async fn print_blockers(
     client: &Client,
     reference: &str,
 ) -> CliResult<()> {
-    let blockers = query_request(client, BLOCKERS_SQL, reference).await?;
-    blockers.iter().try_for_each(|line| out.line(&format!("  {line}")))
+    match query_request(client, BLOCKERS_SQL, reference).await {
+        Err(error) if is_table_unavailable(&error) => {
+            note(&format!("warning: cannot list the blockers: {}", escape::text(&error.detail)));
+            Ok(())
+        }
+        blockers => blockers?.iter().try_for_each(|line| out.line(&format!("  {line}"))),
+    }
 }
 
 /// One column of a request's rows in `_erasures`, escaped for the terminal.
-async fn query_request(client: &Client, sql: &str, reference: &str) -> CliResult<Vec<String>> {
-    match client.query_as::<(String,)>(sql, (reference,)).await {
-        // An older server lacks the table, and a token may need an actor for queries.
-        Err(error)
-            if matches!(
-                error.code,
-                ErrorCode::QuerySyntax | ErrorCode::StreamNotFound | ErrorCode::PermissionDenied
-            ) =>
-        {
-            Ok(Vec::new())
-        }
-        result => Ok(result?.iter().map(|(value,)| escape::text(value)).collect()),
-    }
+async fn query_request(client: &Client, sql: &str, reference: &str) -> Result<Vec<String>, Error> {
+    let rows = client.query_as::<(String,)>(sql, (reference,)).await?;
+    Ok(rows.iter().map(|(value,)| escape::text(value)).collect())
+}
+
+/// An older server lacks `_erasures`, and a token may need an actor for queries.
+fn is_table_unavailable(error: &Error) -> bool {
+    matches!(
+        error.code,
+        ErrorCode::QuerySyntax | ErrorCode::StreamNotFound | ErrorCode::PermissionDenied
+    )
 }
 
 async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
@@ -268,7 +271,10 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
         out.line("automatic expiry is suspended; check the clock, then run `kimberlite expire`")?;
     }
     if let Some(reference) = &args.reference {
-        let states = query_request(client, STATE_SQL, reference).await?;
+        let states = match query_request(client, STATE_SQL, reference).await {
+            Err(error) if is_table_unavailable(&error) => vec!["unknown".to_owned()],
+            states => states?,
+        };
         states.iter().try_for_each(|state| out.line(&format!("request: {state}")))?;
     }
     out.flush()?;

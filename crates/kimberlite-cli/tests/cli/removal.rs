@@ -346,6 +346,23 @@ fn a_server_reports_pending_removals() {
     assert!(!has_residue(&home.path("latest"), "secret-"));
 }
 
+/// A token that cannot query `_erasures` is told that the request's state is unknown, and why.
+#[test]
+fn an_unreadable_state_is_unknown() {
+    let mut config = ServerConfig::development(TOKEN);
+    config.tokens[0].require_actor = true;
+    let server = Server::start_with(with_removal(config)).unwrap();
+    let home = Home::of(&server);
+    home.write("visits.csv", VISITS);
+    succeeds(&home, &format!("{IMPORT} --acting-for ann"));
+    succeeds(&home, &format!("{ERASE} --yes --now --acting-for ann"));
+    let status = home.run(&words("removals status r1"));
+    assert!(status.out.ends_with("request: unknown\n"), "{status:?}");
+    assert!(status.err.contains("require_actor"), "{status:?}");
+    let status = succeeds(&home, "removals status r1 --acting-for ann");
+    assert!(status.ends_with("request: complete\n"), "{status}");
+}
+
 /// A request stays open until a reader has shown its notice.
 #[test]
 fn a_request_waits_for_a_reader() {
