@@ -7,7 +7,6 @@ use indicatif::HumanBytes;
 use kimberlite::Error;
 use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
 use kimberlite_crypto::KeyRing;
-use kimberlite_log::has_database_files;
 use tokio::sync::Notify;
 
 use super::generations;
@@ -17,7 +16,7 @@ use crate::connect::ConnectionOptions;
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::signals::Signals;
-use crate::stores::{BucketOptions, failure, with_source};
+use crate::stores::{BucketOptions, failure, warn_if_inside_database, with_source};
 use crate::time;
 
 /// Creates or incrementally updates a backup of the whole database
@@ -87,7 +86,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if args.list {
         return signals.interruptible(generations::list(&store)).await;
     }
-    warn_if_inside_database(&args.to);
+    if !args.to.contains("://") {
+        warn_if_inside_database(Path::new(&args.to));
+    }
     let (keys, data_keys) =
         (args.keys.backup_keys(Some(args.to.as_ref()))?, args.connection.data_keys.load()?);
     let mut store = store.with_encryption(encryption(keys, args.plaintext));
@@ -130,20 +131,6 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     };
     with_source(connection, data_keys, signals, work).await?;
     if args.verify { verify_backup(&store, signals).await } else { Ok(()) }
-}
-
-/// Examines the destination rather than the address, which does not reveal a server's directory.
-fn warn_if_inside_database(location: &str) {
-    if location.contains("://") {
-        return;
-    }
-    let destination = Path::new(".").join(location);
-    let existing = destination.ancestors().find_map(|path| path.canonicalize().ok());
-    let is_database = |path: &&Path| path.read_dir().is_ok() && has_database_files(path);
-    if let Some(directory) = existing.iter().flat_map(|path| path.ancestors()).find(is_database) {
-        note(&format!("warning: the destination is inside the data directory {directory:?}"));
-        note("  losing that directory would also lose the backup; use another disk or a bucket");
-    }
 }
 
 fn warn_of_unreported_run(error: &Error) {

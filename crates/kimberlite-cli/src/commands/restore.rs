@@ -13,7 +13,7 @@ use crate::failure::CliResult;
 use crate::key_options::DataKeyOptions;
 use crate::output::{Output, escape, note, progress};
 use crate::signals::Signals;
-use crate::stores::{BucketOptions, check_no_key, failure};
+use crate::stores::{BucketOptions, check_no_key, failure, warn_if_inside_database};
 use crate::time;
 
 /// Creates a new database from a backup
@@ -86,6 +86,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
     let Some(folder) = &args.folder else { return verify_backup(&store, signals).await };
     check_no_key(&folder.to_string_lossy(), "--data-key-file")?;
+    // A destination that is itself a database gets an error instead.
+    if let Some(parent) = folder.parent() {
+        warn_if_inside_database(parent);
+    }
     let mut options = RestoreOptions::default();
     let data_keys = args.data_keys.load()?.or(keys).filter(|_| !args.plaintext);
     options.encryption = encryption(data_keys, args.plaintext);

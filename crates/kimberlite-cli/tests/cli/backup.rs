@@ -56,15 +56,17 @@ fn killed_backups_and_restores_go_on() {
 
 /// A destination inside a data directory gets a warning, however its path is written.
 #[test]
-fn a_backup_inside_the_database_warns() {
+fn a_copy_inside_the_database_warns() {
     let home = Home::new();
     home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
     std::os::unix::fs::symlink("db", home.path("link")).unwrap();
     for (to, is_inside) in [("db/a/b", true), ("link/c", true), ("db/../d", false), ("db2", false)]
     {
-        let ran = home.run(&["backup", to]);
-        let warned = ran.err.contains("inside the data directory");
-        assert_eq!((ran.code, warned), (0, is_inside), "{to}: {ran:?}");
+        for args in [&["backup", to][..], &["restore", to, &format!("{to}-restored")]] {
+            let ran = home.run(args);
+            let warned = ran.err.contains("inside the data directory");
+            assert_eq!((ran.code, warned), (0, is_inside), "{args:?}: {ran:?}");
+        }
     }
 }
 
