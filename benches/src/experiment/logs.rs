@@ -1,5 +1,6 @@
 //! The cost of a large log, up to 20 GB: the server's startup, its memory, and uncached reads.
 
+use std::io;
 use std::path::Path;
 use std::time::Instant;
 
@@ -116,10 +117,18 @@ pub(super) fn file_bytes(data: &Path, prefix: &str) -> Result<u64, Failure> {
     for entry in std::fs::read_dir(data)? {
         let entry = entry?;
         if entry.file_name().to_string_lossy().starts_with(prefix) {
-            bytes += entry.metadata()?.len();
+            bytes += if_exists(entry.metadata())?.map_or(0, |metadata| metadata.len());
         }
     }
     Ok(bytes)
+}
+
+/// A running server can rename or delete a file after its directory was listed.
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Kills the server during appends and starts it again.
@@ -218,7 +227,7 @@ fn cold_reads(
 #[cfg(target_os = "linux")]
 pub(super) fn drop_cache(data: &Path) -> Result<(), Failure> {
     for entry in std::fs::read_dir(data)? {
-        let file = std::fs::File::open(entry?.path())?;
+        let Some(file) = if_exists(std::fs::File::open(entry?.path()))? else { continue };
         // Pages that are not on disk yet cannot be dropped.
         file.sync_all()?;
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
