@@ -118,8 +118,11 @@ fn run() -> Result<(), Failure> {
     }
     let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;
-    if matches!(experiment, Experiment::Join | Experiment::Removal | Experiment::Years) {
-        // Each round of `join` would write 40 GB, and the others repeat their own measurements.
+    if matches!(
+        experiment,
+        Experiment::Join | Experiment::Logs | Experiment::Removal | Experiment::Years
+    ) {
+        // `join` and `logs` write 20 GB or more, and the others repeat their own measurements.
         arguments.rounds = 1;
     }
     let context = BenchContext::new(arguments);

@@ -70,7 +70,8 @@ enum Action {
     ///
     /// The exit code is 6 if a hold or retention period kept some of an erasure's events, and 5
     /// while a reader has not committed its removal notices. With a reference, the last line says
-    /// whether the request is open or complete; a backup keeps it open even with exit code 0.
+    /// whether the request is open, complete or unknown; a backup keeps it open even with exit
+    /// code 0.
     Status(StatusArgs),
     /// States that a request's calls have been repeated, where the database cannot tell
     ///
