@@ -120,7 +120,11 @@ fn run() -> Result<(), Failure> {
     let experiment = arguments.experiment;
     if matches!(
         experiment,
-        Experiment::Join | Experiment::Logs | Experiment::Removal | Experiment::Years
+        Experiment::Compression
+            | Experiment::Join
+            | Experiment::Logs
+            | Experiment::Removal
+            | Experiment::Years
     ) {
         // `join` and `logs` write 20 GB or more, and the others repeat their own measurements.
         arguments.rounds = 1;
