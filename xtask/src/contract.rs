@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::calls::{Call, CallResult};
 use crate::files;
+use crate::operations::{self, Operation, TaggedField};
 use crate::request_options::{OptionType, RequestOption};
 
 /// The whole contract.
@@ -14,8 +15,10 @@ use crate::request_options::{OptionType, RequestOption};
 #[serde(deny_unknown_fields)]
 pub struct Contract {
     pub protocol: Protocol,
-    #[serde(rename = "operation")]
+    #[serde(rename = "operation", deserialize_with = "operations::with_inherited_traits")]
     pub operations: Vec<Operation>,
+    #[serde(default, rename = "tagged_field")]
+    pub tagged_fields: Vec<TaggedField>,
     #[serde(rename = "struct")]
     pub structs: Vec<Struct>,
     #[serde(rename = "enum")]
@@ -87,23 +90,6 @@ pub struct Protocol {
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Operation {
-    pub name: String,
-    pub number: u16,
-    pub role: String,
-    pub sent_twice: String,
-    pub doc: String,
-    pub request: Vec<Field>,
-    pub response: Vec<Field>,
-    /// Only Rust and the command offer it.
-    #[serde(default)]
-    pub for_operators: bool,
-    pub request_payload: Option<String>,
-    pub response_payload: Option<String>,
-}
-
-#[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
 pub struct Struct {
     pub name: String,
     pub doc: String,
@@ -117,13 +103,6 @@ pub struct Field {
     #[serde(rename = "type")]
     pub kind: String,
     pub doc: String,
-    /// The version of the protocol that brought it.
-    #[serde(default = "first_version")]
-    pub since: u16,
-}
-
-fn first_version() -> u16 {
-    1
 }
 
 #[derive(Deserialize, Serialize)]
@@ -297,16 +276,18 @@ impl Contract {
             }
         }
         for operation in &self.operations {
-            if !["read", "same", "producer", "no"].contains(&operation.sent_twice.as_str()) {
-                return Err(format!(
-                    "operation {}: unknown sent_twice {:?}",
-                    operation.name, operation.sent_twice
-                ));
-            }
+            operation.check().map_err(|e| format!("operation {}: {e}", operation.name))?;
             for field in operation.request.iter().chain(&operation.response) {
                 self.check_type(&field.kind)
                     .map_err(|e| format!("{}.{}: {e}", operation.name, field.name))?;
             }
+        }
+        unique("tag", self.tagged_fields.iter().map(|f| f.tag))?;
+        unique("tagged field", self.tagged_fields.iter().map(|f| &f.name))?;
+        for field in &self.tagged_fields {
+            self.check_type(&field.kind)
+                .and_then(|()| field.check(&self.operations, self.protocol.version))
+                .map_err(|e| format!("tagged field {}: {e}", field.name))?;
         }
         for s in &self.structs {
             for field in &s.fields {

@@ -24,6 +24,7 @@ pub mod java;
 pub mod native;
 pub mod needs;
 pub mod once;
+pub mod operations;
 pub mod process;
 pub mod prove;
 pub mod python;

@@ -15,7 +15,7 @@ use crate::process::{cargo, cmd, exists, quiet, run_within, target, words};
 use crate::{files, go, native, python, typescript};
 
 /// The release that `prove upgrade` starts from by default.
-const RELEASED_COMMIT: &str = "792be703";
+const RELEASED_COMMIT: &str = "c4f462cc";
 /// The last release that cannot read removals, which `prove downgrade` uses.
 const BEFORE_REMOVAL: &str = "eb70ed3e";
 

@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{
     AppendIfRequest, AppendKey, AppendRequest, DataClass, Error, EventBatch, Request, StreamAppend,
-    StreamOffset, SubjectCondition, TransactRequest,
+    SubjectCondition, Tagged, TransactRequest, tag,
 };
 
 use crate::backend::Backend;
@@ -79,7 +79,7 @@ impl AppendOptions {
         backend: &Backend,
         stream_id: u64,
         events: &EventBatch,
-    ) -> Result<Request, Error> {
+    ) -> Result<Tagged<Request>, Error> {
         let expected_offset =
             self.expected_offset.map_or(ExpectedOffset::Any, ExpectedOffset::Exact).checked()?;
         let (count, payload_crc) = (events.count(), events.crc());
@@ -93,14 +93,12 @@ impl AppendOptions {
                 payload_crc,
                 ..Default::default()
             };
-            return self.keyed(Request::Append(request));
+            return self.keyed(Request::Append(request)).map(Tagged::from);
         }
         let appends = vec![StreamAppend { stream_id, expected_offset, count }];
-        let mut request = TransactRequest { appends, count, payload_crc, ..Default::default() };
-        if checks_erasures {
-            request.unchanged = vec![StreamOffset { stream_id: 0, offset: self.read_position }];
-        }
-        self.append_if(request, false)
+        let request = TransactRequest { appends, count, payload_crc, ..Default::default() };
+        let read_position = if checks_erasures { self.read_position } else { 0 };
+        Ok(Tagged::from(self.append_if(request, false)?).with(tag::READ_POSITION, read_position))
     }
 
     pub(crate) fn transact_request(&self, request: TransactRequest) -> Result<Request, Error> {
@@ -119,8 +117,7 @@ impl AppendOptions {
         }
     }
 
-    /// Other requests use `append_if`, because an older server rejects an unknown operation but
-    /// would ignore an unknown field.
+    /// Other requests use `append_if`.
     fn is_plain(&self) -> bool {
         !self.idempotent && self.conditions.is_empty()
     }

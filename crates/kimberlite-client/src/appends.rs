@@ -1,11 +1,10 @@
 //! Sends appends and transactions, and decodes their results.
 
-use bytes::Bytes;
-use kimberlite_wire::session::Answer;
 use kimberlite_wire::{
-    AppendIfResponse, AppendResponse, Error, EventBatch, Response, TransactResponse,
+    AppendIfResponse, AppendResponse, Error, EventBatch, Response, Tags, TransactResponse, tag,
 };
 
+use crate::answer::Answer;
 use crate::append_options::AppendOptions;
 use crate::backend::Backend;
 use crate::cancellation::Stop;
@@ -36,7 +35,7 @@ pub(crate) async fn append(
     let trace = WriteTrace::new(backend, append)?;
     let events = trace.apply(events);
     let request = append.append_request(backend, stream_id, &events)?;
-    let Answer { body, payload: trailer, .. } = backend
+    let Answer { body, tags, .. } = backend
         .call(request, events.payload().clone(), options, Some(stop))
         .await
         .inspect_err(|error| trace.failed(backend, error))?;
@@ -52,7 +51,7 @@ pub(crate) async fn append(
         }
         other => return Err(unexpected_response(&other)),
     };
-    Ok(AppendResult { appended, repeated: repeated(append, &trailer) })
+    Ok(AppendResult { appended, repeated: repeated(append, &tags) })
 }
 
 pub(crate) async fn transact(
@@ -70,7 +69,7 @@ pub(crate) async fn transact(
         .call(request, payload, options, Some(stop))
         .await
         .inspect_err(|error| trace.failed(backend, error))?;
-    let repeated = repeated(append, &answer.payload);
+    let repeated = repeated(append, &answer.tags);
     match answer.body {
         Response::Transact(TransactResponse { first_offsets, timestamp_ns, position })
         | Response::AppendIf(AppendIfResponse { first_offsets, timestamp_ns, position }) => {
@@ -87,7 +86,7 @@ fn reject_creation(append: &AppendOptions) -> Result<(), Error> {
     }
 }
 
-/// An older server sends no trailer, and an older member does not relay it.
-fn repeated(append: &AppendOptions, trailer: &[Bytes]) -> Option<bool> {
-    if append.idempotent { Some(*trailer.first()?.first()? != 0) } else { Some(false) }
+/// Servers before protocol version 4 neither report nor relay the field.
+fn repeated(append: &AppendOptions, tags: &Tags) -> Option<bool> {
+    if append.idempotent { tags.get(tag::REPEATED) } else { Some(false) }
 }

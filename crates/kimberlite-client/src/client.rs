@@ -4,15 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{
     Actor, AppendKey, ChangeClusterRequest, ClusterChange, ClusterStatusRequest,
     ClusterStatusResponse, CopyLogRequest, CopyLogResponse, CreateStreamRequest,
     CreateTenantRequest, DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode,
     EventBatch, EventFilter, ListReadersRequest, ListStreamsRequest, ListTenantsRequest,
     OpenProducerRequest, Place, QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request,
-    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, Value, VerifyRequest,
-    VerifyResponse,
+    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyRequest,
+    VerifyResponse, tag,
 };
 
 use crate::append_options::AppendOptions;
@@ -480,9 +479,8 @@ impl Client {
     ) -> Result<(VerifyResponse, Vec<String>), Error> {
         let request = Request::Verify(VerifyRequest { stream_id: stream.0 });
         let answer = self.backend.call(request, Bytes::new(), options, None).await?;
-        let skipped = Reader::new(&answer.payload.concat()).field("skipped")?;
         match answer.body {
-            Response::Verify(body) => Ok((body, skipped)),
+            Response::Verify(body) => Ok((body, answer.tags.or_default(tag::SKIPPED_MEMBERS))),
             other => Err(unexpected_response(&other)),
         }
     }
@@ -624,7 +622,7 @@ impl Client {
         request: &CopyLogRequest,
         options: &CallOptions,
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
-        self.copy_log_with(request, Bytes::new(), options).await
+        self.copy_log_with(request, false, options).await
     }
 
     /// Like [`Client::copy_log`], but lets the server pack entries that have lost events. The
@@ -634,22 +632,34 @@ impl Client {
         request: &CopyLogRequest,
         options: &CallOptions,
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
-        let flags = Bytes::from_static(&[CopyLogRequest::ACCEPTS_PACKED_RUNS]);
-        self.copy_log_with(request, flags, options).await
+        self.copy_log_with(request, true, options).await
     }
 
     async fn copy_log_with(
         &self,
         request: &CopyLogRequest,
-        flags: Bytes,
+        accepts_packed_runs: bool,
         options: &CallOptions,
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
-        let request = Request::CopyLog(request.clone());
-        let answer = self.backend.call(request, flags, options, None).await?;
-        match answer.body {
-            Response::CopyLog(body) => Ok((body, answer.payload.concat())),
-            other => Err(unexpected_response(&other)),
-        }
+        let CopyLogRequest { from_index, max_bytes, wait_ms } = *request;
+        let request = Request::ReadLog(ReadLogRequest { from_index, max_bytes, wait_ms });
+        let request = Tagged::from(request)
+            .with(tag::PROTECTS_COPY, true)
+            .with(tag::ACCEPTS_PACKED_RUNS, accepts_packed_runs);
+        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
+        let Response::ReadLog(ReadLogResponse { log_id, position }) = answer.body else {
+            return Err(unexpected_response(&answer.body));
+        };
+        // A default would let a backup store plaintext or removed events.
+        let missing = || Error::protocol("the response to read_log omits how to protect a copy");
+        let body = CopyLogResponse {
+            log_id,
+            position,
+            is_encrypted: answer.tags.get(tag::IS_ENCRYPTED).ok_or_else(missing)?,
+            last_removal: answer.tags.get(tag::LAST_REMOVAL).ok_or_else(missing)?,
+            compacted_through: answer.tags.get(tag::COMPACTED_THROUGH).ok_or_else(missing)?,
+        };
+        Ok((body, answer.payload.concat()))
     }
 
     /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
@@ -717,7 +727,7 @@ impl Client {
     /// Sends a request whose response has no payload.
     pub(crate) async fn request(
         &self,
-        request: Request,
+        request: impl Into<Tagged<Request>>,
         options: &CallOptions,
     ) -> Result<Response, Error> {
         Ok(self.backend.call(request, Bytes::new(), options, None).await?.body)

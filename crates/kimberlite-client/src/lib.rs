@@ -9,6 +9,7 @@
 
 mod address;
 mod admin;
+mod answer;
 mod append_options;
 mod appends;
 mod backend;

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::member::folder_kind;
-use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse};
+use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse, TaggedResponse, without_tags};
 use kimberlite_log::FolderKind;
 use kimberlite_wire::constant::ACCEPT_LOSS;
 use kimberlite_wire::{
     ChangeClusterRequest, ChangeClusterResponse, ClusterStatusResponse, Error, ErrorCode,
-    RemovalStatusRequest, Request, Response, VerifyRequest,
+    RemovalStatusRequest, Request, Response, Routing, Tagged, tag,
 };
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -209,75 +209,71 @@ impl Member {
         payload: Bytes,
         timeout: Option<Duration>,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        without_tags(request, payload, |request, payload| {
+            self.execute(caller, request, payload, timeout)
+        })
+    }
+
+    /// [`Member::handle`] for the current protocol, like [`Engine::execute`].
+    #[doc(hidden)]
+    pub fn execute(
+        &self,
+        caller: &Arc<Caller>,
+        request: Tagged<Request>,
+        payload: Bytes,
+        timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let (node, caller) = (&self.node, caller.clone());
-        let is_direct = match &request {
-            // The committer confirms the state on which it decides.
-            Request::Append(_) | Request::Transact(_) | Request::AppendIf(_) => true,
-            Request::CreateStream(_) | Request::OpenProducer(_) => true,
-            Request::ClaimReader(_) | Request::ClaimWith(_) | Request::CommitReader(_) => true,
+        let operation = request.body.operation();
+        let is_direct = match operation.routing() {
             // An entry that this member has yet to apply must not look like a rollback.
-            Request::CommitChecked(_) | Request::GroupHeartbeat(_) => {
-                request.seen_position() <= node.engine.position()
-            }
-            Request::DescribeGroup(_) | Request::ResolveParked(_) | Request::RewindReader(_) => {
-                true
-            }
-            Request::ListReaders(_) | Request::DeleteReader(_) => true,
-            Request::ReadFiltered(read) => read.stale,
-            Request::ReadBackwards(read) => read.stale,
-            Request::Read(read) => read.stale,
-            Request::ReadStored(read) => read.stale,
-            Request::Query(query) => query.stale,
-            _ => false,
+            Routing::Direct => request.seen_position() <= node.engine.position(),
+            Routing::CatchUp | Routing::Member => request.body.is_stale(),
         };
         if is_direct {
-            return node.engine.handle(&caller, request, payload, timeout);
+            return node.engine.execute(&caller, request, payload, timeout, false);
         }
         let (node, runtime, started) = (node.clone(), self.runtime.clone(), Instant::now());
         Box::pin(async move {
-            let body = match request {
+            let body = match request.body {
                 Request::ClusterStatus(_) => {
-                    caller.check_admin_of_all(request.operation())?;
+                    caller.check_admin_of_all(operation)?;
                     Response::ClusterStatus(survey::status(&node))
                 }
-                Request::ChangeCluster(ref wanted) => {
-                    caller.check_admin_of_all(request.operation())?;
+                Request::ChangeCluster(wanted) => {
+                    caller.check_admin_of_all(operation)?;
                     let changed = match wanted.action {
                         ACCEPT_LOSS => runtime.spawn(accept_loss::accept(node, caller)),
-                        _ => runtime.spawn(change(node, wanted.clone())),
+                        _ => runtime.spawn(change(node, wanted)),
                     };
                     let position = changed.await.map_err(|_| stopped())??;
                     Response::ChangeCluster(ChangeClusterResponse { position })
                 }
-                request => {
+                _ => {
                     // The other half is for the client to ask another member.
                     let half = timeout.map_or(Duration::MAX, |timeout| timeout / 2);
                     reads::catch_up(&node, half.min(node.options.patience())).await?;
                     let left = || timeout.map(|timeout| timeout.saturating_sub(started.elapsed()));
-                    if let Request::RemovalStatus(RemovalStatusRequest { compact, .. }) = request {
-                        let own = node.engine.handle(&caller, request, payload, left()).await?;
-                        return with_all_members(node, &runtime, own, compact).await;
-                    }
-                    if matches!(request, Request::ReadLog(_) | Request::CopyLog(_)) {
-                        let own = node.engine.handle(&caller, request, payload, left()).await?;
-                        return with_cluster_encryption(&node, own);
-                    }
-                    let Request::Verify(VerifyRequest { stream_id }) = request else {
-                        return node.engine.handle(&caller, request, payload, left()).await;
+                    let stream_id = request.body.stream_id();
+                    let protects_copy = request.tags.or_default(tag::PROTECTS_COPY);
+                    let compact = matches!(
+                        request.body,
+                        Request::RemovalStatus(RemovalStatusRequest { compact: true, .. })
+                    );
+                    let own = node.engine.execute(&caller, request, payload, left(), false).await?;
+                    return match own.body {
+                        Response::RemovalStatus(_) => {
+                            with_all_members(node, &runtime, own, compact).await
+                        }
+                        Response::ReadLog(_) => with_cluster_encryption(&node, own, protects_copy),
+                        Response::Verify(_) => {
+                            with_verified_peers(node, &runtime, own, stream_id, left()).await
+                        }
+                        _ => Ok(own),
                     };
-                    let body = node.engine.handle(&caller, request, payload, left()).await?.body;
-                    if let Response::Verify(own) = body.clone() {
-                        // Unlike a plain task, the set is cancelled with this future.
-                        let (mut task, bound) = (JoinSet::new(), left().unwrap_or(Duration::MAX));
-                        task.spawn_on(verify::verify_peers(node, stream_id, own, bound), &runtime);
-                        let verified = task.join_next().await.and_then(Result::ok);
-                        let skipped = verify::skipped_trailer(verified.ok_or_else(stopped)??);
-                        return Ok(EngineResponse::with_trailer(body, skipped));
-                    }
-                    body
                 }
             };
-            Ok(EngineResponse { body, payload: None })
+            Ok(TaggedResponse::new(body))
         })
     }
 
@@ -310,9 +306,9 @@ impl Member {
 async fn with_all_members(
     node: Arc<Node>,
     runtime: &Handle,
-    mut response: EngineResponse,
+    mut response: TaggedResponse,
     compact: bool,
-) -> Result<EngineResponse, Error> {
+) -> Result<TaggedResponse, Error> {
     if let Response::RemovalStatus(status) = &mut response.body {
         let members = runtime.spawn(compaction::status(node, status.position, compact));
         status.members = members.await.map_err(|_| stopped())?;
@@ -320,18 +316,37 @@ async fn with_all_members(
     Ok(response)
 }
 
+/// Completes the engine's response to `verify` by verifying the other members' copies.
+async fn with_verified_peers(
+    node: Arc<Node>,
+    runtime: &Handle,
+    mut response: TaggedResponse,
+    stream_id: u64,
+    timeout: Option<Duration>,
+) -> Result<TaggedResponse, Error> {
+    if let Response::Verify(own) = response.body.clone() {
+        // Unlike a plain task, the set is cancelled with this future.
+        let (mut task, bound) = (JoinSet::new(), timeout.unwrap_or(Duration::MAX));
+        task.spawn_on(verify::verify_peers(node, stream_id, own, bound), runtime);
+        let skipped = task.join_next().await.and_then(Result::ok).ok_or_else(stopped)??;
+        response.tags.set_unless_default(tag::SKIPPED_MEMBERS, skipped);
+    }
+    Ok(response)
+}
+
 /// To a backup, the database is encrypted if any member is, whichever member it reads from.
 fn with_cluster_encryption(
     node: &Node,
-    mut response: EngineResponse,
-) -> Result<EngineResponse, Error> {
+    mut response: TaggedResponse,
+    protects_copy: bool,
+) -> Result<TaggedResponse, Error> {
     if node.observed().settings.is_any_peer_encrypted() {
-        let Response::CopyLog(copy) = &mut response.body else {
+        if !protects_copy {
             let detail = "other members of the cluster are encrypted, and this client would copy \
                           the log in plaintext; upgrade the client";
             return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        };
-        copy.is_encrypted = true;
+        }
+        response.tags.set(tag::IS_ENCRYPTED, true);
     }
     Ok(response)
 }

@@ -19,10 +19,8 @@ pub struct Caller {
     tenant_id: u64,
     role: Role,
     admin_of_all: bool,
-    knows_attributes: bool,
-    knows_removal: bool,
-    /// False unless the caller states its version, because programs may parse responses themselves.
-    speaks_version_4: bool,
+    /// 3 unless the caller states its version, because programs may parse responses themselves.
+    protocol_version: u16,
     requires_actor: bool,
     allows_removal: bool,
     grants: Option<Grants>,
@@ -39,9 +37,7 @@ impl Caller {
             tenant_id,
             role,
             admin_of_all,
-            knows_attributes: true,
-            knows_removal: true,
-            speaks_version_4: false,
+            protocol_version: constant::LEDGER_PROTOCOL_VERSION.into(),
             requires_actor: false,
             allows_removal: false,
             grants: None,
@@ -53,15 +49,19 @@ impl Caller {
     /// The same caller as a client of this version of the protocol. It is refused what that version
     /// would take for damage.
     pub fn speaking(&self, protocol_version: u16) -> Caller {
-        let knows_attributes = protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into();
-        let knows_removal = protocol_version >= constant::LEDGER_PROTOCOL_VERSION.into();
-        let speaks_version_4 = protocol_version > constant::LEDGER_PROTOCOL_VERSION.into();
-        Caller { knows_attributes, knows_removal, speaks_version_4, ..self.clone() }
+        Caller { protocol_version, ..self.clone() }
+    }
+
+    /// The newest version of the protocol that it understands.
+    #[doc(hidden)]
+    pub fn protocol_version(&self) -> u16 {
+        self.protocol_version
     }
 
     /// Returns a function that replaces error codes which the caller's protocol version lacks.
     pub(crate) fn error_translation(&self) -> Option<fn(Error) -> Error> {
-        (!self.knows_removal).then_some(|error| match error.code {
+        let knows_removal = self.protocol_version >= constant::LEDGER_PROTOCOL_VERSION.into();
+        (!knows_removal).then_some(|error| match error.code {
             ErrorCode::Removed => {
                 Error::new(ErrorCode::OffsetOutOfRange, error.detail).with_value(error.value)
             }
@@ -141,11 +141,11 @@ impl Caller {
     }
 
     pub(crate) fn knows_attributes(&self) -> bool {
-        self.knows_attributes
+        self.protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into()
     }
 
     pub(crate) fn speaks_version_4(&self) -> bool {
-        self.speaks_version_4
+        self.protocol_version >= constant::CLOCK_PROTOCOL_VERSION.into()
     }
 
     /// The name under which `_audit` records what the caller does.

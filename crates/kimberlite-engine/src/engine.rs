@@ -26,7 +26,7 @@ use crate::query::QueryPath;
 use crate::queue::WriteOperation;
 use crate::read::{BackupProgress, LogReads, ReadPath};
 use crate::removal::RemovalPath;
-use crate::response::{BoxFuture, EngineResponse, ready};
+use crate::response::{BoxFuture, TaggedResponse, ready};
 use crate::state::{AppliedState, EngineStateMachine};
 use crate::stats::{CommitStats, Load, WorkerGroupStats};
 use crate::sync::thread::{JoinHandle, current};
@@ -375,14 +375,15 @@ impl Engine {
         self.audited(caller, Attempt::HELLO, timeout).fail(error)
     }
 
-    /// Ends a request with an error of the backend, and audits it as [`Engine::handle`] would.
-    pub fn refuse(
+    /// [`Engine::refuse`] for callers of [`Engine::execute`].
+    #[doc(hidden)]
+    pub fn reject(
         &self,
         caller: &Arc<Caller>,
         request: &Request,
         error: Error,
         timeout: Option<Duration>,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         self.audited(caller, Attempt::of(request), timeout).observe(ready(Err(error)))
     }
 

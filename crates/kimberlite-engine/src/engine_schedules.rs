@@ -16,8 +16,9 @@ use shuttle::thread::{self, JoinHandle};
 use crate::caller::Caller;
 use crate::engine::Engine;
 use crate::options::{EngineOptions, Storage};
-use crate::response::{EngineResponse, PayloadStream};
+use crate::response::PayloadStream;
 use crate::schedules::explore;
+use crate::untagged::EngineResponse;
 use crate::wait::block_on;
 
 /// An engine with a stream.

@@ -7,6 +7,8 @@
 //! Each folder uses only those after it: `query`, `removal`, `conditional`, `ledger`, `read`,
 //! `pool`, `commit`, `audit`, `queue`, `sql`, `blocks`, `state`. `engine.rs` stands above them all,
 //! and [`member`] above that.
+//!
+//! Items that are hidden from this documentation are internal, and may change in any release.
 #![deny(unsafe_code)]
 
 mod audit;
@@ -47,6 +49,7 @@ pub mod sql;
 mod state;
 mod stats;
 mod sync;
+mod untagged;
 mod wait;
 mod waiters;
 
@@ -73,7 +76,12 @@ pub use removal::{
     LaterChanges, LaterRule, MemberProgress, MemberReports, MemberSurvey, RemovalSettings,
     RemovalStats,
 };
-pub use response::{BoxFuture, EngineResponse, PayloadStream};
+#[doc(hidden)]
+pub use response::TaggedResponse;
+pub use response::{BoxFuture, PayloadStream};
 pub use state::UNLISTED_BACKUPS;
 pub use state::chains::ChainCheck;
 pub use stats::{CommitStats, Histogram, Load, QuotaStats, WorkerGroupStats};
+pub use untagged::EngineResponse;
+#[doc(hidden)]
+pub use untagged::without_tags;

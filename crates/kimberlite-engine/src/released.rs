@@ -7,7 +7,7 @@ use kimberlite_wire::Role;
 use crate::caller::Caller;
 use crate::engine::Engine;
 use crate::may_block::MayBlock;
-use crate::response::EngineResponse;
+use crate::untagged::EngineResponse;
 
 /// The response to one request.
 #[deprecated(note = "use `EngineResponse`")]

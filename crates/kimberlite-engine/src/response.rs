@@ -2,54 +2,55 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use kimberlite_wire::{Error, Response};
+use kimberlite_wire::{Error, Response, Tagged, Tags};
 
 /// A boxed future that any executor can run.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// What an operation returns.
-pub(crate) type OperationResult = Result<EngineResponse, Error>;
+pub(crate) type OperationResult = Result<TaggedResponse, Error>;
 
 /// The response to one request.
-pub struct EngineResponse {
+pub struct TaggedResponse {
     /// The body, which is sent first.
     pub body: Response,
+    /// The body's tagged fields.
+    pub tags: Tags,
     /// The blocks or rows that follow it, for operations that return any.
     pub payload: Option<Box<dyn PayloadStream>>,
 }
 
-impl EngineResponse {
+impl TaggedResponse {
     /// A response without a payload.
-    pub(crate) fn new(body: Response) -> EngineResponse {
-        EngineResponse { body, payload: None }
-    }
-
-    /// A response with a [trailer](Response::trailer), which takes the place of the payload.
-    pub fn with_trailer(body: Response, trailer: Bytes) -> EngineResponse {
-        let payload = (!trailer.is_empty()).then(|| Box::new(Trailer(trailer)) as _);
-        EngineResponse { body, payload }
-    }
-
-    /// Removes the trailer, to be sent at the end of the body.
-    pub fn take_trailer(&mut self) -> Option<Bytes> {
-        let mut trailer = self.payload.take_if(|_| self.body.may_have_trailer())?;
-        let polled = trailer.poll_chunk(&mut Context::from_waker(Waker::noop()), usize::MAX);
-        if let Poll::Ready(chunk) = polled { chunk?.ok() } else { None }
+    pub fn new(body: Response) -> TaggedResponse {
+        Tagged::from(body).into()
     }
 
     /// A response that `payload` follows.
-    pub(crate) fn streaming(body: Response, payload: Box<dyn PayloadStream>) -> EngineResponse {
-        EngineResponse { body, payload: Some(payload) }
+    pub fn streaming(body: Response, payload: Box<dyn PayloadStream>) -> TaggedResponse {
+        TaggedResponse { payload: Some(payload), ..TaggedResponse::new(body) }
+    }
+
+    /// Separates what is encoded in the first frame from the payload.
+    pub fn split(self) -> (Tagged<Response>, Option<Box<dyn PayloadStream>>) {
+        (Tagged { body: self.body, tags: self.tags }, self.payload)
     }
 }
 
-impl std::fmt::Debug for EngineResponse {
+impl From<Tagged<Response>> for TaggedResponse {
+    fn from(Tagged { body, tags }: Tagged<Response>) -> TaggedResponse {
+        TaggedResponse { body, tags, payload: None }
+    }
+}
+
+impl std::fmt::Debug for TaggedResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("EngineResponse")
+        f.debug_struct("TaggedResponse")
             .field("body", &self.body)
+            .field("tags", &self.tags)
             .field("payload", &self.payload.is_some())
             .finish()
     }
@@ -76,28 +77,15 @@ pub trait PayloadStream: Send {
     ) -> Poll<Option<Result<Bytes, Error>>>;
 }
 
-struct Trailer(Bytes);
-
-impl PayloadStream for Trailer {
-    fn poll_chunk(
-        &mut self,
-        _: &mut Context<'_>,
-        max_bytes: usize,
-    ) -> Poll<Option<Result<Bytes, Error>>> {
-        let chunk = self.0.split_to(max_bytes.max(1).min(self.0.len()));
-        Poll::Ready((!chunk.is_empty()).then_some(Ok(chunk)))
-    }
-}
-
 /// Translates the errors of a response and of its payload.
 pub(crate) fn translating(
     response: BoxFuture<'static, OperationResult>,
     translate: fn(Error) -> Error,
 ) -> BoxFuture<'static, OperationResult> {
     Box::pin(async move {
-        let EngineResponse { body, payload } = response.await.map_err(translate)?;
+        let TaggedResponse { body, tags, payload } = response.await.map_err(translate)?;
         let payload = payload.map(|inner| Box::new(TranslatedPayload { inner, translate }) as _);
-        Ok(EngineResponse { body, payload })
+        Ok(TaggedResponse { body, tags, payload })
     })
 }
 

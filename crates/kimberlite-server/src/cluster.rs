@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kimberlite_cluster::{
     LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
 };
-use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, EngineResponse};
-use kimberlite_wire::{Error, ErrorCode, Request, Response};
+use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, TaggedResponse};
+use kimberlite_wire::{Error, ErrorCode, Request, Response, Tagged};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -108,32 +108,32 @@ impl Cluster {
         self.is_behind_balancer && WriteRelay::takes(request) && !is_forbidden
     }
 
-    /// [`Member::handle`], with audit records of what the member answers without its engine.
+    /// [`Member::execute`], with audit records of what the member answers without its engine.
     pub(crate) fn handle(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         bound: Duration,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let engine = self.member.engine();
-        let change = match &request {
+        let change = match &request.body {
             // The engine refuses these callers just as the member would, and records that.
             Request::ClusterStatus(_) | Request::ChangeCluster(_) if !caller.is_admin_of_all() => {
-                return engine.handle(caller, request, payload, Some(bound));
+                return engine.execute(caller, request, payload, Some(bound), false);
             }
             Request::ChangeCluster(change) => AdminAct::ClusterChange(change.clone()),
             Request::ClusterStatus(_) => {
-                let status = self.member.handle(caller, request, payload, Some(bound));
+                let status = self.member.execute(caller, request, payload, Some(bound));
                 let member = self.member.clone();
                 return Box::pin(async move { Ok(with_token_digests(status.await?, &member)) });
             }
-            _ => return self.member.handle(caller, request, payload, Some(bound)),
+            _ => return self.member.execute(caller, request, payload, Some(bound)),
         };
         // Recorded first, because a member that removes itself cannot write afterwards.
         let record = |tenant_id| engine.record_act(tenant_id, Some(caller), &self.address, &change);
         let records: Vec<_> = engine.tenant_ids().into_iter().map(record).collect();
-        let changed = self.member.handle(caller, request, payload, Some(bound));
+        let changed = self.member.execute(caller, request, payload, Some(bound));
         let patience = self.election_timeout.min(bound / 2);
         Box::pin(async move {
             // A cluster that cannot write may need just this change.
@@ -215,7 +215,7 @@ impl Cluster {
 }
 
 /// Combines each member's two digests into the one that clients of every release compare.
-fn with_token_digests(mut response: EngineResponse, member: &Member) -> EngineResponse {
+fn with_token_digests(mut response: TaggedResponse, member: &Member) -> TaggedResponse {
     if let Response::ClusterStatus(status) = &mut response.body {
         for listed in status.members.iter_mut().filter(|listed| listed.config_digest != 0) {
             listed.config_digest ^= member.token_digest(listed.member_id);

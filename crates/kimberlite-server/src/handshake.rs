@@ -11,7 +11,7 @@ use kimberlite_engine::Caller;
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, flag};
 use kimberlite_wire::{
     Error, ErrorCode, FrameKind, HelloRequest, HelloResponse, MINIMUM_PROTOCOL_VERSION, Operation,
-    PROTOCOL_VERSION, Role, limit,
+    PROTOCOL_VERSION, Role, limit, older_peers,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -224,8 +224,7 @@ async fn read_hello(
                     let detail = "the first frame must be a hello request with an id";
                     return Ok(Err(Error::protocol(detail)));
                 }
-                let body = HelloRequest::decode(&frame.body).map_err(Error::from);
-                return Ok(body.map(|hello| (header, hello)));
+                return Ok(decode_hello(&frame.body).map(|hello| (header, hello)));
             }
             Ok(None) => {}
             Err(error) => return Ok(Err(error)),
@@ -237,6 +236,13 @@ async fn read_hello(
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
+}
+
+/// The hello states the client's version, and thus whether tagged fields follow its fixed ones.
+fn decode_hello(body: &[u8]) -> Result<HelloRequest, Error> {
+    let hello = HelloRequest::decode(body)?;
+    older_peers::decode_request(hello.protocol_version, Operation::Hello, body, &mut Bytes::new())?;
+    Ok(hello)
 }
 
 /// Admits an authenticated client. Free capacity is checked first, because that costs nothing.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 use kimberlite_cluster::{Member, Role};
-use kimberlite_engine::{BoxFuture, Engine, EngineResponse};
+use kimberlite_engine::{BoxFuture, Engine, TaggedResponse};
 use kimberlite_wire::Error;
 use tokio::sync::{Notify, watch};
 use tokio_rustls::TlsAcceptor;
@@ -52,7 +52,7 @@ pub(crate) struct ServerSignal {
 }
 
 /// The engine's response to one request.
-pub(crate) type ResponseFuture = BoxFuture<'static, Result<EngineResponse, Error>>;
+pub(crate) type ResponseFuture = BoxFuture<'static, Result<TaggedResponse, Error>>;
 /// Answers a request with its payload, in a test.
 #[cfg(test)]
 type StubHandler = dyn Fn(kimberlite_wire::Request, bytes::Bytes) -> ResponseFuture + Send + Sync;

@@ -30,6 +30,11 @@ impl AppendIfRequest {
         }
     }
 
+    /// The field that [`AppendIfRequest::stream_id`] returns.
+    pub(crate) fn stream_id_mut(&mut self) -> Option<&mut u64> {
+        self.appends.first_mut().filter(|_| !self.is_transaction).map(|only| &mut only.stream_id)
+    }
+
     /// Validates the subject conditions.
     pub fn check_conditions(&self) -> Result<(), Error> {
         let count = self.conditions.len() as u64;

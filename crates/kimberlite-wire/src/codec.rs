@@ -17,6 +17,10 @@ impl DecodeError {
     pub const fn new(what: &'static str) -> DecodeError {
         DecodeError { field: "", what }
     }
+
+    pub(crate) const fn in_field(field: &'static str, what: &'static str) -> DecodeError {
+        DecodeError { field, what }
+    }
 }
 
 impl fmt::Display for DecodeError {
@@ -88,8 +92,8 @@ impl<'a> Reader<'a> {
             .map_err(|e| if e.field.is_empty() { DecodeError { field: name, ..e } } else { e })
     }
 
-    /// Takes a field, or its default if the body ends before it. New fields are only added at the
-    /// end, so the message of an older peer is a prefix of ours.
+    /// Takes a field, or its default if the body ends before it. The fixed fields of an older
+    /// peer's message are a prefix of ours.
     pub fn field<T: Field + Default>(&mut self, name: &'static str) -> Result<T, DecodeError> {
         if self.is_empty() { Ok(T::default()) } else { self.required(name) }
     }

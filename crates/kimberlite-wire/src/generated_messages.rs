@@ -20,10 +20,13 @@ impl Column {
         self.declared_type.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<Column, DecodeError> {
-        let reader = &mut Reader::new(body);
+        Column::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Column, DecodeError> {
         Ok(Column {
             name: reader.required("name")?,
             declared_type: reader.required("declared_type")?,
@@ -75,10 +78,13 @@ impl StreamInfo {
         self.head.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<StreamInfo, DecodeError> {
-        let reader = &mut Reader::new(body);
+        StreamInfo::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<StreamInfo, DecodeError> {
         Ok(StreamInfo {
             stream_id: reader.required("stream_id")?,
             name: reader.required("name")?,
@@ -118,10 +124,13 @@ impl Actor {
         self.purpose.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<Actor, DecodeError> {
-        let reader = &mut Reader::new(body);
+        Actor::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Actor, DecodeError> {
         Ok(Actor { user: reader.required("user")?, purpose: reader.required("purpose")? })
     }
 }
@@ -155,10 +164,13 @@ impl StreamAppend {
         self.count.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<StreamAppend, DecodeError> {
-        let reader = &mut Reader::new(body);
+        StreamAppend::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<StreamAppend, DecodeError> {
         Ok(StreamAppend {
             stream_id: reader.required("stream_id")?,
             expected_offset: reader.required("expected_offset")?,
@@ -193,10 +205,13 @@ impl StreamOffset {
         self.offset.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<StreamOffset, DecodeError> {
-        let reader = &mut Reader::new(body);
+        StreamOffset::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<StreamOffset, DecodeError> {
         Ok(StreamOffset {
             stream_id: reader.required("stream_id")?,
             offset: reader.required("offset")?,
@@ -233,10 +248,13 @@ impl SubjectCondition {
         self.subject.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SubjectCondition, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SubjectCondition::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SubjectCondition, DecodeError> {
         Ok(SubjectCondition {
             stream_id: reader.required("stream_id")?,
             since_offset: reader.required("since_offset")?,
@@ -277,10 +295,13 @@ impl EventFilter {
         self.subjects.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<EventFilter, DecodeError> {
-        let reader = &mut Reader::new(body);
+        EventFilter::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<EventFilter, DecodeError> {
         Ok(EventFilter {
             stream_prefix: reader.required("stream_prefix")?,
             data_classes: reader.required("data_classes")?,
@@ -319,10 +340,13 @@ impl Place {
         self.offset.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<Place, DecodeError> {
-        let reader = &mut Reader::new(body);
+        Place::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Place, DecodeError> {
         Ok(Place {
             position: reader.required("position")?,
             stream_id: reader.required("stream_id")?,
@@ -369,10 +393,13 @@ impl ReaderInfo {
         self.lag_ms.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReaderInfo, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReaderInfo::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReaderInfo, DecodeError> {
         Ok(ReaderInfo {
             name: reader.required("name")?,
             principal: reader.required("principal")?,
@@ -416,10 +443,13 @@ impl PartitionLease {
         self.release.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PartitionLease, DecodeError> {
-        let reader = &mut Reader::new(body);
+        PartitionLease::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<PartitionLease, DecodeError> {
         Ok(PartitionLease {
             partition: reader.required("partition")?,
             epoch: reader.required("epoch")?,
@@ -467,10 +497,13 @@ impl EventOutcome {
         self.error_type.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<EventOutcome, DecodeError> {
-        let reader = &mut Reader::new(body);
+        EventOutcome::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<EventOutcome, DecodeError> {
         Ok(EventOutcome {
             partition: reader.required("partition")?,
             epoch: reader.required("epoch")?,
@@ -520,10 +553,13 @@ impl ParkedEntry {
         self.parked_ns.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ParkedEntry, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ParkedEntry::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ParkedEntry, DecodeError> {
         Ok(ParkedEntry {
             partition: reader.required("partition")?,
             event: reader.required("event")?,
@@ -564,10 +600,13 @@ impl PartitionProgress {
         self.lag_ms.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PartitionProgress, DecodeError> {
-        let reader = &mut Reader::new(body);
+        PartitionProgress::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<PartitionProgress, DecodeError> {
         Ok(PartitionProgress {
             worker: reader.required("worker")?,
             place: reader.required("place")?,
@@ -626,10 +665,13 @@ impl MemberStatus {
         self.problem.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<MemberStatus, DecodeError> {
-        let reader = &mut Reader::new(body);
+        MemberStatus::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<MemberStatus, DecodeError> {
         Ok(MemberStatus {
             member_id: reader.required("member_id")?,
             address: reader.required("address")?,
@@ -674,10 +716,13 @@ impl OffsetRange {
         self.end_offset.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<OffsetRange, DecodeError> {
-        let reader = &mut Reader::new(body);
+        OffsetRange::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<OffsetRange, DecodeError> {
         Ok(OffsetRange {
             stream_id: reader.required("stream_id")?,
             first_offset: reader.required("first_offset")?,
@@ -721,10 +766,13 @@ impl MemberCompaction {
         self.total_bytes.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<MemberCompaction, DecodeError> {
-        let reader = &mut Reader::new(body);
+        MemberCompaction::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<MemberCompaction, DecodeError> {
         Ok(MemberCompaction {
             name: reader.required("name")?,
             is_removed: reader.required("is_removed")?,
@@ -767,10 +815,13 @@ impl RemovalRecord {
         self.record.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RemovalRecord, DecodeError> {
-        let reader = &mut Reader::new(body);
+        RemovalRecord::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<RemovalRecord, DecodeError> {
         Ok(RemovalRecord {
             tenant_id: reader.required("tenant_id")?,
             position: reader.required("position")?,
@@ -809,10 +860,13 @@ impl BackupGeneration {
         self.clean_through.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<BackupGeneration, DecodeError> {
-        let reader = &mut Reader::new(body);
+        BackupGeneration::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<BackupGeneration, DecodeError> {
         Ok(BackupGeneration {
             number: reader.required("number")?,
             position: reader.required("position")?,
@@ -850,10 +904,13 @@ impl BackupState {
         self.generations.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<BackupState, DecodeError> {
-        let reader = &mut Reader::new(body);
+        BackupState::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<BackupState, DecodeError> {
         Ok(BackupState {
             location: reader.required("location")?,
             last_removal: reader.required("last_removal")?,
@@ -898,9 +955,12 @@ impl ErrorBody {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ErrorBody, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ErrorBody::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ErrorBody, DecodeError> {
         Ok(ErrorBody {
             code: reader.field("code")?,
             detail: reader.field("detail")?,
@@ -935,9 +995,12 @@ impl CreditBody {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreditBody, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CreditBody::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CreditBody, DecodeError> {
         Ok(CreditBody { bytes: reader.field("bytes")? })
     }
 }
@@ -969,9 +1032,12 @@ impl GoawayBody {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<GoawayBody, DecodeError> {
-        let reader = &mut Reader::new(body);
+        GoawayBody::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<GoawayBody, DecodeError> {
         Ok(GoawayBody { leader: reader.field("leader")?, reason: reader.field("reason")? })
     }
 }
@@ -1012,9 +1078,12 @@ impl HelloRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<HelloRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        HelloRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<HelloRequest, DecodeError> {
         Ok(HelloRequest {
             protocol_version: reader.field("protocol_version")?,
             tenant_id: reader.field("tenant_id")?,
@@ -1065,10 +1134,13 @@ impl HelloResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<HelloResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        HelloResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<HelloResponse, DecodeError> {
         Ok(HelloResponse {
             protocol_version: reader.required("protocol_version")?,
             server_version: reader.required("server_version")?,
@@ -1101,9 +1173,12 @@ impl CreateStreamRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreateStreamRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CreateStreamRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CreateStreamRequest, DecodeError> {
         Ok(CreateStreamRequest {
             name: reader.field("name")?,
             data_class: reader.field("data_class")?,
@@ -1130,10 +1205,13 @@ impl CreateStreamResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreateStreamResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CreateStreamResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CreateStreamResponse, DecodeError> {
         Ok(CreateStreamResponse {
             stream_id: reader.required("stream_id")?,
             created: reader.required("created")?,
@@ -1174,9 +1252,12 @@ impl AppendRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<AppendRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        AppendRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<AppendRequest, DecodeError> {
         Ok(AppendRequest {
             stream_id: reader.field("stream_id")?,
             expected_offset: reader.field("expected_offset")?,
@@ -1211,10 +1292,13 @@ impl AppendResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<AppendResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        AppendResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<AppendResponse, DecodeError> {
         Ok(AppendResponse {
             first_offset: reader.required("first_offset")?,
             count: reader.required("count")?,
@@ -1253,9 +1337,12 @@ impl ReadRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadRequest, DecodeError> {
         Ok(ReadRequest {
             stream_id: reader.field("stream_id")?,
             from_offset: reader.field("from_offset")?,
@@ -1283,10 +1370,13 @@ impl ReadResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadResponse, DecodeError> {
         Ok(ReadResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -1314,9 +1404,12 @@ impl SubscribeRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SubscribeRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SubscribeRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SubscribeRequest, DecodeError> {
         Ok(SubscribeRequest {
             stream_id: reader.field("stream_id")?,
             from_offset: reader.field("from_offset")?,
@@ -1341,10 +1434,13 @@ impl SubscribeResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SubscribeResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SubscribeResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SubscribeResponse, DecodeError> {
         Ok(SubscribeResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -1381,9 +1477,12 @@ impl QueryRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<QueryRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        QueryRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<QueryRequest, DecodeError> {
         Ok(QueryRequest {
             sql: reader.field("sql")?,
             params: reader.field("params")?,
@@ -1411,10 +1510,13 @@ impl QueryResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<QueryResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        QueryResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<QueryResponse, DecodeError> {
         Ok(QueryResponse {
             columns: reader.required("columns")?,
             position: reader.required("position")?,
@@ -1436,9 +1538,12 @@ impl VerifyRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<VerifyRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        VerifyRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<VerifyRequest, DecodeError> {
         Ok(VerifyRequest { stream_id: reader.field("stream_id")? })
     }
 }
@@ -1468,10 +1573,13 @@ impl VerifyResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<VerifyResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        VerifyResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<VerifyResponse, DecodeError> {
         Ok(VerifyResponse {
             valid: reader.required("valid")?,
             count: reader.required("count")?,
@@ -1499,9 +1607,12 @@ impl ListStreamsRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListStreamsRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ListStreamsRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ListStreamsRequest, DecodeError> {
         Ok(ListStreamsRequest {
             after_stream_id: reader.field("after_stream_id")?,
             max_streams: reader.field("max_streams")?,
@@ -1528,10 +1639,13 @@ impl ListStreamsResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListStreamsResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ListStreamsResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ListStreamsResponse, DecodeError> {
         Ok(ListStreamsResponse {
             streams: reader.required("streams")?,
             more: reader.required("more")?,
@@ -1557,9 +1671,12 @@ impl StreamInfoRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<StreamInfoRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        StreamInfoRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<StreamInfoRequest, DecodeError> {
         Ok(StreamInfoRequest { stream_id: reader.field("stream_id")?, name: reader.field("name")? })
     }
 }
@@ -1580,10 +1697,13 @@ impl StreamInfoResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<StreamInfoResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        StreamInfoResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<StreamInfoResponse, DecodeError> {
         Ok(StreamInfoResponse {
             stream: reader.required("stream")?,
             position: reader.required("position")?,
@@ -1600,9 +1720,12 @@ impl OpenProducerRequest {
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<OpenProducerRequest, DecodeError> {
-        let _reader = &mut Reader::new(body);
+        OpenProducerRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(_reader: &mut Reader<'_>) -> Result<OpenProducerRequest, DecodeError> {
         Ok(OpenProducerRequest {})
     }
 }
@@ -1623,10 +1746,13 @@ impl OpenProducerResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<OpenProducerResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        OpenProducerResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<OpenProducerResponse, DecodeError> {
         Ok(OpenProducerResponse {
             producer_id: reader.required("producer_id")?,
             position: reader.required("position")?,
@@ -1648,9 +1774,12 @@ impl CreateTenantRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreateTenantRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CreateTenantRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CreateTenantRequest, DecodeError> {
         Ok(CreateTenantRequest { tenant_id: reader.field("tenant_id")? })
     }
 }
@@ -1671,10 +1800,13 @@ impl CreateTenantResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreateTenantResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CreateTenantResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CreateTenantResponse, DecodeError> {
         Ok(CreateTenantResponse {
             created: reader.required("created")?,
             position: reader.required("position")?,
@@ -1696,9 +1828,12 @@ impl DeleteTenantRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteTenantRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DeleteTenantRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DeleteTenantRequest, DecodeError> {
         Ok(DeleteTenantRequest { tenant_id: reader.field("tenant_id")? })
     }
 }
@@ -1716,10 +1851,13 @@ impl DeleteTenantResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteTenantResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DeleteTenantResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DeleteTenantResponse, DecodeError> {
         Ok(DeleteTenantResponse { position: reader.required("position")? })
     }
 }
@@ -1733,9 +1871,12 @@ impl ListTenantsRequest {
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListTenantsRequest, DecodeError> {
-        let _reader = &mut Reader::new(body);
+        ListTenantsRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(_reader: &mut Reader<'_>) -> Result<ListTenantsRequest, DecodeError> {
         Ok(ListTenantsRequest {})
     }
 }
@@ -1756,10 +1897,13 @@ impl ListTenantsResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListTenantsResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ListTenantsResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ListTenantsResponse, DecodeError> {
         Ok(ListTenantsResponse {
             tenant_ids: reader.required("tenant_ids")?,
             position: reader.required("position")?,
@@ -1787,9 +1931,12 @@ impl ReadLogRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadLogRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadLogRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadLogRequest, DecodeError> {
         Ok(ReadLogRequest {
             from_index: reader.field("from_index")?,
             max_bytes: reader.field("max_bytes")?,
@@ -1814,10 +1961,13 @@ impl ReadLogResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadLogResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadLogResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadLogResponse, DecodeError> {
         Ok(ReadLogResponse {
             log_id: reader.required("log_id")?,
             position: reader.required("position")?,
@@ -1834,9 +1984,12 @@ impl ClusterStatusRequest {
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClusterStatusRequest, DecodeError> {
-        let _reader = &mut Reader::new(body);
+        ClusterStatusRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(_reader: &mut Reader<'_>) -> Result<ClusterStatusRequest, DecodeError> {
         Ok(ClusterStatusRequest {})
     }
 }
@@ -1866,10 +2019,13 @@ impl ClusterStatusResponse {
         self.members.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClusterStatusResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ClusterStatusResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ClusterStatusResponse, DecodeError> {
         Ok(ClusterStatusResponse {
             member_id: reader.required("member_id")?,
             leader_id: reader.required("leader_id")?,
@@ -1897,9 +2053,12 @@ impl ChangeClusterRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ChangeClusterRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ChangeClusterRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ChangeClusterRequest, DecodeError> {
         Ok(ChangeClusterRequest {
             action: reader.field("action")?,
             member: reader.field("member")?,
@@ -1920,10 +2079,13 @@ impl ChangeClusterResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ChangeClusterResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ChangeClusterResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ChangeClusterResponse, DecodeError> {
         Ok(ChangeClusterResponse { position: reader.required("position")? })
     }
 }
@@ -1960,9 +2122,12 @@ impl TransactRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<TransactRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        TransactRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<TransactRequest, DecodeError> {
         Ok(TransactRequest {
             appends: reader.field("appends")?,
             unchanged: reader.field("unchanged")?,
@@ -1994,10 +2159,13 @@ impl TransactResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<TransactResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        TransactResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<TransactResponse, DecodeError> {
         Ok(TransactResponse {
             first_offsets: reader.required("first_offsets")?,
             timestamp_ns: reader.required("timestamp_ns")?,
@@ -2038,9 +2206,12 @@ impl ReadFilteredRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadFilteredRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadFilteredRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadFilteredRequest, DecodeError> {
         Ok(ReadFilteredRequest {
             stream_id: reader.field("stream_id")?,
             from_offset: reader.field("from_offset")?,
@@ -2069,10 +2240,13 @@ impl ReadFilteredResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadFilteredResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadFilteredResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadFilteredResponse, DecodeError> {
         Ok(ReadFilteredResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -2103,9 +2277,12 @@ impl FollowRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        FollowRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<FollowRequest, DecodeError> {
         Ok(FollowRequest {
             stream_id: reader.field("stream_id")?,
             from: reader.field("from")?,
@@ -2131,10 +2308,13 @@ impl FollowResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        FollowResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<FollowResponse, DecodeError> {
         Ok(FollowResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -2165,9 +2345,12 @@ impl ClaimReaderRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClaimReaderRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ClaimReaderRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ClaimReaderRequest, DecodeError> {
         Ok(ClaimReaderRequest {
             name: reader.field("name")?,
             owner: reader.field("owner")?,
@@ -2193,10 +2376,13 @@ impl ClaimReaderResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClaimReaderResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ClaimReaderResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ClaimReaderResponse, DecodeError> {
         Ok(ClaimReaderResponse {
             place: reader.required("place")?,
             position: reader.required("position")?,
@@ -2227,9 +2413,12 @@ impl CommitReaderRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CommitReaderRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CommitReaderRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommitReaderRequest, DecodeError> {
         Ok(CommitReaderRequest {
             name: reader.field("name")?,
             owner: reader.field("owner")?,
@@ -2252,10 +2441,13 @@ impl CommitReaderResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CommitReaderResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CommitReaderResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommitReaderResponse, DecodeError> {
         Ok(CommitReaderResponse { position: reader.required("position")? })
     }
 }
@@ -2269,9 +2461,12 @@ impl ListReadersRequest {
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListReadersRequest, DecodeError> {
-        let _reader = &mut Reader::new(body);
+        ListReadersRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(_reader: &mut Reader<'_>) -> Result<ListReadersRequest, DecodeError> {
         Ok(ListReadersRequest {})
     }
 }
@@ -2292,10 +2487,13 @@ impl ListReadersResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListReadersResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ListReadersResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ListReadersResponse, DecodeError> {
         Ok(ListReadersResponse {
             readers: reader.required("readers")?,
             position: reader.required("position")?,
@@ -2317,9 +2515,12 @@ impl DeleteReaderRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteReaderRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DeleteReaderRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DeleteReaderRequest, DecodeError> {
         Ok(DeleteReaderRequest { name: reader.field("name")? })
     }
 }
@@ -2337,10 +2538,13 @@ impl DeleteReaderResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteReaderResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DeleteReaderResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DeleteReaderResponse, DecodeError> {
         Ok(DeleteReaderResponse { position: reader.required("position")? })
     }
 }
@@ -2380,9 +2584,12 @@ impl ReadBackwardsRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadBackwardsRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadBackwardsRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadBackwardsRequest, DecodeError> {
         Ok(ReadBackwardsRequest {
             stream_id: reader.field("stream_id")?,
             before_offset: reader.field("before_offset")?,
@@ -2412,10 +2619,13 @@ impl ReadBackwardsResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadBackwardsResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadBackwardsResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadBackwardsResponse, DecodeError> {
         Ok(ReadBackwardsResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -2440,9 +2650,12 @@ impl CheckReaderRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CheckReaderRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CheckReaderRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CheckReaderRequest, DecodeError> {
         Ok(CheckReaderRequest { name: reader.field("name")?, owner: reader.field("owner")? })
     }
 }
@@ -2460,10 +2673,13 @@ impl CheckReaderResponse {
         self.same_filter.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CheckReaderResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CheckReaderResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CheckReaderResponse, DecodeError> {
         Ok(CheckReaderResponse { same_filter: reader.required("same_filter")? })
     }
 }
@@ -2509,9 +2725,12 @@ impl AppendIfRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<AppendIfRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        AppendIfRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<AppendIfRequest, DecodeError> {
         Ok(AppendIfRequest {
             appends: reader.field("appends")?,
             unchanged: reader.field("unchanged")?,
@@ -2546,10 +2765,13 @@ impl AppendIfResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<AppendIfResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        AppendIfResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<AppendIfResponse, DecodeError> {
         Ok(AppendIfResponse {
             first_offsets: reader.required("first_offsets")?,
             timestamp_ns: reader.required("timestamp_ns")?,
@@ -2575,9 +2797,12 @@ impl SignLedgerRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SignLedgerRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SignLedgerRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SignLedgerRequest, DecodeError> {
         Ok(SignLedgerRequest {
             since_size: reader.field("since_size")?,
             tree_size: reader.field("tree_size")?,
@@ -2604,10 +2829,13 @@ impl SignLedgerResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SignLedgerResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SignLedgerResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SignLedgerResponse, DecodeError> {
         Ok(SignLedgerResponse {
             checkpoint: reader.required("checkpoint")?,
             consistency: reader.required("consistency")?,
@@ -2636,9 +2864,12 @@ impl ProveRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ProveRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ProveRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ProveRequest, DecodeError> {
         Ok(ProveRequest {
             stream_id: reader.field("stream_id")?,
             offset: reader.field("offset")?,
@@ -2684,10 +2915,13 @@ impl ProveResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ProveResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ProveResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ProveResponse, DecodeError> {
         Ok(ProveResponse {
             checkpoint: reader.required("checkpoint")?,
             record: reader.required("record")?,
@@ -2722,9 +2956,12 @@ impl ReadLedgerRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadLedgerRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadLedgerRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadLedgerRequest, DecodeError> {
         Ok(ReadLedgerRequest {
             from_offset: reader.field("from_offset")?,
             max_bytes: reader.field("max_bytes")?,
@@ -2749,10 +2986,13 @@ impl ReadLedgerResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadLedgerResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadLedgerResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadLedgerResponse, DecodeError> {
         Ok(ReadLedgerResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -2807,9 +3047,12 @@ impl SetPolicyRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetPolicyRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetPolicyRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetPolicyRequest, DecodeError> {
         Ok(SetPolicyRequest {
             stream_id: reader.field("stream_id")?,
             prefix: reader.field("prefix")?,
@@ -2849,10 +3092,13 @@ impl SetPolicyResponse {
         self.shortens_retention.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetPolicyResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetPolicyResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetPolicyResponse, DecodeError> {
         Ok(SetPolicyResponse {
             streams: reader.required("streams")?,
             position: reader.required("position")?,
@@ -2882,9 +3128,12 @@ impl PlaceHoldRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PlaceHoldRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        PlaceHoldRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<PlaceHoldRequest, DecodeError> {
         Ok(PlaceHoldRequest {
             name: reader.field("name")?,
             stream_id: reader.field("stream_id")?,
@@ -2909,10 +3158,13 @@ impl PlaceHoldResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PlaceHoldResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        PlaceHoldResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<PlaceHoldResponse, DecodeError> {
         Ok(PlaceHoldResponse {
             created: reader.required("created")?,
             position: reader.required("position")?,
@@ -2934,9 +3186,12 @@ impl ReleaseHoldRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReleaseHoldRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReleaseHoldRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReleaseHoldRequest, DecodeError> {
         Ok(ReleaseHoldRequest { name: reader.field("name")? })
     }
 }
@@ -2957,10 +3212,13 @@ impl ReleaseHoldResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReleaseHoldResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReleaseHoldResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReleaseHoldResponse, DecodeError> {
         Ok(ReleaseHoldResponse {
             released: reader.required("released")?,
             position: reader.required("position")?,
@@ -2997,9 +3255,12 @@ impl EraseRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<EraseRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        EraseRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<EraseRequest, DecodeError> {
         Ok(EraseRequest {
             reference: reader.field("reference")?,
             subject: reader.field("subject")?,
@@ -3057,10 +3318,13 @@ impl EraseResponse {
         self.audit_offset.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<EraseResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        EraseResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<EraseResponse, DecodeError> {
         Ok(EraseResponse {
             erased: reader.required("erased")?,
             erased_earlier: reader.required("erased_earlier")?,
@@ -3095,9 +3359,12 @@ impl ExpireRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ExpireRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ExpireRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ExpireRequest, DecodeError> {
         Ok(ExpireRequest {
             deleted_tenant: reader.field("deleted_tenant")?,
             dry_run: reader.field("dry_run")?,
@@ -3136,10 +3403,13 @@ impl ExpireResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ExpireResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ExpireResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ExpireResponse, DecodeError> {
         Ok(ExpireResponse {
             expired: reader.required("expired")?,
             bytes: reader.required("bytes")?,
@@ -3169,9 +3439,12 @@ impl RemovalStatusRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RemovalStatusRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        RemovalStatusRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<RemovalStatusRequest, DecodeError> {
         Ok(RemovalStatusRequest {
             reference: reader.field("reference")?,
             compact: reader.field("compact")?,
@@ -3207,10 +3480,13 @@ impl RemovalStatusResponse {
         self.kept.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RemovalStatusResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        RemovalStatusResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<RemovalStatusResponse, DecodeError> {
         Ok(RemovalStatusResponse {
             members: reader.required("members")?,
             is_backed_up: reader.required("is_backed_up")?,
@@ -3242,9 +3518,12 @@ impl CopyLogRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CopyLogRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CopyLogRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CopyLogRequest, DecodeError> {
         Ok(CopyLogRequest {
             from_index: reader.field("from_index")?,
             max_bytes: reader.field("max_bytes")?,
@@ -3278,10 +3557,13 @@ impl CopyLogResponse {
         self.compacted_through.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CopyLogResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CopyLogResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CopyLogResponse, DecodeError> {
         Ok(CopyLogResponse {
             log_id: reader.required("log_id")?,
             position: reader.required("position")?,
@@ -3306,9 +3588,12 @@ impl CopyRemovalsRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CopyRemovalsRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CopyRemovalsRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CopyRemovalsRequest, DecodeError> {
         Ok(CopyRemovalsRequest { after_position: reader.field("after_position")? })
     }
 }
@@ -3326,10 +3611,13 @@ impl CopyRemovalsResponse {
         self.records.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CopyRemovalsResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CopyRemovalsResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CopyRemovalsResponse, DecodeError> {
         Ok(CopyRemovalsResponse { records: reader.required("records")? })
     }
 }
@@ -3357,9 +3645,12 @@ impl FollowRetainedRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowRetainedRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        FollowRetainedRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<FollowRetainedRequest, DecodeError> {
         Ok(FollowRetainedRequest {
             stream_id: reader.field("stream_id")?,
             from: reader.field("from")?,
@@ -3385,10 +3676,13 @@ impl FollowRetainedResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowRetainedResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        FollowRetainedResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<FollowRetainedResponse, DecodeError> {
         Ok(FollowRetainedResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -3405,9 +3699,12 @@ impl ClockStatusRequest {
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClockStatusRequest, DecodeError> {
-        let _reader = &mut Reader::new(body);
+        ClockStatusRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(_reader: &mut Reader<'_>) -> Result<ClockStatusRequest, DecodeError> {
         Ok(ClockStatusRequest {})
     }
 }
@@ -3434,10 +3731,13 @@ impl ClockStatusResponse {
         self.suspension.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClockStatusResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ClockStatusResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ClockStatusResponse, DecodeError> {
         Ok(ClockStatusResponse {
             clock_ns: reader.required("clock_ns")?,
             log_ns: reader.required("log_ns")?,
@@ -3461,9 +3761,12 @@ impl ConfirmClockRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ConfirmClockRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ConfirmClockRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ConfirmClockRequest, DecodeError> {
         Ok(ConfirmClockRequest { date: reader.field("date")? })
     }
 }
@@ -3484,10 +3787,13 @@ impl ConfirmClockResponse {
         self.resumed.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ConfirmClockResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ConfirmClockResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ConfirmClockResponse, DecodeError> {
         Ok(ConfirmClockResponse {
             accepted_jump: reader.required("accepted_jump")?,
             resumed: reader.required("resumed")?,
@@ -3515,9 +3821,12 @@ impl CheckHistoryRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CheckHistoryRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CheckHistoryRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CheckHistoryRequest, DecodeError> {
         Ok(CheckHistoryRequest {
             place: reader.field("place")?,
             timestamp_ns: reader.field("timestamp_ns")?,
@@ -3542,10 +3851,13 @@ impl CheckHistoryResponse {
         self.after_last.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CheckHistoryResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CheckHistoryResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CheckHistoryResponse, DecodeError> {
         Ok(CheckHistoryResponse {
             timestamp_ns: reader.required("timestamp_ns")?,
             after_last: reader.required("after_last")?,
@@ -3567,9 +3879,12 @@ impl ReportBackupRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReportBackupRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReportBackupRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReportBackupRequest, DecodeError> {
         Ok(ReportBackupRequest { backup: reader.field("backup")? })
     }
 }
@@ -3587,10 +3902,13 @@ impl ReportBackupResponse {
         self.was_known.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReportBackupResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReportBackupResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReportBackupResponse, DecodeError> {
         Ok(ReportBackupResponse { was_known: reader.required("was_known")? })
     }
 }
@@ -3604,9 +3922,12 @@ impl DescribePermissionsRequest {
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DescribePermissionsRequest, DecodeError> {
-        let _reader = &mut Reader::new(body);
+        DescribePermissionsRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(_reader: &mut Reader<'_>) -> Result<DescribePermissionsRequest, DecodeError> {
         Ok(DescribePermissionsRequest {})
     }
 }
@@ -3639,10 +3960,13 @@ impl DescribePermissionsResponse {
         self.has_grants.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DescribePermissionsResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DescribePermissionsResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DescribePermissionsResponse, DecodeError> {
         Ok(DescribePermissionsResponse {
             may_query: reader.required("may_query")?,
             may_read_events: reader.required("may_read_events")?,
@@ -3671,9 +3995,12 @@ impl SettleErasureRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SettleErasureRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SettleErasureRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SettleErasureRequest, DecodeError> {
         Ok(SettleErasureRequest {
             reference: reader.field("reference")?,
             reason: reader.field("reason")?,
@@ -3697,10 +4024,13 @@ impl SettleErasureResponse {
         self.kept.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SettleErasureResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SettleErasureResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SettleErasureResponse, DecodeError> {
         Ok(SettleErasureResponse {
             calls: reader.required("calls")?,
             kept: reader.required("kept")?,
@@ -3737,9 +4067,12 @@ impl ReadStoredRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadStoredRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadStoredRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadStoredRequest, DecodeError> {
         Ok(ReadStoredRequest {
             stream_id: reader.field("stream_id")?,
             from_offset: reader.field("from_offset")?,
@@ -3767,10 +4100,13 @@ impl ReadStoredResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadStoredResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ReadStoredResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ReadStoredResponse, DecodeError> {
         Ok(ReadStoredResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -3807,9 +4143,12 @@ impl CommitCheckedRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CommitCheckedRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CommitCheckedRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommitCheckedRequest, DecodeError> {
         Ok(CommitCheckedRequest {
             name: reader.field("name")?,
             owner: reader.field("owner")?,
@@ -3834,10 +4173,13 @@ impl CommitCheckedResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CommitCheckedResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        CommitCheckedResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommitCheckedResponse, DecodeError> {
         Ok(CommitCheckedResponse { position: reader.required("position")? })
     }
 }
@@ -3877,9 +4219,12 @@ impl FollowWithRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowWithRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        FollowWithRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<FollowWithRequest, DecodeError> {
         Ok(FollowWithRequest {
             stream_id: reader.field("stream_id")?,
             from: reader.field("from")?,
@@ -3909,10 +4254,13 @@ impl FollowWithResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowWithResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        FollowWithResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<FollowWithResponse, DecodeError> {
         Ok(FollowWithResponse {
             next_offset: reader.required("next_offset")?,
             position: reader.required("position")?,
@@ -3946,9 +4294,12 @@ impl ClaimWithRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClaimWithRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ClaimWithRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ClaimWithRequest, DecodeError> {
         Ok(ClaimWithRequest {
             name: reader.field("name")?,
             owner: reader.field("owner")?,
@@ -3975,10 +4326,13 @@ impl ClaimWithResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClaimWithResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ClaimWithResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ClaimWithResponse, DecodeError> {
         Ok(ClaimWithResponse {
             place: reader.required("place")?,
             position: reader.required("position")?,
@@ -4009,9 +4363,9 @@ pub struct GroupHeartbeatRequest {
     pub outcomes: Vec<EventOutcome>,
     /// Releases all of the worker's partitions and ends its lease.
     pub leave: bool,
-    /// As in `commit_checked`.
+    /// As in `commit_reader`.
     pub seen_position: u64,
-    /// As in `commit_checked`.
+    /// As in `commit_reader`.
     pub seen_timestamp_ns: u64,
 }
 
@@ -4033,9 +4387,12 @@ impl GroupHeartbeatRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<GroupHeartbeatRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        GroupHeartbeatRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<GroupHeartbeatRequest, DecodeError> {
         Ok(GroupHeartbeatRequest {
             name: reader.field("name")?,
             worker: reader.field("worker")?,
@@ -4084,10 +4441,13 @@ impl GroupHeartbeatResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<GroupHeartbeatResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        GroupHeartbeatResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<GroupHeartbeatResponse, DecodeError> {
         Ok(GroupHeartbeatResponse {
             group_id: reader.required("group_id")?,
             partition_count: reader.required("partition_count")?,
@@ -4114,9 +4474,12 @@ impl DescribeGroupRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DescribeGroupRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DescribeGroupRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DescribeGroupRequest, DecodeError> {
         Ok(DescribeGroupRequest { name: reader.field("name")? })
     }
 }
@@ -4149,10 +4512,13 @@ impl DescribeGroupResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DescribeGroupResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DescribeGroupResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DescribeGroupResponse, DecodeError> {
         Ok(DescribeGroupResponse {
             reader: reader.required("reader")?,
             removal_notices: reader.required("removal_notices")?,
@@ -4187,9 +4553,12 @@ impl ResolveParkedRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ResolveParkedRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ResolveParkedRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ResolveParkedRequest, DecodeError> {
         Ok(ResolveParkedRequest {
             name: reader.field("name")?,
             stream_id: reader.field("stream_id")?,
@@ -4215,10 +4584,13 @@ impl ResolveParkedResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ResolveParkedResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        ResolveParkedResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ResolveParkedResponse, DecodeError> {
         Ok(ResolveParkedResponse {
             events: reader.required("events")?,
             position: reader.required("position")?,
@@ -4243,9 +4615,12 @@ impl RewindReaderRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RewindReaderRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        RewindReaderRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<RewindReaderRequest, DecodeError> {
         Ok(RewindReaderRequest {
             name: reader.field("name")?,
             to_position: reader.field("to_position")?,
@@ -4266,10 +4641,13 @@ impl RewindReaderResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RewindReaderResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        RewindReaderResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<RewindReaderResponse, DecodeError> {
         Ok(RewindReaderResponse { position: reader.required("position")? })
     }
 }
@@ -4291,9 +4669,12 @@ impl DeleteStreamRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteStreamRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DeleteStreamRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DeleteStreamRequest, DecodeError> {
         Ok(DeleteStreamRequest {
             stream_id: reader.field("stream_id")?,
             dry_run: reader.field("dry_run")?,
@@ -4317,10 +4698,13 @@ impl DeleteStreamResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteStreamResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        DeleteStreamResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<DeleteStreamResponse, DecodeError> {
         Ok(DeleteStreamResponse {
             deleted: reader.required("deleted")?,
             position: reader.required("position")?,
@@ -4342,9 +4726,12 @@ impl SetDeletingPolicyRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetDeletingPolicyRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetDeletingPolicyRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetDeletingPolicyRequest, DecodeError> {
         Ok(SetDeletingPolicyRequest { policy: reader.field("policy")? })
     }
 }
@@ -4362,10 +4749,13 @@ impl SetDeletingPolicyResponse {
         self.result.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetDeletingPolicyResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetDeletingPolicyResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetDeletingPolicyResponse, DecodeError> {
         Ok(SetDeletingPolicyResponse { result: reader.required("result")? })
     }
 }
@@ -4384,9 +4774,12 @@ impl PendingReadersRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PendingReadersRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        PendingReadersRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<PendingReadersRequest, DecodeError> {
         Ok(PendingReadersRequest { reference: reader.field("reference")? })
     }
 }
@@ -4404,10 +4797,13 @@ impl PendingReadersResponse {
         self.readers.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PendingReadersResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        PendingReadersResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<PendingReadersResponse, DecodeError> {
         Ok(PendingReadersResponse { readers: reader.required("readers")? })
     }
 }
@@ -4435,9 +4831,12 @@ impl SetViewRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetViewRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetViewRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetViewRequest, DecodeError> {
         Ok(SetViewRequest {
             name: reader.field("name")?,
             sql: reader.field("sql")?,
@@ -4463,10 +4862,13 @@ impl SetViewResponse {
         self.changed.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetViewResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetViewResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetViewResponse, DecodeError> {
         Ok(SetViewResponse {
             position: reader.required("position")?,
             changed: reader.required("changed")?,
@@ -4491,9 +4893,12 @@ impl SetQuotaRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetQuotaRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetQuotaRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetQuotaRequest, DecodeError> {
         Ok(SetQuotaRequest {
             tenant_id: reader.field("tenant_id")?,
             quota_bytes: reader.field("quota_bytes")?,
@@ -4517,10 +4922,13 @@ impl SetQuotaResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetQuotaResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        SetQuotaResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetQuotaResponse, DecodeError> {
         Ok(SetQuotaResponse {
             used_bytes: reader.required("used_bytes")?,
             position: reader.required("position")?,
@@ -4542,9 +4950,12 @@ impl TenantUsageRequest {
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// that a newer peer added are passed over.
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<TenantUsageRequest, DecodeError> {
-        let reader = &mut Reader::new(body);
+        TenantUsageRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<TenantUsageRequest, DecodeError> {
         Ok(TenantUsageRequest { tenant_id: reader.field("tenant_id")? })
     }
 }
@@ -4568,10 +4979,13 @@ impl TenantUsageResponse {
         self.position.put(out);
     }
 
-    /// Reads a body. Every field of the first version must be there; bytes
-    /// that a newer peer added are passed over.
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<TenantUsageResponse, DecodeError> {
-        let reader = &mut Reader::new(body);
+        TenantUsageResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<TenantUsageResponse, DecodeError> {
         Ok(TenantUsageResponse {
             used_bytes: reader.required("used_bytes")?,
             quota_bytes: reader.required("quota_bytes")?,
@@ -4832,75 +5246,81 @@ impl Request {
 
     /// Reads the body of a frame of this operation.
     pub fn decode(operation: Operation, body: &[u8]) -> Result<Request, DecodeError> {
+        Request::read(operation, &mut Reader::new(body))
+    }
+
+    /// Reads the fixed fields of a body, and leaves the reader at whatever follows them.
+    #[doc(hidden)]
+    pub fn read(operation: Operation, reader: &mut Reader<'_>) -> Result<Request, DecodeError> {
         Ok(match operation {
-            Operation::Hello => Request::Hello(HelloRequest::decode(body)?),
-            Operation::CreateStream => Request::CreateStream(CreateStreamRequest::decode(body)?),
-            Operation::Append => Request::Append(AppendRequest::decode(body)?),
-            Operation::Read => Request::Read(ReadRequest::decode(body)?),
-            Operation::Subscribe => Request::Subscribe(SubscribeRequest::decode(body)?),
-            Operation::Query => Request::Query(QueryRequest::decode(body)?),
-            Operation::Verify => Request::Verify(VerifyRequest::decode(body)?),
-            Operation::ListStreams => Request::ListStreams(ListStreamsRequest::decode(body)?),
-            Operation::StreamInfo => Request::StreamInfo(StreamInfoRequest::decode(body)?),
-            Operation::OpenProducer => Request::OpenProducer(OpenProducerRequest::decode(body)?),
-            Operation::CreateTenant => Request::CreateTenant(CreateTenantRequest::decode(body)?),
-            Operation::DeleteTenant => Request::DeleteTenant(DeleteTenantRequest::decode(body)?),
-            Operation::ListTenants => Request::ListTenants(ListTenantsRequest::decode(body)?),
-            Operation::ReadLog => Request::ReadLog(ReadLogRequest::decode(body)?),
-            Operation::ClusterStatus => Request::ClusterStatus(ClusterStatusRequest::decode(body)?),
-            Operation::ChangeCluster => Request::ChangeCluster(ChangeClusterRequest::decode(body)?),
-            Operation::Transact => Request::Transact(TransactRequest::decode(body)?),
-            Operation::ReadFiltered => Request::ReadFiltered(ReadFilteredRequest::decode(body)?),
-            Operation::Follow => Request::Follow(FollowRequest::decode(body)?),
-            Operation::ClaimReader => Request::ClaimReader(ClaimReaderRequest::decode(body)?),
-            Operation::CommitReader => Request::CommitReader(CommitReaderRequest::decode(body)?),
-            Operation::ListReaders => Request::ListReaders(ListReadersRequest::decode(body)?),
-            Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest::decode(body)?),
-            Operation::ReadBackwards => Request::ReadBackwards(ReadBackwardsRequest::decode(body)?),
-            Operation::CheckReader => Request::CheckReader(CheckReaderRequest::decode(body)?),
-            Operation::AppendIf => Request::AppendIf(AppendIfRequest::decode(body)?),
-            Operation::SignLedger => Request::SignLedger(SignLedgerRequest::decode(body)?),
-            Operation::Prove => Request::Prove(ProveRequest::decode(body)?),
-            Operation::ReadLedger => Request::ReadLedger(ReadLedgerRequest::decode(body)?),
-            Operation::SetPolicy => Request::SetPolicy(SetPolicyRequest::decode(body)?),
-            Operation::PlaceHold => Request::PlaceHold(PlaceHoldRequest::decode(body)?),
-            Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest::decode(body)?),
-            Operation::Erase => Request::Erase(EraseRequest::decode(body)?),
-            Operation::Expire => Request::Expire(ExpireRequest::decode(body)?),
-            Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::decode(body)?),
-            Operation::CopyLog => Request::CopyLog(CopyLogRequest::decode(body)?),
-            Operation::CopyRemovals => Request::CopyRemovals(CopyRemovalsRequest::decode(body)?),
+            Operation::Hello => Request::Hello(HelloRequest::read(reader)?),
+            Operation::CreateStream => Request::CreateStream(CreateStreamRequest::read(reader)?),
+            Operation::Append => Request::Append(AppendRequest::read(reader)?),
+            Operation::Read => Request::Read(ReadRequest::read(reader)?),
+            Operation::Subscribe => Request::Subscribe(SubscribeRequest::read(reader)?),
+            Operation::Query => Request::Query(QueryRequest::read(reader)?),
+            Operation::Verify => Request::Verify(VerifyRequest::read(reader)?),
+            Operation::ListStreams => Request::ListStreams(ListStreamsRequest::read(reader)?),
+            Operation::StreamInfo => Request::StreamInfo(StreamInfoRequest::read(reader)?),
+            Operation::OpenProducer => Request::OpenProducer(OpenProducerRequest::read(reader)?),
+            Operation::CreateTenant => Request::CreateTenant(CreateTenantRequest::read(reader)?),
+            Operation::DeleteTenant => Request::DeleteTenant(DeleteTenantRequest::read(reader)?),
+            Operation::ListTenants => Request::ListTenants(ListTenantsRequest::read(reader)?),
+            Operation::ReadLog => Request::ReadLog(ReadLogRequest::read(reader)?),
+            Operation::ClusterStatus => Request::ClusterStatus(ClusterStatusRequest::read(reader)?),
+            Operation::ChangeCluster => Request::ChangeCluster(ChangeClusterRequest::read(reader)?),
+            Operation::Transact => Request::Transact(TransactRequest::read(reader)?),
+            Operation::ReadFiltered => Request::ReadFiltered(ReadFilteredRequest::read(reader)?),
+            Operation::Follow => Request::Follow(FollowRequest::read(reader)?),
+            Operation::ClaimReader => Request::ClaimReader(ClaimReaderRequest::read(reader)?),
+            Operation::CommitReader => Request::CommitReader(CommitReaderRequest::read(reader)?),
+            Operation::ListReaders => Request::ListReaders(ListReadersRequest::read(reader)?),
+            Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest::read(reader)?),
+            Operation::ReadBackwards => Request::ReadBackwards(ReadBackwardsRequest::read(reader)?),
+            Operation::CheckReader => Request::CheckReader(CheckReaderRequest::read(reader)?),
+            Operation::AppendIf => Request::AppendIf(AppendIfRequest::read(reader)?),
+            Operation::SignLedger => Request::SignLedger(SignLedgerRequest::read(reader)?),
+            Operation::Prove => Request::Prove(ProveRequest::read(reader)?),
+            Operation::ReadLedger => Request::ReadLedger(ReadLedgerRequest::read(reader)?),
+            Operation::SetPolicy => Request::SetPolicy(SetPolicyRequest::read(reader)?),
+            Operation::PlaceHold => Request::PlaceHold(PlaceHoldRequest::read(reader)?),
+            Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest::read(reader)?),
+            Operation::Erase => Request::Erase(EraseRequest::read(reader)?),
+            Operation::Expire => Request::Expire(ExpireRequest::read(reader)?),
+            Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::read(reader)?),
+            Operation::CopyLog => Request::CopyLog(CopyLogRequest::read(reader)?),
+            Operation::CopyRemovals => Request::CopyRemovals(CopyRemovalsRequest::read(reader)?),
             Operation::FollowRetained => {
-                Request::FollowRetained(FollowRetainedRequest::decode(body)?)
+                Request::FollowRetained(FollowRetainedRequest::read(reader)?)
             }
-            Operation::ClockStatus => Request::ClockStatus(ClockStatusRequest::decode(body)?),
-            Operation::ConfirmClock => Request::ConfirmClock(ConfirmClockRequest::decode(body)?),
-            Operation::CheckHistory => Request::CheckHistory(CheckHistoryRequest::decode(body)?),
-            Operation::ReportBackup => Request::ReportBackup(ReportBackupRequest::decode(body)?),
+            Operation::ClockStatus => Request::ClockStatus(ClockStatusRequest::read(reader)?),
+            Operation::ConfirmClock => Request::ConfirmClock(ConfirmClockRequest::read(reader)?),
+            Operation::CheckHistory => Request::CheckHistory(CheckHistoryRequest::read(reader)?),
+            Operation::ReportBackup => Request::ReportBackup(ReportBackupRequest::read(reader)?),
             Operation::DescribePermissions => {
-                Request::DescribePermissions(DescribePermissionsRequest::decode(body)?)
+                Request::DescribePermissions(DescribePermissionsRequest::read(reader)?)
             }
-            Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::decode(body)?),
-            Operation::ReadStored => Request::ReadStored(ReadStoredRequest::decode(body)?),
-            Operation::CommitChecked => Request::CommitChecked(CommitCheckedRequest::decode(body)?),
-            Operation::FollowWith => Request::FollowWith(FollowWithRequest::decode(body)?),
-            Operation::ClaimWith => Request::ClaimWith(ClaimWithRequest::decode(body)?),
+            Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::read(reader)?),
+            Operation::ReadStored => Request::ReadStored(ReadStoredRequest::read(reader)?),
+            Operation::CommitChecked => Request::CommitChecked(CommitCheckedRequest::read(reader)?),
+            Operation::FollowWith => Request::FollowWith(FollowWithRequest::read(reader)?),
+            Operation::ClaimWith => Request::ClaimWith(ClaimWithRequest::read(reader)?),
             Operation::GroupHeartbeat => {
-                Request::GroupHeartbeat(GroupHeartbeatRequest::decode(body)?)
+                Request::GroupHeartbeat(GroupHeartbeatRequest::read(reader)?)
             }
-            Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest::decode(body)?),
-            Operation::ResolveParked => Request::ResolveParked(ResolveParkedRequest::decode(body)?),
-            Operation::RewindReader => Request::RewindReader(RewindReaderRequest::decode(body)?),
-            Operation::DeleteStream => Request::DeleteStream(DeleteStreamRequest::decode(body)?),
+            Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest::read(reader)?),
+            Operation::ResolveParked => Request::ResolveParked(ResolveParkedRequest::read(reader)?),
+            Operation::RewindReader => Request::RewindReader(RewindReaderRequest::read(reader)?),
+            Operation::DeleteStream => Request::DeleteStream(DeleteStreamRequest::read(reader)?),
             Operation::SetDeletingPolicy => {
-                Request::SetDeletingPolicy(SetDeletingPolicyRequest::decode(body)?)
+                Request::SetDeletingPolicy(SetDeletingPolicyRequest::read(reader)?)
             }
             Operation::PendingReaders => {
-                Request::PendingReaders(PendingReadersRequest::decode(body)?)
+                Request::PendingReaders(PendingReadersRequest::read(reader)?)
             }
-            Operation::SetView => Request::SetView(SetViewRequest::decode(body)?),
-            Operation::SetQuota => Request::SetQuota(SetQuotaRequest::decode(body)?),
-            Operation::TenantUsage => Request::TenantUsage(TenantUsageRequest::decode(body)?),
+            Operation::SetView => Request::SetView(SetViewRequest::read(reader)?),
+            Operation::SetQuota => Request::SetQuota(SetQuotaRequest::read(reader)?),
+            Operation::TenantUsage => Request::TenantUsage(TenantUsageRequest::read(reader)?),
         })
     }
 }
@@ -5157,91 +5577,97 @@ impl Response {
 
     /// Reads the body of a frame of this operation.
     pub fn decode(operation: Operation, body: &[u8]) -> Result<Response, DecodeError> {
+        Response::read(operation, &mut Reader::new(body))
+    }
+
+    /// Reads the fixed fields of a body, and leaves the reader at whatever follows them.
+    #[doc(hidden)]
+    pub fn read(operation: Operation, reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
         Ok(match operation {
-            Operation::Hello => Response::Hello(HelloResponse::decode(body)?),
-            Operation::CreateStream => Response::CreateStream(CreateStreamResponse::decode(body)?),
-            Operation::Append => Response::Append(AppendResponse::decode(body)?),
-            Operation::Read => Response::Read(ReadResponse::decode(body)?),
-            Operation::Subscribe => Response::Subscribe(SubscribeResponse::decode(body)?),
-            Operation::Query => Response::Query(QueryResponse::decode(body)?),
-            Operation::Verify => Response::Verify(VerifyResponse::decode(body)?),
-            Operation::ListStreams => Response::ListStreams(ListStreamsResponse::decode(body)?),
-            Operation::StreamInfo => Response::StreamInfo(StreamInfoResponse::decode(body)?),
-            Operation::OpenProducer => Response::OpenProducer(OpenProducerResponse::decode(body)?),
-            Operation::CreateTenant => Response::CreateTenant(CreateTenantResponse::decode(body)?),
-            Operation::DeleteTenant => Response::DeleteTenant(DeleteTenantResponse::decode(body)?),
-            Operation::ListTenants => Response::ListTenants(ListTenantsResponse::decode(body)?),
-            Operation::ReadLog => Response::ReadLog(ReadLogResponse::decode(body)?),
+            Operation::Hello => Response::Hello(HelloResponse::read(reader)?),
+            Operation::CreateStream => Response::CreateStream(CreateStreamResponse::read(reader)?),
+            Operation::Append => Response::Append(AppendResponse::read(reader)?),
+            Operation::Read => Response::Read(ReadResponse::read(reader)?),
+            Operation::Subscribe => Response::Subscribe(SubscribeResponse::read(reader)?),
+            Operation::Query => Response::Query(QueryResponse::read(reader)?),
+            Operation::Verify => Response::Verify(VerifyResponse::read(reader)?),
+            Operation::ListStreams => Response::ListStreams(ListStreamsResponse::read(reader)?),
+            Operation::StreamInfo => Response::StreamInfo(StreamInfoResponse::read(reader)?),
+            Operation::OpenProducer => Response::OpenProducer(OpenProducerResponse::read(reader)?),
+            Operation::CreateTenant => Response::CreateTenant(CreateTenantResponse::read(reader)?),
+            Operation::DeleteTenant => Response::DeleteTenant(DeleteTenantResponse::read(reader)?),
+            Operation::ListTenants => Response::ListTenants(ListTenantsResponse::read(reader)?),
+            Operation::ReadLog => Response::ReadLog(ReadLogResponse::read(reader)?),
             Operation::ClusterStatus => {
-                Response::ClusterStatus(ClusterStatusResponse::decode(body)?)
+                Response::ClusterStatus(ClusterStatusResponse::read(reader)?)
             }
             Operation::ChangeCluster => {
-                Response::ChangeCluster(ChangeClusterResponse::decode(body)?)
+                Response::ChangeCluster(ChangeClusterResponse::read(reader)?)
             }
-            Operation::Transact => Response::Transact(TransactResponse::decode(body)?),
-            Operation::ReadFiltered => Response::ReadFiltered(ReadFilteredResponse::decode(body)?),
-            Operation::Follow => Response::Follow(FollowResponse::decode(body)?),
-            Operation::ClaimReader => Response::ClaimReader(ClaimReaderResponse::decode(body)?),
-            Operation::CommitReader => Response::CommitReader(CommitReaderResponse::decode(body)?),
-            Operation::ListReaders => Response::ListReaders(ListReadersResponse::decode(body)?),
-            Operation::DeleteReader => Response::DeleteReader(DeleteReaderResponse::decode(body)?),
+            Operation::Transact => Response::Transact(TransactResponse::read(reader)?),
+            Operation::ReadFiltered => Response::ReadFiltered(ReadFilteredResponse::read(reader)?),
+            Operation::Follow => Response::Follow(FollowResponse::read(reader)?),
+            Operation::ClaimReader => Response::ClaimReader(ClaimReaderResponse::read(reader)?),
+            Operation::CommitReader => Response::CommitReader(CommitReaderResponse::read(reader)?),
+            Operation::ListReaders => Response::ListReaders(ListReadersResponse::read(reader)?),
+            Operation::DeleteReader => Response::DeleteReader(DeleteReaderResponse::read(reader)?),
             Operation::ReadBackwards => {
-                Response::ReadBackwards(ReadBackwardsResponse::decode(body)?)
+                Response::ReadBackwards(ReadBackwardsResponse::read(reader)?)
             }
-            Operation::CheckReader => Response::CheckReader(CheckReaderResponse::decode(body)?),
-            Operation::AppendIf => Response::AppendIf(AppendIfResponse::decode(body)?),
-            Operation::SignLedger => Response::SignLedger(SignLedgerResponse::decode(body)?),
-            Operation::Prove => Response::Prove(ProveResponse::decode(body)?),
-            Operation::ReadLedger => Response::ReadLedger(ReadLedgerResponse::decode(body)?),
-            Operation::SetPolicy => Response::SetPolicy(SetPolicyResponse::decode(body)?),
-            Operation::PlaceHold => Response::PlaceHold(PlaceHoldResponse::decode(body)?),
-            Operation::ReleaseHold => Response::ReleaseHold(ReleaseHoldResponse::decode(body)?),
-            Operation::Erase => Response::Erase(EraseResponse::decode(body)?),
-            Operation::Expire => Response::Expire(ExpireResponse::decode(body)?),
+            Operation::CheckReader => Response::CheckReader(CheckReaderResponse::read(reader)?),
+            Operation::AppendIf => Response::AppendIf(AppendIfResponse::read(reader)?),
+            Operation::SignLedger => Response::SignLedger(SignLedgerResponse::read(reader)?),
+            Operation::Prove => Response::Prove(ProveResponse::read(reader)?),
+            Operation::ReadLedger => Response::ReadLedger(ReadLedgerResponse::read(reader)?),
+            Operation::SetPolicy => Response::SetPolicy(SetPolicyResponse::read(reader)?),
+            Operation::PlaceHold => Response::PlaceHold(PlaceHoldResponse::read(reader)?),
+            Operation::ReleaseHold => Response::ReleaseHold(ReleaseHoldResponse::read(reader)?),
+            Operation::Erase => Response::Erase(EraseResponse::read(reader)?),
+            Operation::Expire => Response::Expire(ExpireResponse::read(reader)?),
             Operation::RemovalStatus => {
-                Response::RemovalStatus(RemovalStatusResponse::decode(body)?)
+                Response::RemovalStatus(RemovalStatusResponse::read(reader)?)
             }
-            Operation::CopyLog => Response::CopyLog(CopyLogResponse::decode(body)?),
-            Operation::CopyRemovals => Response::CopyRemovals(CopyRemovalsResponse::decode(body)?),
+            Operation::CopyLog => Response::CopyLog(CopyLogResponse::read(reader)?),
+            Operation::CopyRemovals => Response::CopyRemovals(CopyRemovalsResponse::read(reader)?),
             Operation::FollowRetained => {
-                Response::FollowRetained(FollowRetainedResponse::decode(body)?)
+                Response::FollowRetained(FollowRetainedResponse::read(reader)?)
             }
-            Operation::ClockStatus => Response::ClockStatus(ClockStatusResponse::decode(body)?),
-            Operation::ConfirmClock => Response::ConfirmClock(ConfirmClockResponse::decode(body)?),
-            Operation::CheckHistory => Response::CheckHistory(CheckHistoryResponse::decode(body)?),
-            Operation::ReportBackup => Response::ReportBackup(ReportBackupResponse::decode(body)?),
+            Operation::ClockStatus => Response::ClockStatus(ClockStatusResponse::read(reader)?),
+            Operation::ConfirmClock => Response::ConfirmClock(ConfirmClockResponse::read(reader)?),
+            Operation::CheckHistory => Response::CheckHistory(CheckHistoryResponse::read(reader)?),
+            Operation::ReportBackup => Response::ReportBackup(ReportBackupResponse::read(reader)?),
             Operation::DescribePermissions => {
-                Response::DescribePermissions(DescribePermissionsResponse::decode(body)?)
+                Response::DescribePermissions(DescribePermissionsResponse::read(reader)?)
             }
             Operation::SettleErasure => {
-                Response::SettleErasure(SettleErasureResponse::decode(body)?)
+                Response::SettleErasure(SettleErasureResponse::read(reader)?)
             }
-            Operation::ReadStored => Response::ReadStored(ReadStoredResponse::decode(body)?),
+            Operation::ReadStored => Response::ReadStored(ReadStoredResponse::read(reader)?),
             Operation::CommitChecked => {
-                Response::CommitChecked(CommitCheckedResponse::decode(body)?)
+                Response::CommitChecked(CommitCheckedResponse::read(reader)?)
             }
-            Operation::FollowWith => Response::FollowWith(FollowWithResponse::decode(body)?),
-            Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse::decode(body)?),
+            Operation::FollowWith => Response::FollowWith(FollowWithResponse::read(reader)?),
+            Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse::read(reader)?),
             Operation::GroupHeartbeat => {
-                Response::GroupHeartbeat(GroupHeartbeatResponse::decode(body)?)
+                Response::GroupHeartbeat(GroupHeartbeatResponse::read(reader)?)
             }
             Operation::DescribeGroup => {
-                Response::DescribeGroup(DescribeGroupResponse::decode(body)?)
+                Response::DescribeGroup(DescribeGroupResponse::read(reader)?)
             }
             Operation::ResolveParked => {
-                Response::ResolveParked(ResolveParkedResponse::decode(body)?)
+                Response::ResolveParked(ResolveParkedResponse::read(reader)?)
             }
-            Operation::RewindReader => Response::RewindReader(RewindReaderResponse::decode(body)?),
-            Operation::DeleteStream => Response::DeleteStream(DeleteStreamResponse::decode(body)?),
+            Operation::RewindReader => Response::RewindReader(RewindReaderResponse::read(reader)?),
+            Operation::DeleteStream => Response::DeleteStream(DeleteStreamResponse::read(reader)?),
             Operation::SetDeletingPolicy => {
-                Response::SetDeletingPolicy(SetDeletingPolicyResponse::decode(body)?)
+                Response::SetDeletingPolicy(SetDeletingPolicyResponse::read(reader)?)
             }
             Operation::PendingReaders => {
-                Response::PendingReaders(PendingReadersResponse::decode(body)?)
+                Response::PendingReaders(PendingReadersResponse::read(reader)?)
             }
-            Operation::SetView => Response::SetView(SetViewResponse::decode(body)?),
-            Operation::SetQuota => Response::SetQuota(SetQuotaResponse::decode(body)?),
-            Operation::TenantUsage => Response::TenantUsage(TenantUsageResponse::decode(body)?),
+            Operation::SetView => Response::SetView(SetViewResponse::read(reader)?),
+            Operation::SetQuota => Response::SetQuota(SetQuotaResponse::read(reader)?),
+            Operation::TenantUsage => Response::TenantUsage(TenantUsageResponse::read(reader)?),
         })
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Nothing here does I/O, reads a clock, starts a thread or uses randomness, so the same code runs
 //! under tokio, in a browser and in a seeded simulation. docs/PROTOCOL.md describes the bytes.
+//!
+//! Items that are hidden from this documentation are internal, and may change in any release.
 #![forbid(unsafe_code)]
 
 mod append_if;
@@ -11,11 +13,15 @@ mod checksum;
 pub mod codec;
 mod error;
 pub mod events;
+mod field_tag;
 mod filter;
 pub mod frame;
 mod generated_contract;
 mod generated_messages;
 mod generated_options;
+mod generated_traits;
+#[doc(hidden)]
+pub mod older_peers;
 mod operations;
 pub mod partition;
 #[cfg(not(target_family = "wasm"))]
@@ -30,7 +36,8 @@ pub mod sha256;
 #[doc(hidden)]
 pub mod sorting;
 pub mod stored_block;
-mod trailer;
+mod tagged;
+mod tags;
 mod transaction;
 mod value;
 pub mod varint;
@@ -42,4 +49,10 @@ pub use events::batch::EventBatch;
 pub use generated_contract::*;
 pub use generated_messages::*;
 pub use generated_options::ClientOptions;
+#[doc(hidden)]
+pub use generated_traits::tag;
+#[doc(hidden)]
+pub use operations::{Auditor, Grant, Routing};
 pub use value::Value;
+#[doc(hidden)]
+pub use {field_tag::Tag, tagged::Tagged, tags::Tags};

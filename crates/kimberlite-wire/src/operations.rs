@@ -1,64 +1,36 @@
-//! What clients and servers must know of an operation to carry it.
+//! The values of the traits that spec/api.toml gives each operation.
 
-use crate::generated_contract::Operation;
-use crate::generated_messages::{CopyLogRequest, Request};
-
-impl Operation {
-    /// Whether its request has events as its payload, and its producer's numbers.
-    pub const fn has_events(self) -> bool {
-        matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
-    }
-
-    /// Whether its request may have a payload that servers before protocol version 4 do without:
-    /// the call's start, or the flags of `copy_log`.
-    pub const fn has_optional_payload(self) -> bool {
-        matches!(self, Operation::Erase | Operation::Expire | Operation::CopyLog)
-    }
-
-    /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
-    pub const fn returns_blocks(self) -> bool {
-        matches!(
-            self,
-            Operation::Read | Operation::ReadStored | Operation::Prove | Operation::ReadLedger
-        )
-    }
-
-    /// Whether its response goes on until it is cancelled.
-    pub const fn is_endless(self) -> bool {
-        matches!(
-            self,
-            Operation::Subscribe
-                | Operation::Follow
-                | Operation::FollowRetained
-                | Operation::FollowWith
-        )
-    }
+/// Whether an auditor may call an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Auditor {
+    /// An auditor may not call it.
+    No,
+    /// An auditor may call it while the tenant exists.
+    Listing,
+    /// The operation can concern the audit trail, which outlives its tenant.
+    Trail,
 }
 
-impl CopyLogRequest {
-    /// A flag in the first byte of the request's payload: the response may contain packed runs.
-    pub const ACCEPTS_PACKED_RUNS: u8 = 1;
+/// What a token with grants needs for an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grant {
+    /// Nothing in advance. Each stream is checked separately.
+    Any,
+    /// At least one read grant.
+    Read,
+    /// The grant `read:_audit`.
+    Audit,
+    /// No grant suffices.
+    Unrestricted,
 }
 
-impl Request {
-    /// The position that a member must have applied before it checks the request's history.
-    pub const fn seen_position(&self) -> u64 {
-        match self {
-            Request::CommitChecked(commit) => commit.seen_position,
-            Request::GroupHeartbeat(heartbeat) => heartbeat.seen_position,
-            _ => 0,
-        }
-    }
-
-    /// The credit with which its response begins, if that is not the connection's.
-    pub const fn credit_bytes(&self) -> Option<u64> {
-        let bytes = match self {
-            Request::Subscribe(subscribe) => subscribe.credit_bytes,
-            Request::Follow(follow) => follow.credit_bytes,
-            Request::FollowRetained(follow) => follow.credit_bytes,
-            Request::FollowWith(follow) => follow.credit_bytes,
-            _ => 0,
-        };
-        if bytes == 0 { None } else { Some(bytes as u64) }
-    }
+/// How a cluster member serves an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Routing {
+    /// The member first applies everything that the leader has acknowledged.
+    CatchUp,
+    /// The request goes straight to the committer, which confirms the state that it decides on.
+    Direct,
+    /// The member responds itself, and never relays the request.
+    Member,
 }

@@ -20,6 +20,10 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
         fields(&mut fact, &format!("{}.request", o.name), &o.request);
         fields(&mut fact, &format!("{}.response", o.name), &o.response);
     }
+    for f in &contract.tagged_fields {
+        let required = if f.required == Some(true) { " required" } else { "" };
+        fact(format!("tag {}", f.tag), format!("{} {}{required}", f.name, f.kind));
+    }
     for s in &contract.structs {
         fields(&mut fact, &s.name, &s.fields);
     }
@@ -79,8 +83,10 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
     facts
 }
 
-/// Fields are numbered: a message only ever gains some at its end.
+/// The fixed fields of a message. Their number is frozen too, because tagged fields follow them.
 fn fields(fact: &mut impl FnMut(String, String), message: &str, fields: &[Field]) {
+    let remedy = "add a [[tagged_field]] for more";
+    fact(format!("fields of {message}"), format!("{}; {remedy}", fields.len()));
     for (i, f) in fields.iter().enumerate() {
         fact(format!("field {message} {}", i + 1), format!("{} {}", f.name, f.kind));
     }
@@ -231,9 +237,9 @@ mod tests {
             error.number = 4_000_000;
             error.name = "ANOTHER".into();
             c.errors.push(error);
-            let extra =
-                Field { name: "more".into(), kind: "u64".into(), doc: String::new(), since: 2 };
-            c.operations[2].request.push(extra);
+            let mut field = contract().tagged_fields.remove(0);
+            (field.tag, field.name) = (30_000, "more".into());
+            c.tagged_fields.push(field);
         });
         assert_eq!(grown, Vec::<String>::new());
     }
@@ -253,12 +259,13 @@ mod tests {
             c.operations[2].request.remove(0);
         });
         assert!(!field.is_empty());
-        let inserted = broken_by(|c| {
-            let extra =
-                Field { name: "first".into(), kind: "u64".into(), doc: String::new(), since: 2 };
-            c.operations[2].request.insert(0, extra);
+        let added = broken_by(|c| {
+            let extra = Field { name: "more".into(), kind: "u64".into(), doc: String::new() };
+            c.operations[2].request.push(extra);
         });
-        assert!(!inserted.is_empty());
+        assert!(added.len() == 1 && added[0].contains("[[tagged_field]]"), "{added:?}");
+        let optional = broken_by(|c| c.tagged_fields[0].required = Some(false));
+        assert_eq!(optional.len(), 1, "{optional:?}");
         let operation = broken_by(|c| c.operations[2].number = 1000);
         assert!(operation.iter().any(|b| b.contains("operation 3")), "{operation:?}");
         let retryable = broken_by(|c| c.errors[3].retryable = !c.errors[3].retryable);

@@ -79,7 +79,12 @@ const FILES: &[(&str, &str, &[&str])] = &[
     (
         "rust",
         "crates/kimberlite-wire/src",
-        &["generated_contract.rs", "generated_messages.rs", "generated_options.rs"],
+        &[
+            "generated_contract.rs",
+            "generated_messages.rs",
+            "generated_options.rs",
+            "generated_traits.rs",
+        ],
     ),
     ("c", "crates/kimberlite-ffi", &["src/generated.rs", "tests/c/generated_layouts.h"]),
     (

@@ -42,7 +42,9 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
             missing.push(format!("call {}: it succeeds in no scenario", call.name));
         }
     }
-    for operation in contract.operations.iter().filter(|o| !shown.contains(&o.name)) {
+    // Current clients send no twins; the wire crate tests their adapters.
+    let current = contract.operations.iter().filter(|o| o.twin_of.is_none());
+    for operation in current.filter(|o| !shown.contains(&o.name)) {
         let (name, call) = (&operation.name, format!(".{}(", operation.name));
         if !operation.for_operators {
             missing.push(format!("operation {name}: no scenario shows it"));

@@ -42,6 +42,7 @@ impl Templates {
             contract.subscribe_options.iter().partition(|option| option.worker);
         let globals = context! {
             protocol, operations, structs, enums, errors, constants, limits, options,
+            tagged_fields => contract.tagged_fields,
             read_options => contract.read_options,
             subscribe_options, worker_options,
             all_subscribe_options => contract.subscribe_options,

@@ -1,11 +1,10 @@
 //! Erasure and expiry.
 
 use bytes::Bytes;
-use kimberlite_wire::session::Answer;
 use kimberlite_wire::{
     BackupState, CopyRemovalsRequest, DeleteStreamRequest, EraseRequest, Error, ExpireRequest,
     ListStreamsRequest, MemberCompaction, OffsetRange, RemovalRecord, RemovalStatusRequest,
-    ReportBackupRequest, Request, Response, SettleErasureRequest,
+    ReportBackupRequest, Request, Response, SettleErasureRequest, Tagged, tag,
 };
 
 use super::generated_types::{
@@ -13,6 +12,7 @@ use super::generated_types::{
     EventRange, ExpireOptions, ExpireResult, MemberRemoval, RemovalStatus, RemovalStatusOptions,
 };
 use super::proofs::prove;
+use crate::answer::Answer;
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::subscription::history::remaining;
@@ -56,19 +56,18 @@ async fn remove(
     dry_run: bool,
     call: &CallOptions,
 ) -> Result<Answer, Error> {
-    let (started_ms, mut start) = (now_ms(), Bytes::new());
+    let (started_ms, mut request) = (now_ms(), Tagged::from(request));
     if !dry_run {
         // Every role and grant may list streams, so a denial is audited as that of the removal.
         let listing = ListStreamsRequest { after_stream_id: 0, max_streams: 1 };
-        start = match client.request(Request::ListStreams(listing), call).await? {
-            Response::ListStreams(body) => {
-                [&body.position.to_le_bytes()[..], &random().to_le_bytes()[..4]].concat().into()
-            }
+        match client.request(Request::ListStreams(listing), call).await? {
+            Response::ListStreams(body) => request.tags.set(tag::START_POSITION, body.position),
             other => return Err(unexpected_response(&other)),
-        };
+        }
+        request.tags.set(tag::CALL_TOKEN, random() as u32);
     }
     let call = remaining(&client.backend, call, started_ms)?;
-    client.backend.call(request, start, &call, None).await
+    client.backend.call(request, Bytes::new(), &call, None).await
 }
 
 pub(super) async fn erase(
@@ -140,7 +139,6 @@ pub(super) async fn expire(
         dry_run: options.dry_run,
     };
     let answer = remove(client, Request::Expire(request), options.dry_run, call).await?;
-    let trailer = answer.payload.first().and_then(|bytes| bytes.first_chunk().copied());
     match answer.body {
         Response::Expire(body) => Ok(ExpireResult {
             expired: body.expired,
@@ -150,7 +148,7 @@ pub(super) async fn expire(
             truncated: body.truncated,
             readers: body.readers,
             position: body.position,
-            deleted_streams: trailer.map_or(0, u64::from_le_bytes),
+            deleted_streams: answer.tags.or_default(tag::DELETED_STREAMS),
         }),
         other => Err(unexpected_response(&other)),
     }

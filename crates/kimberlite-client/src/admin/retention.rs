@@ -1,8 +1,7 @@
 //! Retention policies and legal holds.
 
 use kimberlite_wire::{
-    Error, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetDeletingPolicyRequest,
-    SetPolicyRequest, SetPolicyResponse,
+    Error, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetPolicyRequest, Tagged, tag,
 };
 
 use super::generated_types::{
@@ -40,17 +39,10 @@ pub(super) async fn set_policy(
         preserve_pack_blocks: merges && !options.pack_blocks,
         is_merge: merges,
     };
-    // An older server would ignore a new field, but rejects a new operation.
-    let request = if options.delete_empty {
-        let mut policy = Vec::new();
-        request.encode(&mut policy);
-        Request::SetDeletingPolicy(SetDeletingPolicyRequest { policy })
-    } else {
-        Request::SetPolicy(request)
-    };
+    let request = Tagged::from(Request::SetPolicy(request));
+    let request = request.with(tag::DELETE_EMPTY, options.delete_empty);
     let body = match client.request(request, call).await? {
         Response::SetPolicy(body) => body,
-        Response::SetDeletingPolicy(body) => SetPolicyResponse::decode(&body.result)?,
         other => return Err(unexpected_response(&other)),
     };
     Ok(SetPolicyResult {

@@ -14,14 +14,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
-use kimberlite_wire::session::{Answer, NamedStream};
-use kimberlite_wire::{Actor, ClientOptions, DataClass, Error, Request, Response, Role};
+use kimberlite_wire::session::NamedStream;
+use kimberlite_wire::{Actor, ClientOptions, DataClass, Error, Request, Response, Role, Tagged};
 
 #[cfg(feature = "embedded")]
 use self::embedded::EmbeddedBackend;
 pub(crate) use self::response_stream::{FlowControl, ResponseStream};
 use self::server::ServerBackend;
 use crate::address::{self, Target};
+use crate::answer::Answer;
 use crate::cancellation::{ClosedFlag, Stop};
 use crate::config::{CallOptions, Config};
 use crate::connect_options::ConnectOptions;
@@ -206,9 +207,20 @@ impl Backend {
 
     /// Sends a request and returns the whole response. `stop` can cancel it, so that the error of
     /// an append carries its key.
-    pub(crate) async fn call(
+    pub(crate) fn call<'a>(
+        &'a self,
+        request: impl Into<Tagged<Request>>,
+        payload: Bytes,
+        options: &'a CallOptions,
+        stop: Option<&'a Stop>,
+    ) -> impl Future<Output = Result<Answer, Error>> {
+        // Only this conversion is generic, so the future is compiled once.
+        self.call_tagged(request.into(), payload, options, stop)
+    }
+
+    async fn call_tagged(
         &self,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         options: &CallOptions,
         stop: Option<&Stop>,
@@ -241,9 +253,9 @@ impl Backend {
     /// bounds the wait for the body.
     pub(crate) async fn stream(
         &self,
-        request: Request,
+        request: Tagged<Request>,
         options: &CallOptions,
-    ) -> Result<(Response, ResponseStream), Error> {
+    ) -> Result<(Tagged<Response>, ResponseStream), Error> {
         process::check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {

@@ -32,8 +32,8 @@ impl RowCursor {
         request: Request,
         options: &CallOptions,
     ) -> Result<RowCursor, Error> {
-        let (body, response) = backend.stream(request, options).await?;
-        let (columns, position) = columns_and_position(body)?;
+        let (opened, response) = backend.stream(request.into(), options).await?;
+        let (columns, position) = columns_and_position(opened.body)?;
         Ok(RowCursor {
             columns,
             position,

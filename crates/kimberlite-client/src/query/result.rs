@@ -4,12 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use kimberlite_wire::rows::{RowBatch, RowBatchBuilder, ValueRef};
-use kimberlite_wire::session::Answer;
 use kimberlite_wire::{Column, Error, Value};
 
 use super::from_row::FromRow;
 use super::row::{Row, find_column, rows_of};
 use super::row_batches::{RowBatchReader, check_width, columns_and_position};
+use crate::answer::Answer;
 
 /// The whole result of a query.
 #[derive(Clone)]

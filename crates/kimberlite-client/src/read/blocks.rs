@@ -5,9 +5,9 @@ use std::fmt;
 use bytes::Bytes;
 use kimberlite_wire::Error;
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::session::Answer;
 
 use super::request::RequestedEvents;
+use crate::answer::Answer;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::StreamId;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::session::Answer;
-use kimberlite_wire::{Error, ErrorCode, ReadRequest, ReadStoredRequest, Request, Response, limit};
+use kimberlite_wire::{Error, ErrorCode, ReadRequest, Request, Response, Tagged, limit, tag};
 
 use super::block_assembler::{BlockAssembler, check_stream};
+use crate::answer::Answer;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};
@@ -38,26 +38,11 @@ impl RequestedEvents {
         let max_bytes = if max_bytes == 0 { bound } else { max_bytes.min(bound) };
         let (stream_id, min_position, stale) = (stream.0, options.min_position, options.stale);
         loop {
-            let request = match from_disk {
-                true => Request::ReadStored(ReadStoredRequest {
-                    stream_id,
-                    from_offset,
-                    max_events,
-                    max_bytes,
-                    min_position,
-                    stale,
-                }),
-                false => Request::Read(ReadRequest {
-                    stream_id,
-                    from_offset,
-                    max_events,
-                    max_bytes,
-                    min_position,
-                    stale,
-                }),
-            };
+            let read =
+                ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
+            let request = Tagged::from(Request::Read(read)).with(tag::FROM_DISK, from_disk);
             match backend.call(request, Bytes::new(), options, None).await {
-                // A server without `read_stored` has no block cache either.
+                // A server without `from_disk` has no block cache either.
                 Err(e) if from_disk && e.code == ErrorCode::VersionMismatch => from_disk = false,
                 result => return result,
             }
@@ -74,7 +59,6 @@ impl RequestedEvents {
     ) -> Result<(u64, u64), Error> {
         let (end_offset, position) = match &answer.body {
             Response::Read(body) => (body.next_offset, body.position),
-            Response::ReadStored(body) => (body.next_offset, body.position),
             other => return Err(unexpected_response(other)),
         };
         let mut reader = BlockAssembler::default();

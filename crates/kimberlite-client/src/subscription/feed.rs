@@ -4,8 +4,8 @@ use bytes::Bytes;
 use kimberlite_wire::block::{BlockHeader, BlockView, Hash};
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, ErrorCode, EventFilter, FollowRequest, FollowRetainedRequest, FollowWithRequest, Place,
-    Request, Response, SubscribeRequest,
+    Error, ErrorCode, EventFilter, FollowRequest, Place, Request, Response, SubscribeRequest,
+    Tagged, tag,
 };
 
 use crate::read::block_assembler::BlockAssembler;
@@ -16,7 +16,7 @@ use crate::types::{StreamId, unexpected_response};
 /// The events of one subscription, over all its connections.
 pub(crate) trait Feed: Send {
     /// The request for all that follows what it has received.
-    fn request(&self, credit_bytes: u32) -> Request;
+    fn request(&self, credit_bytes: u32) -> Tagged<Request>;
 
     /// How many bytes it prefetches.
     fn window_bytes(&self, configured: u64) -> u64 {
@@ -84,9 +84,10 @@ impl BlockFeed {
 
 impl Feed for BlockFeed {
     /// It begins with the last event, which reveals a rollback on servers without `check_history`.
-    fn request(&self, credit_bytes: u32) -> Request {
+    fn request(&self, credit_bytes: u32) -> Tagged<Request> {
         let from_offset = self.next_offset - u64::from(self.last_block.is_some());
         Request::Subscribe(SubscribeRequest { stream_id: self.stream.0, from_offset, credit_bytes })
+            .into()
     }
 
     fn opened(&mut self, body: &Response) -> Result<Place, Error> {
@@ -183,27 +184,15 @@ impl Feed for RunFeed {
         self.last_position.is_some_and(|last| self.place().position > last)
     }
 
-    fn request(&self, credit_bytes: u32) -> Request {
+    fn request(&self, credit_bytes: u32) -> Tagged<Request> {
         let (stream_id, filter) = (self.stream_id, self.filter.clone());
         let from = self.place();
-        match self.has_met_expired {
-            _ if self.removal_notices => Request::FollowWith(FollowWithRequest {
-                stream_id,
-                from,
-                filter,
-                credit_bytes,
-                skip_expired: self.skip_expired,
-                removal_notices: true,
-                ..FollowWithRequest::default()
-            }),
-            false => Request::Follow(FollowRequest { stream_id, from, filter, credit_bytes }),
-            true => Request::FollowRetained(FollowRetainedRequest {
-                stream_id,
-                from,
-                filter,
-                credit_bytes,
-            }),
-        }
+        // Servers without expiry lack the field, so it is sent only once it is needed. Those with
+        // removal notices all have it.
+        let skip_expired = self.skip_expired && (self.has_met_expired || self.removal_notices);
+        Tagged::from(Request::Follow(FollowRequest { stream_id, from, filter, credit_bytes }))
+            .with(tag::SKIP_EXPIRED, skip_expired)
+            .with(tag::REMOVAL_NOTICES, self.removal_notices)
     }
 
     fn evidence(&self) -> (Place, u64) {
@@ -217,8 +206,6 @@ impl Feed for RunFeed {
     fn opened(&mut self, body: &Response) -> Result<Place, Error> {
         let (offset, position) = match body {
             Response::Follow(opened) => (opened.next_offset, opened.position),
-            Response::FollowRetained(opened) => (opened.next_offset, opened.position),
-            Response::FollowWith(opened) => (opened.next_offset, opened.position),
             other => return Err(unexpected_response(other)),
         };
         let now = Place::before(position.saturating_add(1));

@@ -5,8 +5,8 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, FollowResponse,
-    FollowWithResponse, Place, Request, Response,
+    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, FollowResponse, Place, Request,
+    Response,
 };
 
 use crate::backend::Backend;
@@ -45,10 +45,7 @@ impl SeenHistory {
         options: &CallOptions,
     ) -> Result<(), Error> {
         let from = match opened {
-            Response::Follow(FollowResponse { position, .. })
-            | Response::FollowWith(FollowWithResponse { position, .. })
-                if from.position == FROM_NOW =>
-            {
+            Response::Follow(FollowResponse { position, .. }) if from.position == FROM_NOW => {
                 Place::before(position.saturating_add(1))
             }
             _ => from,

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{
-    CheckReaderRequest, ClaimReaderRequest, ClaimWithRequest, CommitCheckedRequest,
-    CommitReaderRequest, Error, ErrorCode, EventFilter, Place, Request, Response,
+    CheckReaderRequest, ClaimReaderRequest, CommitReaderRequest, Error, ErrorCode, EventFilter,
+    Place, Request, Response, Tagged, tag,
 };
 
 use super::history::SeenHistory;
@@ -100,16 +100,9 @@ impl LeaseGuard {
         options: &CallOptions,
     ) -> Result<(LeaseGuard, Place), Error> {
         let (name, owner, filter) = (name.to_string(), random().max(1), filter.clone());
-        let claim = match name.clone() {
-            name if removal_notices => Request::ClaimWith(ClaimWithRequest {
-                name,
-                owner,
-                from_position,
-                filter,
-                removal_notices,
-            }),
-            name => Request::ClaimReader(ClaimReaderRequest { name, owner, from_position, filter }),
-        };
+        let claim = ClaimReaderRequest { name: name.clone(), owner, from_position, filter };
+        let claim =
+            Tagged::from(Request::ClaimReader(claim)).with(tag::REMOVAL_NOTICES, removal_notices);
         let (deadline_ms, mut refusal) = (now_ms() + backend.timeout_ms(options)?, None);
         let state = Mutex::default();
         let lease = Arc::new(ReaderLease {
@@ -127,7 +120,6 @@ impl LeaseGuard {
             (guard.claim, guard.may_own) = (None, !result.as_ref().is_err_and(Error::is_refusal));
             match result {
                 Ok(Response::ClaimReader(claimed)) => break (sent_ms, claimed.place),
-                Ok(Response::ClaimWith(claimed)) => break (sent_ms, claimed.place),
                 Ok(other) => return Err(unexpected_response(&other)),
                 Err(e) if e.code == ErrorCode::ReaderTaken => refusal = Some(e),
                 Err(e) if e.code == ErrorCode::Timeout => return Err(refusal.unwrap_or(e)),
@@ -185,7 +177,7 @@ fn reader_closed() -> Error {
 }
 
 impl ReaderLease {
-    fn request(&self, request: Request, deadline_ms: u64) -> Claim {
+    fn request(&self, request: Tagged<Request>, deadline_ms: u64) -> Claim {
         let backend = Arc::clone(&self.backend);
         let options = CallOptions::timeout_ms(deadline_ms.saturating_sub(now_ms()).max(1));
         Box::pin(async move { Ok(backend.call(request, Bytes::new(), &options, None).await?.body) })
@@ -194,7 +186,7 @@ impl ReaderLease {
     /// False if in doubt, as with a server that predates the operation.
     async fn has_same_filter(&self, deadline_ms: u64) -> bool {
         let check = CheckReaderRequest { name: self.name.clone(), owner: self.owner };
-        let response = self.request(Request::CheckReader(check), deadline_ms).await;
+        let response = self.request(Request::CheckReader(check).into(), deadline_ms).await;
         let Ok(Response::CheckReader(checked)) = response else { return false };
         if !checked.same_filter {
             let reader = self.name.as_str();
@@ -249,15 +241,15 @@ impl ReaderLease {
         let advances = place > lock(&self.state).committed;
         let (owner, place) = (self.owner, if advances { place } else { Place::default() });
         let (seen_position, seen_timestamp_ns) = self.history.newest_entry();
-        let call = |request| self.backend.call(request, Bytes::new(), options, None);
-        let name = self.name.clone();
-        let checked =
-            CommitCheckedRequest { name, owner, place, release, seen_position, seen_timestamp_ns };
-        match call(Request::CommitChecked(checked)).await {
-            Err(e) if e.code == ErrorCode::VersionMismatch => {
-                let plain = CommitReaderRequest { name: self.name.clone(), owner, place, release };
-                call(Request::CommitReader(plain)).await.map(drop)
-            }
+        let call = |request: Tagged<_>| self.backend.call(request, Bytes::new(), options, None);
+        let commit = CommitReaderRequest { name: self.name.clone(), owner, place, release };
+        let plain = Tagged::from(Request::CommitReader(commit));
+        let checked = plain
+            .clone()
+            .with(tag::SEEN_POSITION, seen_position)
+            .with(tag::SEEN_TIMESTAMP_NS, seen_timestamp_ns);
+        match call(checked).await {
+            Err(e) if e.code == ErrorCode::VersionMismatch => call(plain).await.map(drop),
             result => result.map(drop),
         }
     }

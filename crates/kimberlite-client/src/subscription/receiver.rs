@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kimberlite_wire::{Error, ErrorCode, Place, Response, SubscriptionState};
+use kimberlite_wire::{Error, ErrorCode, Place, Response, SubscriptionState, Tagged};
 
 use super::feed::Feed;
 use super::history::{SeenHistory, remaining};
@@ -300,7 +300,7 @@ fn open(
     let (from, history) = (feed.place(), Arc::clone(history));
     Box::pin(async move {
         let started_ms = now_ms();
-        let (body, response) = backend.stream(request, &options).await?;
+        let (Tagged { body, .. }, response) = backend.stream(request, &options).await?;
         let options = remaining(&backend, &options, started_ms)?;
         history.check_opened(&backend.without_stream(), (from, &body), &options).await?;
         Ok((body, response))

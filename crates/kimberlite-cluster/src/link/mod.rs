@@ -7,6 +7,7 @@ pub(crate) mod client;
 mod entries;
 pub(crate) mod frame;
 pub(crate) mod log_report;
+pub(crate) mod relay;
 pub(crate) mod repair;
 pub(crate) mod reply;
 pub(crate) mod request;

@@ -221,22 +221,3 @@ impl Field for VoteReply {
         Ok(VoteReply(VoteResponse { vote, last_log_id, vote_granted: reader.required("granted")? }))
     }
 }
-
-/// What the leader has answered to a client's write: the response's body, or the error. Unlike an
-/// error of the link, this one says what became of the write.
-pub(crate) struct RelayReply(pub Result<Vec<u8>, Error>);
-
-impl Field for RelayReply {
-    fn put(&self, out: &mut Vec<u8>) {
-        self.0.is_err().put(out);
-        match &self.0 {
-            Ok(body) => out.extend_from_slice(body),
-            Err(error) => error.encode(out),
-        }
-    }
-
-    fn take(reader: &mut Reader<'_>) -> Result<RelayReply, DecodeError> {
-        let (is_error, rest) = (bool::take(reader)?, reader.take(reader.len())?);
-        Ok(RelayReply(if is_error { Err(Error::decode(rest)?) } else { Ok(rest.to_vec()) }))
-    }
-}

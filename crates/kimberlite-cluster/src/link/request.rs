@@ -1,19 +1,15 @@
 //! What members ask of each other: `group 4 | cluster id 16 | member id 8 | kind 1 | fields`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use kimberlite_log::{EntryKind, LogEntry, Vote};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
-use kimberlite_wire::{
-    Actor, ChangeClusterRequest, Error, ErrorCode, ErrorReason, Operation,
-    Request as ClientRequest, Role,
-};
+use kimberlite_wire::{ChangeClusterRequest, Error, ErrorCode};
 use openraft::entry::RaftEntry;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use super::entries;
+use super::relay::{RelayedWrite, put_relayed, take_relayed};
 use crate::members::{self, MemberInfo};
 use crate::storage::trust::HistoryMark;
 use crate::types::{
@@ -39,22 +35,6 @@ pub(crate) struct Announcement {
     pub is_new: bool,
     /// Whether a follower has passed it on, which happens once.
     pub is_forwarded: bool,
-}
-
-/// A client's write, for whose caller the member that passes it on vouches.
-#[derive(Debug)]
-pub(crate) struct RelayedWrite {
-    pub principal: String,
-    pub tenant_id: u64,
-    pub role: Role,
-    pub is_admin_of_all: bool,
-    pub requires_actor: bool,
-    pub allows_removal: bool,
-    pub grants: Option<Vec<String>>,
-    pub actor: Option<Arc<Actor>>,
-    pub timeout: Duration,
-    pub request: ClientRequest,
-    pub payload: Bytes,
 }
 
 #[derive(Debug)]
@@ -109,7 +89,7 @@ impl Request {
         128 + match self {
             Request::Append(append, ..) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
             Request::Forward(write) => write.len(),
-            Request::Relay(write) => write.payload.len(),
+            Request::Relay(write) => write.request.payload.len(),
             _ => 0,
         }
     }
@@ -275,60 +255,6 @@ fn take_mark(reader: &mut Reader<'_>) -> Result<Option<HistoryMark>, DecodeError
         applied: reader.required("applied")?,
         digest: reader.required("digest")?,
     }))
-}
-
-/// Takes the place of the role, and precedes the grants and the actual role. An older leader
-/// rejects an unknown role, whereas it would ignore a trailing field and grant too much.
-const HAS_GRANTS: u8 = u8::MAX;
-
-fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
-    write.principal.put(out);
-    write.tenant_id.put(out);
-    if let Some(grants) = &write.grants {
-        HAS_GRANTS.put(out);
-        grants.put(out);
-    }
-    write.role.number().put(out);
-    write.is_admin_of_all.put(out);
-    (write.timeout.as_millis() as u64).put(out);
-    write.request.operation().number().put(out);
-    let mut body = Vec::new();
-    write.request.encode(&mut body);
-    put_bytes(out, &body);
-    put_bytes(out, &write.payload);
-    write.requires_actor.put(out);
-    if write.actor.is_some() || write.allows_removal {
-        write.actor.as_deref().unwrap_or(&Actor::default()).put(out);
-        write.allows_removal.put(out);
-    }
-}
-
-/// Released members compare their leader's error with this text, so it must not change.
-const UNKNOWN_WRITE: &str = "a relayed write has an unknown role or operation";
-
-fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
-    let unknown = || Error::protocol(UNKNOWN_WRITE).with_reason(ErrorReason::UnknownRelayedWrite);
-    let (principal, tenant_id) = (reader.required("principal")?, reader.required("tenant_id")?);
-    let (grants, role) = match reader.required::<u8>("role")? {
-        HAS_GRANTS => (Some(reader.required("grants")?), reader.required("role")?),
-        role => (None, role),
-    };
-    Ok(RelayedWrite {
-        principal,
-        tenant_id,
-        grants,
-        role: Role::from_number(role).ok_or_else(unknown)?,
-        is_admin_of_all: reader.required("is_admin_of_all")?,
-        timeout: Duration::from_millis(reader.required("timeout_ms")?),
-        request: {
-            let operation = Operation::from_number(reader.required("operation")?);
-            ClientRequest::decode(operation.ok_or_else(unknown)?, reader.take_bytes()?)?
-        },
-        payload: Bytes::copy_from_slice(reader.take_bytes()?),
-        requires_actor: reader.required("requires_actor")?,
-        actor: Some(reader.field::<Actor>("actor")?).filter(|a| !a.user.is_empty()).map(Arc::new),
-        allows_removal: reader.field("allows_removal")?,
-    })
 }
 
 fn put_vote_request(request: &VoteRequest<RaftTypes>, out: &mut Vec<u8>) {

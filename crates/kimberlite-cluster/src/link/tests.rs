@@ -15,8 +15,9 @@ use openraft::raft::{
 use super::entries;
 use super::frame::MAX_BODY_BYTES;
 use super::log_report::LogReport;
-use super::reply::{self, AppendReply, RelayReply, Report, VoteReply};
-use super::request::{Addressee, Announcement, RelayedWrite, Request};
+use super::relay::{RelayReply, RelayedRequest, RelayedWrite};
+use super::reply::{self, AppendReply, Report, VoteReply};
+use super::request::{Addressee, Announcement, Request};
 use crate::members::{self, MemberInfo, Membership};
 use crate::storage::trust::HistoryMark;
 use crate::types::{RaftVote, log_id, membership_draft, to_raft_vote};
@@ -53,8 +54,10 @@ fn requests() -> Vec<Request> {
         allows_removal: false,
         grants: Some(vec!["append:vitals/*".to_string()]),
         actor: None,
-        request: ClientRequest::Append(AppendRequest::default()),
-        payload: Bytes::from_static(b"event"),
+        request: RelayedRequest::new(
+            ClientRequest::Append(AppendRequest::default()).into(),
+            &Bytes::from_static(b"event"),
+        ),
     };
     vec![
         Request::Describe,

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants};
+use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants, TaggedResponse, without_tags};
 use kimberlite_wire::{
-    Error, ErrorCode, ErrorReason, Operation, Request as ClientRequest, Response, SentTwice,
+    Error, ErrorCode, ErrorReason, Request as ClientRequest, Routing, SentTwice, Tagged,
 };
 use tokio::time::sleep;
 
@@ -20,8 +20,8 @@ use super::role::MISSED_HEARTBEATS;
 use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
-use crate::link::reply::RelayReply;
-use crate::link::request::{RelayedWrite, Request};
+use crate::link::relay::{RelayReply, RelayedRequest, RelayedResponse, RelayedWrite};
+use crate::link::request::Request;
 
 /// The most identities whose writes come over one link; its peer then opens another.
 const MAX_CALLERS: usize = 65_536;
@@ -56,8 +56,7 @@ impl WriteRelay {
     /// Whether a request is one for [`WriteRelay::handle`].
     pub fn takes(request: &ClientRequest) -> bool {
         let operation = request.operation();
-        operation.sent_twice() != SentTwice::Read
-            && !matches!(operation, Operation::Hello | Operation::ChangeCluster)
+        operation.sent_twice() != SentTwice::Read && operation.routing() != Routing::Member
     }
 
     /// Has the leader do a write, with the errors of [`crate::Member::handle`].
@@ -68,13 +67,29 @@ impl WriteRelay {
         payload: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        without_tags(request, payload, |request, payload| {
+            self.execute(caller, request, payload, timeout)
+        })
+    }
+
+    /// [`WriteRelay::handle`] for the current protocol, like [`crate::Member::execute`].
+    #[doc(hidden)]
+    pub fn execute(
+        &self,
+        caller: &Caller,
+        request: Tagged<ClientRequest>,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let (node, leader, link) = (self.node.clone(), self.leader, self.link.clone());
         if link.has_ended() {
             return Box::pin(std::future::ready(Err(unavailable(
                 "the leader has changed; reconnect",
             ))));
         }
-        let operation = request.operation();
+        let feature = request.tags.first_required().unwrap_or(request.body.operation().name());
+        let request = RelayedRequest::new(request, &payload);
+        let sent = request.body.operation();
         let write = RelayedWrite {
             principal: caller.principal().to_string(),
             tenant_id: caller.tenant_id(),
@@ -86,9 +101,8 @@ impl WriteRelay {
             actor: caller.actor().cloned(),
             timeout,
             request,
-            payload,
         };
-        let feature = if write.grants.is_some() { "grants" } else { operation.name() };
+        let feature = if write.grants.is_some() { "grants" } else { feature };
         let reply = link.call(Request::Relay(Box::new(write)));
         Box::pin(async move {
             let reply = tokio::select! {
@@ -105,10 +119,7 @@ impl WriteRelay {
                 // The leader refuses this caller's later appends on that link.
                 lock(&node.relay).take_if(|(_, shared)| shared.is(&link));
             }
-            let encoded = result?;
-            let body = Response::decode(operation, &encoded)?;
-            let trailer = body.trailer(&encoded).unwrap_or_default();
-            Ok(EngineResponse::with_trailer(body, trailer))
+            Ok(result?.decode(sent)?.into())
         })
     }
 }
@@ -151,12 +162,14 @@ impl RelayedCallers {
     ) -> BoxFuture<'static, RelayReply> {
         let RelayedWrite { principal, tenant_id, role, is_admin_of_all, requires_actor, .. } =
             write;
-        let RelayedWrite { allows_removal, actor, timeout, request, payload, .. } = write;
-        if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request) {
+        let RelayedWrite { allows_removal, actor, timeout, request, .. } = write;
+        if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request.body) {
             return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
         }
-        let grants = match write.grants.as_deref().map(Grants::parse).transpose() {
-            Ok(grants) => grants,
+        let (sent, knows_tags) = (request.body.operation(), request.tags.is_some());
+        let grants = write.grants.as_deref().map(Grants::parse).transpose();
+        let (grants, (request, payload)) = match grants.and_then(|g| Ok((g, request.upgrade()?))) {
+            Ok(checked) => checked,
             Err(error) => return Box::pin(std::future::ready(RelayReply(Err(error)))),
         };
         let flags = [is_admin_of_all, requires_actor, allows_removal];
@@ -169,24 +182,20 @@ impl RelayedCallers {
         // An entry that this member has yet to apply must not look like a rollback.
         let is_behind = request.seen_position() > node.engine.position();
         let caller = actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor));
-        let response: BoxFuture<'static, Result<EngineResponse, Error>> = match caller {
+        let response: BoxFuture<'static, Result<TaggedResponse, Error>> = match caller {
             Ok(caller) if is_behind => {
                 let node = Arc::clone(node);
                 Box::pin(async move {
                     catch_up(&node, timeout.min(node.options.patience())).await?;
-                    node.engine.handle(&caller, request, payload, Some(timeout)).await
+                    node.engine.execute(&caller, request, payload, Some(timeout), false).await
                 })
             }
-            Ok(caller) => node.engine.handle(&caller, request, payload, Some(timeout)),
+            Ok(caller) => node.engine.execute(&caller, request, payload, Some(timeout), false),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         };
         Box::pin(async move {
-            RelayReply(response.await.map(|mut response| {
-                let mut body = Vec::new();
-                response.body.encode(&mut body);
-                body.extend(response.take_trailer().iter().flatten());
-                body
-            }))
+            let response = response.await.map(|response| response.split().0);
+            RelayReply(response.map(|response| RelayedResponse::new(&response, sent, knows_tags)))
         })
     }
 }

@@ -4,10 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use kimberlite_engine::member::{Replica, position_reached};
-use kimberlite_wire::codec::Field;
 use kimberlite_wire::{Error, ErrorCode, VerifyResponse};
 use tokio::time::timeout;
 
@@ -15,14 +13,6 @@ use super::state::Node;
 use crate::environment::{run_blocking, unavailable};
 use crate::link::repair::{RepairRequest, VerifyReply};
 use crate::link::request::Request;
-
-pub(crate) fn skipped_trailer(skipped: Vec<String>) -> Bytes {
-    let mut bytes = Vec::new();
-    if !skipped.is_empty() {
-        skipped.put(&mut bytes);
-    }
-    bytes.into()
-}
 
 /// Fails if this member's copy is valid and another member's is not. Members that are unreachable,
 /// far behind or of an older release are skipped, so that `verify` works with a minority down.

@@ -12,7 +12,7 @@ use super::denial::Denial;
 use super::recorder::AuditRecorder;
 use super::refusals::Attempt;
 use crate::caller::Caller;
-use crate::response::{BoxFuture, EngineResponse, OperationResult, PayloadStream};
+use crate::response::{BoxFuture, OperationResult, PayloadStream, TaggedResponse};
 
 /// The longest time that a denial waits for its record.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -33,9 +33,9 @@ impl AuditedCall {
     ) -> BoxFuture<'static, OperationResult> {
         Box::pin(async move {
             let error = match response.await {
-                Ok(EngineResponse { body, payload: Some(inner) }) => {
+                Ok(TaggedResponse { body, tags, payload: Some(inner) }) => {
                     let payload = ObservedPayload { inner, call: Some(self), failure: None };
-                    return Ok(EngineResponse::streaming(body, Box::new(payload)));
+                    return Ok(TaggedResponse { body, tags, payload: Some(Box::new(payload)) });
                 }
                 Ok(response) => return Ok(response),
                 Err(error) => error,

@@ -251,6 +251,7 @@ impl AuditRecorder {
         error: &Error,
         patience: Duration,
     ) {
+        let named_tenant = attempt.tenant_id;
         let refusal = Refusal {
             principal: caller.principal().to_string(),
             actor: caller.actor().cloned(),
@@ -260,9 +261,8 @@ impl AuditRecorder {
         };
         // Nobody else can make records in the trail of another tenant.
         let is_about_other =
-            caller.is_admin_of_all() && ![0, caller.tenant_id()].contains(&attempt.tenant_id);
-        let trails =
-            is_about_other.then_some(attempt.tenant_id).into_iter().chain([caller.tenant_id()]);
+            caller.is_admin_of_all() && ![0, caller.tenant_id()].contains(&named_tenant);
+        let trails = is_about_other.then_some(named_tenant).into_iter().chain([caller.tenant_id()]);
         let queue = |tenant_id| {
             // A caller can name any number of tenants that do not exist.
             self.applied.catalogue().audit(tenant_id).ok()?;

@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::{Actor, Error, EventBatch, Operation, Origin, Request};
+use kimberlite_wire::{Actor, Error, EventBatch, Operation, Origin, Request, limit};
 use serde_json::json;
 
 use super::denial::Denial;
@@ -20,46 +20,33 @@ const MAX_RECORDS: usize = 16;
 const MAX_PRINCIPALS: usize = 256;
 
 /// What a request asked for, as far as the record of its refusal says.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Attempt {
     pub(crate) operation: Operation,
     /// 0 unless it named one stream by its id.
     stream_id: u64,
+    /// The streams that a transaction appends to, if there are several.
+    stream_ids: Vec<u64>,
     /// The tenant that it named, or 0.
     pub(super) tenant_id: u64,
 }
 
 impl Attempt {
     pub(crate) const HELLO: Attempt =
-        Attempt { operation: Operation::Hello, stream_id: 0, tenant_id: 0 };
+        Attempt { operation: Operation::Hello, stream_id: 0, stream_ids: Vec::new(), tenant_id: 0 };
 
     pub(crate) fn of(request: &Request) -> Attempt {
-        let (stream_id, tenant_id) = match request {
-            Request::Append(request) => (request.stream_id, 0),
-            Request::AppendIf(request) => (request.stream_id(), 0),
-            Request::SetPolicy(request) => (request.stream_id, 0),
-            Request::PlaceHold(request) => (request.stream_id, 0),
-            Request::Read(request) => (request.stream_id, 0),
-            Request::ReadStored(request) => (request.stream_id, 0),
-            Request::ReadBackwards(request) => (request.stream_id, 0),
-            Request::ReadFiltered(request) => (request.stream_id, 0),
-            Request::Subscribe(request) => (request.stream_id, 0),
-            Request::Follow(request) => (request.stream_id, 0),
-            Request::FollowRetained(request) => (request.stream_id, 0),
-            Request::FollowWith(request) => (request.stream_id, 0),
-            Request::DeleteStream(request) => (request.stream_id, 0),
-            Request::Erase(request) => (request.stream_id, 0),
-            Request::Expire(request) => (0, request.deleted_tenant),
-            Request::Verify(request) => (request.stream_id, 0),
-            Request::Prove(request) => (request.stream_id, 0),
-            Request::StreamInfo(request) => (request.stream_id, 0),
-            Request::CreateTenant(request) => (0, request.tenant_id),
-            Request::DeleteTenant(request) => (0, request.tenant_id),
-            Request::SetQuota(request) => (0, request.tenant_id),
-            Request::TenantUsage(request) => (0, request.tenant_id),
-            _ => (0, 0),
+        let (stream_id, stream_ids) = match request.appends() {
+            [] => (request.stream_id(), Vec::new()),
+            [only] => (only.stream_id, Vec::new()),
+            // The request is not validated yet, and the record must stay small.
+            several => {
+                let appends = several.iter().take(limit::TRANSACTION_STREAMS as usize);
+                (0, appends.map(|append| append.stream_id).collect())
+            }
         };
-        Attempt { operation: request.operation(), stream_id, tenant_id }
+        let (operation, tenant_id) = (request.operation(), request.tenant_id());
+        Attempt { operation, stream_id, stream_ids, tenant_id }
     }
 }
 
@@ -76,7 +63,7 @@ pub(super) struct Refusal {
 
 impl Refusal {
     fn record(&self) -> Result<EventBatch, Error> {
-        let Attempt { operation, stream_id, tenant_id } = self.attempt;
+        let Attempt { operation, stream_id, ref stream_ids, tenant_id } = self.attempt;
         let mut fields = json!({
             "event": "access_refused",
             "operation": operation.name(),
@@ -84,6 +71,9 @@ impl Refusal {
         });
         if let Some(reason) = self.denial.reason() {
             fields["reason"] = json!(reason);
+        }
+        if !stream_ids.is_empty() {
+            fields["stream_ids"] = json!(stream_ids);
         }
         for (name, id) in [("stream_id", stream_id), ("tenant_id", tenant_id)] {
             if id != 0 {

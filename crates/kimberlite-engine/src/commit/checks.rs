@@ -173,7 +173,7 @@ pub(crate) fn change_reader(
     change: ReaderChange,
 ) -> Result<WriteOperation, Error> {
     let (operation, name, owner) = match &change {
-        ReaderChange::Claim(claim, operation) => (*operation, &claim.name, claim.owner),
+        ReaderChange::Claim { claim, .. } => (Operation::ClaimReader, &claim.name, claim.owner),
         ReaderChange::Heartbeat(beat) => (Operation::GroupHeartbeat, &beat.name, beat.worker),
         ReaderChange::ResolveParked(request) => (Operation::ResolveParked, &request.name, 1),
         ReaderChange::Rewind(request) => (Operation::RewindReader, &request.name, 1),
@@ -190,7 +190,7 @@ pub(crate) fn change_reader(
         return Err(Error::invalid("owner is 0; use a random number"));
     }
     match &change {
-        ReaderChange::Claim(claim, _) => claim.filter.check(false)?,
+        ReaderChange::Claim { claim, .. } => claim.filter.check(false)?,
         ReaderChange::Heartbeat(heartbeat) => worker_groups::check_heartbeat(heartbeat)?,
         ReaderChange::ResolveParked(request) => worker_groups::check_selection(request)?,
         _ => {}

@@ -383,7 +383,6 @@ fn position_of(response: &Response) -> Option<u64> {
         Response::Transact(done) => Some(done.position),
         Response::ClaimReader(done) => Some(done.position),
         Response::CommitReader(done) => Some(done.position),
-        Response::ClaimWith(done) => Some(done.position),
         Response::GroupHeartbeat(done) => Some(done.position),
         Response::ResolveParked(done) => Some(done.position),
         Response::RewindReader(done) => Some(done.position),

@@ -173,9 +173,9 @@ fn groups_need_format_3_and_survive_checkpoints() {
     let mut log = TestLog::with_stream();
     log.machine.allows_format_3 = false;
     assert_eq!(log.beat(of(1)).unwrap_err().code, ErrorCode::VersionMismatch);
-    let claim = ClaimWithRequest { owner: 1, removal_notices: true, ..Default::default() };
+    let claim = ClaimReaderRequest { owner: 1, ..Default::default() };
     let claimed =
-        log.commit(vec![change(ReaderChange::Claim(claim, Operation::ClaimWith))]).remove(0);
+        log.commit(vec![change(ReaderChange::Claim { claim, removal_notices: true })]).remove(0);
     assert_eq!(claimed.unwrap_err().code, ErrorCode::VersionMismatch);
     assert!(!log.machine.applied.catalogue().has_format_3_readers);
     log.machine.allows_format_3 = true;

@@ -2,9 +2,9 @@
 
 use kimberlite_wire::constant::{FROM_NOW, READER_LEASE_MS};
 use kimberlite_wire::{
-    ClaimReaderResponse, ClaimWithRequest, ClaimWithResponse, CommitReaderRequest,
-    CommitReaderResponse, DeleteReaderResponse, Error, ErrorCode, Operation, Place, Response,
-    RewindReaderRequest, RewindReaderResponse, limit,
+    ClaimReaderRequest, ClaimReaderResponse, CommitReaderRequest, CommitReaderResponse,
+    DeleteReaderResponse, Error, ErrorCode, Operation, Place, Response, RewindReaderRequest,
+    RewindReaderResponse, limit,
 };
 
 use super::sequencer::CommitGroup;
@@ -33,8 +33,8 @@ impl CommitGroup<'_> {
     pub(super) fn change_reader(&mut self, caller: &Caller, change: &ReaderChange) -> CommitResult {
         self.check_tenant(caller.tenant_id())?;
         match change {
-            ReaderChange::Claim(request, operation) => {
-                self.claim_reader(caller, request, *operation).map(Some)
+            ReaderChange::Claim { claim, removal_notices } => {
+                self.claim_reader(caller, claim, *removal_notices).map(Some)
             }
             ReaderChange::Heartbeat(request) => self.heartbeat(caller, request).map(Some),
             ReaderChange::ResolveParked(request) => self.resolve_parked(caller, request).map(Some),
@@ -48,12 +48,12 @@ impl CommitGroup<'_> {
     fn claim_reader(
         &mut self,
         caller: &Caller,
-        request: &ClaimWithRequest,
-        operation: Operation,
+        request: &ClaimReaderRequest,
+        removal_notices: bool,
     ) -> Result<Response, Error> {
-        let ClaimWithRequest { name, owner, from_position, filter, removal_notices } = request;
-        let found = self.reader(caller, operation, name)?;
-        found.iter().try_for_each(|found| found.record.check_notices(name, *removal_notices))?;
+        let ClaimReaderRequest { name, owner, from_position, filter } = request;
+        let found = self.reader(caller, Operation::ClaimReader, name)?;
+        found.iter().try_for_each(|found| found.record.check_notices(name, removal_notices))?;
         let before = found.as_ref().map(|found| &found.record);
         let place = match &found {
             Some(FoundReader { group: Some(_), .. }) => {
@@ -71,14 +71,14 @@ impl CommitGroup<'_> {
             Some(found) => found.record.place,
             None => self.first_place(*from_position)?,
         };
-        if *removal_notices {
+        if removal_notices {
             self.check_format_3("named readers with removal notices")?;
         }
         self.check_reader_count(caller.tenant_id(), name)?;
         self.check_space()?;
         let mut record =
-            ReaderRecord::claimed(before, caller.principal(), place, filter, *removal_notices);
-        if *removal_notices {
+            ReaderRecord::claimed(before, caller.principal(), place, filter, removal_notices);
+        if removal_notices {
             before
                 .into_iter()
                 .try_for_each(|before| self.check_missed_notices(caller, name, before))?;
@@ -86,10 +86,7 @@ impl CommitGroup<'_> {
         }
         let position =
             self.set_reader(caller, name, Some(ReaderRecord { owner: *owner, ..record }));
-        Ok(match operation {
-            Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse { place, position }),
-            _ => Response::ClaimReader(ClaimReaderResponse { place, position }),
-        })
+        Ok(Response::ClaimReader(ClaimReaderResponse { place, position }))
     }
 
     /// Rejects turning on notices for a reader that may have passed some. Only the ledger has the

@@ -18,7 +18,7 @@ use crate::audit::InlineCommitter;
 use crate::errors;
 use crate::panics::panic_text;
 use crate::queue::{CommitJob, CommitQueue, CommitResult, ReplyTo, WriteOperation, reply};
-use crate::response::{BoxFuture, EngineResponse, OperationResult, ready};
+use crate::response::{BoxFuture, OperationResult, TaggedResponse, ready};
 use crate::state::AppliedState;
 use crate::sync::thread::{Builder, JoinHandle};
 use crate::sync::{Mutex, lock};
@@ -97,7 +97,7 @@ impl WritePath {
         let response = Box::pin(async move {
             match receiver.await {
                 Some(result) => match result? {
-                    Some(response) => Ok(EngineResponse::new(response)),
+                    Some(response) => Ok(TaggedResponse::new(response)),
                     None => Err(Error::new(ErrorCode::Internal, "the operation has no response")),
                 },
                 None => {

@@ -3,11 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{
     AppendIfResponse, Attribute, DataClass, Error, ErrorCode, EventBatch, Operation, Place,
-    Response, TransactResponse,
+    Response, TransactResponse, tag,
 };
 
 use super::lookup::{STEP_BYTES, visit_blocks};
@@ -19,7 +18,7 @@ use crate::grants::Action;
 use crate::permissions;
 use crate::queue::{Deadline, MatchedEvent};
 use crate::read::{ReadPath, stream_access};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{OffsetSet, Stream, column_values};
 use crate::sync::{Mutex, lock};
 
@@ -55,12 +54,11 @@ impl PendingOutcome {
             }
             (Err(error), _) => return Err(error),
         };
-        let trailer: &'static [u8] = match (self.batches.is_empty(), is_repeat) {
-            (true, _) => &[],
-            (false, false) => &[0],
-            (false, true) => &[1],
-        };
-        Ok(EngineResponse::with_trailer(Response::AppendIf(body), Bytes::from_static(trailer)))
+        let mut response = TaggedResponse::new(Response::AppendIf(body));
+        if !self.batches.is_empty() {
+            response.tags.set(tag::REPEATED, is_repeat);
+        }
+        Ok(response)
     }
 
     async fn resolve(
@@ -145,7 +143,7 @@ impl PendingOutcome {
             }
         }
         let accesses = audited.iter().map(|(stream, offsets)| {
-            stream_access(stream, Operation::AppendIf.name(), Delivery::exactly(offsets.clone()))
+            stream_access(stream, Operation::AppendIf, Delivery::exactly(offsets.clone()))
         });
         let accesses: Vec<_> = accesses.collect();
         let tickets = reads.audit.accesses(&self.caller, &accesses).await?;

@@ -19,7 +19,7 @@ use crate::state::ValueHash;
 pub(crate) fn append_if(
     lookups: &Arc<LookupQueue>,
     caller: &Arc<Caller>,
-    (request, payload): (AppendIfRequest, Bytes),
+    (request, payload, read_position): (AppendIfRequest, Bytes, Option<u64>),
     deadline: Deadline,
     may_block: bool,
 ) -> Result<BoxFuture<'static, OperationResult>, Error> {
@@ -27,12 +27,11 @@ pub(crate) fn append_if(
     checks::check_caller(&reads.applied, caller, Operation::AppendIf)?;
     request.check_conditions()?;
     let stream_id = request.stream_id();
-    let AppendIfRequest { appends, mut unchanged, mut conditions, count, payload_crc, .. } =
-        request;
+    let AppendIfRequest { appends, unchanged, mut conditions, count, payload_crc, .. } = request;
     let AppendIfRequest { producer_id, sequence, acked_below, is_transaction, .. } = request;
-    // The released message has no field for it; see docs/PROTOCOL.md.
-    let read_position =
-        unchanged.pop_if(|last| !is_transaction && last.stream_id == 0).map(|last| last.offset);
+    if is_transaction && read_position.is_some() {
+        return Err(Error::invalid("read_position is not supported in a transaction"));
+    }
     if !is_transaction && (appends.len() != 1 || !unchanged.is_empty()) {
         return Err(Error::invalid("is_transaction is false, which allows only one append"));
     }

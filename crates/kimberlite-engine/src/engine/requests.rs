@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    ClaimReaderRequest, ClaimWithRequest, Error, FollowRequest, FollowRetainedRequest,
-    FollowWithRequest, Operation, Request, SentTwice,
+    Error, ErrorCode, Operation, ReadLogRequest, Request, SentTwice, Tagged, Tags, tag,
 };
 
 use super::{Engine, EngineInner};
@@ -15,49 +14,26 @@ use crate::caller::Caller;
 use crate::commit::{change_retention, checks};
 use crate::conditional;
 use crate::ledger;
-use crate::may_block::may_block;
 use crate::permissions;
 use crate::query;
 use crate::queue::{Deadline, ReaderChange, RetentionChange};
 use crate::read;
 use crate::removal;
-use crate::response::{BoxFuture, EngineResponse, ready, translating};
+use crate::response::{BoxFuture, TaggedResponse, ready, translating};
 
 impl Engine {
-    /// Runs the operation that the request asks for; `payload` holds the events of an append.
-    ///
-    /// Appends and other writes are queued before this returns, so that the order of calls is the
-    /// order of appends. The calling thread hashes a large append first.
-    ///
-    /// `timeout` bounds waiting and queries. A write that has not begun by then is not made
-    /// (TIMEOUT); one that has begun is waited for. Dropping the future cancels reads and queries,
-    /// but not a write, which is under way.
-    pub fn handle(
+    /// [`Engine::handle_blocking`] for the current protocol: the request is not a twin, and both
+    /// it and the response may have tagged fields.
+    #[doc(hidden)]
+    pub fn execute(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
-        payload: Bytes,
-        timeout: Option<Duration>,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        self.handle_blocking(caller, request, payload, timeout, may_block())
-    }
-
-    /// [`Engine::handle`] for a thread that may be able to wait for the disk.
-    ///
-    /// `may_block` lets the engine block this thread for an append: the thread then commits it by
-    /// itself if it is small and no other request waits, which saves waking two threads. Such a
-    /// call exceeds its deadline by as long as the disk takes. If the disk was slow before, the
-    /// commit thread waits for it instead. The future's first poll does the same for the audit
-    /// record of a read.
-    pub fn handle_blocking(
-        &self,
-        caller: &Arc<Caller>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         timeout: Option<Duration>,
         may_block: bool,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        let attempt = Attempt::of(&request);
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
+        let attempt = Attempt::of(&request.body);
         let mut response = self.dispatch(caller, request, payload, timeout, may_block);
         if let Some(translate) = caller.error_translation() {
             response = translating(response, translate);
@@ -82,11 +58,11 @@ impl Engine {
     fn dispatch(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
+        Tagged { body: request, tags }: Tagged<Request>,
         payload: Bytes,
         timeout: Option<Duration>,
         may_block: bool,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let EngineInner { writes, lookups, reads, queries, allows_deletions, .. } = &*self.inner;
         let (applied, ledgers) = (&reads.applied, &self.inner.ledgers);
         let mut deadline = Deadline::after(timeout, &writes.queue);
@@ -98,16 +74,13 @@ impl Engine {
         if let Err(error) = permissions::check_request(caller, request.operation()) {
             return ready(Err(error));
         }
-        self.removals().note_request(request.operation());
+        // Verifying a chain does not put the database in use.
+        if !tags.or_default(tag::FROM_DISK) {
+            self.removals().note_request(request.operation());
+        }
         let change_reader = |change| write(checks::change_reader(applied, caller, change));
         let removals = || self.removals().clone();
         let operation = request.operation();
-        let follow = |request| {
-            let queue = writes.queue.clone();
-            let timer: crate::state::Timer =
-                Arc::new(move |at, waker| queue.wake_at(at, &mut None, waker));
-            ready(read::follow(reads.clone(), caller.clone(), request, operation, timer))
-        };
         let retain = |change| write(change_retention(applied, caller, change));
         match request {
             Request::Transact(request) => {
@@ -115,15 +88,14 @@ impl Engine {
                 Box::pin(read::with_first_offsets(reads.clone(), caller.clone(), request, done))
             }
             Request::AppendIf(request) => {
-                conditional::append_if(lookups, caller, (request, payload), deadline, may_block)
+                let write = (request, payload, tags.get(tag::READ_POSITION));
+                conditional::append_if(lookups, caller, write, deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
             }
-            Request::ClaimReader(ClaimReaderRequest { name, owner, from_position, filter }) => {
-                let claim =
-                    ClaimWithRequest { name, owner, from_position, filter, removal_notices: false };
-                change_reader(ReaderChange::Claim(claim, operation))
+            Request::ClaimReader(claim) => {
+                let removal_notices = tags.or_default(tag::REMOVAL_NOTICES);
+                change_reader(ReaderChange::Claim { claim, removal_notices })
             }
-            Request::ClaimWith(claim) => change_reader(ReaderChange::Claim(claim, operation)),
             Request::GroupHeartbeat(beat) => {
                 let (position, time) = (beat.seen_position, beat.seen_timestamp_ns);
                 let change = ReaderChange::Heartbeat(Box::new(beat));
@@ -132,24 +104,23 @@ impl Engine {
             }
             Request::ResolveParked(request) => change_reader(ReaderChange::ResolveParked(request)),
             Request::RewindReader(request) => change_reader(ReaderChange::Rewind(request)),
-            Request::CommitReader(request) => change_reader(ReaderChange::Commit(request)),
-            Request::CommitChecked(request) => match read::check_commit(reads, caller, request) {
-                Ok(commit) => {
-                    Box::pin(read::as_checked(change_reader(ReaderChange::Commit(commit))))
-                }
-                Err(error) => ready(Err(error)),
-            },
+            Request::CommitReader(commit) => {
+                let job = checks::change_reader(applied, caller, ReaderChange::Commit(commit));
+                let position = tags.or_default(tag::SEEN_POSITION);
+                let time = tags.or_default(tag::SEEN_TIMESTAMP_NS);
+                write(job.and_then(|job| read::check_seen(reads, position, time).map(|()| job)))
+            }
             Request::DeleteReader(request) => {
                 change_reader(ReaderChange::Delete { name: request.name })
             }
             Request::Erase(request) => {
-                Box::pin(removal::erase(removals(), caller.clone(), request, payload, deadline))
+                Box::pin(removal::erase(removals(), caller.clone(), request, tags, deadline))
             }
             Request::SettleErasure(request) => {
                 Box::pin(removal::settle_erasure(removals(), caller.clone(), request, deadline))
             }
             Request::Expire(request) => {
-                Box::pin(removal::expire(removals(), caller.clone(), request, payload, deadline))
+                Box::pin(removal::expire(removals(), caller.clone(), request, tags, deadline))
             }
             Request::RemovalStatus(request) => {
                 let (caller, backup) = (caller.clone(), self.backup_progress());
@@ -172,9 +143,10 @@ impl Engine {
                 let after = request.after_position;
                 Box::pin(removal::copy_removals(removals(), caller.clone(), after, deadline))
             }
-            Request::SetPolicy(_) | Request::SetDeletingPolicy(_) => {
-                let submitted = removal::submit_policy(request, &retain);
-                Box::pin(removal::finish_policy(removals(), caller.clone(), submitted, deadline))
+            Request::SetPolicy(policy) => {
+                let delete_empty = tags.or_default(tag::DELETE_EMPTY);
+                let done = retain(RetentionChange::SetPolicy(policy.clone(), delete_empty));
+                Box::pin(removal::finish_policy(removals(), caller.clone(), policy, done, deadline))
             }
             Request::DeleteStream(request) => {
                 Box::pin(removal::delete_stream(removals(), caller.clone(), request, deadline))
@@ -198,12 +170,11 @@ impl Engine {
             }
             Request::CheckHistory(request) => ready(read::check_history(reads, caller, &request)),
             Request::CheckReader(request) => ready(read::check_reader(reads, caller, &request)),
-            Request::FollowWith(request) => follow(request),
-            Request::Follow(FollowRequest { stream_id, from, filter, .. })
-            | Request::FollowRetained(FollowRetainedRequest { stream_id, from, filter, .. }) => {
-                let (skip_expired, rest) =
-                    (operation == Operation::FollowRetained, Default::default());
-                follow(FollowWithRequest { stream_id, from, filter, skip_expired, ..rest })
+            Request::Follow(request) => {
+                let queue = writes.queue.clone();
+                let timer: crate::state::Timer =
+                    Arc::new(move |at, waker| queue.wake_at(at, &mut None, waker));
+                ready(read::follow(reads.clone(), caller.clone(), request, &tags, timer))
             }
             Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
             Request::CreateStream(request) => {
@@ -218,10 +189,8 @@ impl Engine {
                 write(checks::delete_tenant(applied, caller, request.tenant_id, *allows_deletions))
             }
             Request::Read(request) => {
-                Box::pin(read::read_events(self.read_paths(), caller.clone(), request, deadline))
-            }
-            Request::ReadStored(request) => {
-                Box::pin(read::read_stored(self.read_paths(), caller.clone(), request, deadline))
+                let (paths, from_disk) = (self.read_paths(), tags.or_default(tag::FROM_DISK));
+                Box::pin(read::read_events(paths, caller.clone(), request, from_disk, deadline))
             }
             Request::Subscribe(request) => {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
@@ -248,17 +217,22 @@ impl Engine {
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
             Request::DescribePermissions(_) => ready(read::describe_permissions(reads, caller)),
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
-            Request::ReadLog(request) => {
-                self.read_log(caller, (operation, read::as_copy_log(&request), payload), deadline)
-            }
-            Request::CopyLog(request) => {
-                self.read_log(caller, (operation, request, payload), deadline)
-            }
+            Request::ReadLog(request) => self.read_log(caller, (request, tags), deadline),
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
                 ready(caller.check_admin_of_all(operation).and(Err(no_cluster(operation))))
             }
             Request::Hello(_) => {
                 ready(Err(Error::protocol("hello opens a connection; it is not an operation here")))
+            }
+            Request::ReadStored(_)
+            | Request::FollowRetained(_)
+            | Request::FollowWith(_)
+            | Request::ClaimWith(_)
+            | Request::CommitChecked(_)
+            | Request::SetDeletingPolicy(_)
+            | Request::CopyLog(_) => {
+                let detail = format!("the twin {} was not upgraded", operation.name());
+                ready(Err(Error::new(ErrorCode::Internal, detail)))
             }
         }
     }
@@ -266,10 +240,10 @@ impl Engine {
     fn read_log(
         &self,
         caller: &Arc<Caller>,
-        request: (Operation, kimberlite_wire::CopyLogRequest, Bytes),
+        request: (ReadLogRequest, Tags),
         deadline: Deadline,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        let wait = Some(Duration::from_millis(request.1.wait_ms));
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
+        let wait = Some(Duration::from_millis(request.0.wait_ms));
         let wait = Deadline::after(wait, &self.inner.writes.queue);
         let files = (self.is_encrypted(), self.compactor().clone());
         Box::pin(read::read_log(self.read_paths(), caller.clone(), request, files, wait, deadline))
@@ -281,7 +255,7 @@ impl Engine {
         caller: Arc<Caller>,
         request: Request,
         deadline: Deadline,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let EngineInner { writes, reads, clock, .. } = &*self.inner;
         let (writes, reads, clock) = (writes.clone(), reads.clone(), clock.clone());
         Box::pin(async move {

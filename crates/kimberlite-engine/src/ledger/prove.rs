@@ -22,7 +22,7 @@ use crate::grants::Action;
 use crate::permissions;
 use crate::queue::Deadline;
 use crate::read::{block_payload, stream_access};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Catalogue, Ledger, Stream, decode_record, parse_block};
 
 pub(crate) async fn prove(
@@ -56,13 +56,13 @@ pub(crate) async fn prove(
     if stream.identity.data_class == DataClass::Phi {
         // Unlike a read, a proof passes its whole block to the application.
         let delivery = Delivery::exactly(offsets.clone());
-        let access = stream_access(&stream, Operation::Prove.name(), delivery);
+        let access = stream_access(&stream, Operation::Prove, delivery);
         let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a proof", ticket).await?;
         ticket.add(offsets.start, offsets.end);
     }
     let payload = block_payload(reads, stream, offsets, &caller);
-    Ok(EngineResponse::streaming(Response::Prove(body), payload))
+    Ok(TaggedResponse::streaming(Response::Prove(body), payload))
 }
 
 fn readable_stream(catalogue: &Catalogue, caller: &Caller, id: u64) -> Result<Arc<Stream>, Error> {

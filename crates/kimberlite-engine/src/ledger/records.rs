@@ -13,7 +13,7 @@ use crate::blocks::{BlockLoader, BlockSearch};
 use crate::caller::Caller;
 use crate::permissions;
 use crate::read::{LogReads, ReadPath, block_payload, read_range};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Ledger, RecordKey, decode_record};
 
 pub(crate) fn read_ledger(
@@ -39,12 +39,12 @@ pub(crate) fn read_ledger(
             let detail = format!("from_offset is {from_offset}, but the ledger is empty");
             return Err(Error::new(ErrorCode::OffsetOutOfRange, detail));
         }
-        return Ok(EngineResponse::new(body(0)));
+        return Ok(TaggedResponse::new(body(0)));
     };
     let page = ReadRequest { from_offset, max_bytes, max_events: u64::MAX, ..Default::default() };
     let range = read_range(&stream, &reads.loader, position, &page)?;
     let payload = block_payload(&reads, stream, from_offset..range.end_offset, caller);
-    Ok(EngineResponse::streaming(body(range.next_offset), payload))
+    Ok(TaggedResponse::streaming(body(range.next_offset), payload))
 }
 
 /// Passes the records with a key to `pick`, in order and with their indexes, until it returns a

@@ -12,7 +12,7 @@ use super::ledger_path::{LedgerPath, beyond_ledger};
 use super::tree::TreeReader;
 use crate::caller::Caller;
 use crate::queue::{Deadline, WriteOperation};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::sync::Ordering;
 
 /// Completes the TIMEOUT message.
@@ -47,7 +47,7 @@ pub(crate) async fn sign(
         let checkpoint = signer.sign(size, tree::root(size, subtree)?);
         Ok(SignLedgerResponse { checkpoint, consistency, position })
     });
-    Ok(EngineResponse::new(Response::SignLedger(deadline.bound(ACTIVITY, signed).await?)))
+    Ok(TaggedResponse::new(Response::SignLedger(deadline.bound(ACTIVITY, signed).await?)))
 }
 
 /// Makes the tenant's audit records provable. Returns `false` if the database cannot sign.

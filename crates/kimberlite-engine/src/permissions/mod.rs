@@ -1,13 +1,13 @@
 //! Who may do what. No other module decides that.
 //!
-//! Each operation needs a role on the tenant that it is about; spec/api.toml says which. For a
-//! tenant that does not exist everybody gets TENANT_NOT_FOUND, whatever their role.
+//! spec/api.toml says which role, grant and actor each operation needs. For a tenant that does not
+//! exist everybody gets TENANT_NOT_FOUND, whatever their role.
 
 mod preview;
 mod streams;
 mod views;
 
-use kimberlite_wire::{Error, ErrorCode, ErrorReason, Operation, Role};
+use kimberlite_wire::{Auditor, Error, ErrorCode, ErrorReason, Operation, Role};
 
 pub(crate) use self::streams::{
     allows, check_create_stream, check_write, may_read_audit, sees_readers_of, stream,
@@ -26,7 +26,7 @@ pub(crate) fn check(
 ) -> Result<(), Error> {
     let tenant_id = caller.tenant_id();
     let reads_audit =
-        may_read_audit(caller.role(), caller.grants()) && can_concern_audit(operation);
+        may_read_audit(caller.role(), caller.grants()) && operation.auditor() == Auditor::Trail;
     if !(reads_audit && catalogue.audit(tenant_id).is_ok()) {
         catalogue.live(tenant_id)?;
     }
@@ -41,15 +41,7 @@ pub(crate) fn check_request(caller: &Caller, operation: Operation) -> Result<(),
 
 /// Whether the caller names a person, if its token demands one for this operation.
 pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), Error> {
-    use Operation::{ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
-    let concerns_events = operation.has_events()
-        || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
-        || matches!(operation, Operation::Prove | Operation::FollowRetained | Operation::Erase)
-        || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader)
-        || matches!(operation, Operation::FollowWith | Operation::ClaimWith)
-        || matches!(operation, Operation::GroupHeartbeat | Operation::DeleteStream)
-        || matches!(operation, Operation::SettleErasure | Operation::ReadStored);
-    if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
+    if !operation.needs_actor() || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
     }
     let detail = format!(
@@ -72,11 +64,8 @@ pub(crate) fn check_reader(
         let detail = format!("reader {name:?} belongs to another principal; use another name");
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }
-    let is_administrative = matches!(
-        operation,
-        Operation::DeleteReader | Operation::RewindReader | Operation::ResolveParked
-    );
-    if principal == caller.principal() || (is_administrative && caller.role() == Role::Admin) {
+    let may_override = operation.admin_overrides_owner() && caller.role() == Role::Admin;
+    if principal == caller.principal() || may_override {
         return Ok(());
     }
     let detail = format!(
@@ -138,14 +127,6 @@ pub(crate) fn check_tables(
         check_streams(catalogue, caller.tenant_id(), caller.role())?;
     }
     if audits == 0 { catalogue.live(caller.tenant_id()).map(|_| ()) } else { Ok(()) }
-}
-
-/// Whether the operation can be about an audit stream.
-fn can_concern_audit(operation: Operation) -> bool {
-    matches!(operation, Operation::Query | Operation::StreamInfo | Operation::Verify)
-        || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger)
-        || matches!(operation, Operation::RemovalStatus | Operation::ClockStatus)
-        || matches!(operation, Operation::DescribePermissions | Operation::PendingReaders)
 }
 
 /// Whether the caller may create this tenant.
@@ -278,13 +259,7 @@ pub(crate) fn check_role(
     // Each role covers what the one before it does, except for the auditor, who must not be able to
     // change anything or to read events.
     let is_covered = match role {
-        Role::Auditor => {
-            let lists = matches!(
-                operation,
-                Operation::ListStreams | Operation::ListReaders | Operation::DescribeGroup
-            );
-            lists || can_concern_audit(operation) || least == Role::None
-        }
+        Role::Auditor => operation.auditor() != Auditor::No || least == Role::None,
         role => role >= least,
     };
     if is_covered {
@@ -295,7 +270,7 @@ pub(crate) fn check_role(
         Operation::OpenProducer | Operation::AppendIf => Operation::Append,
         other => other,
     };
-    let admits_auditor = least == Role::Admin && can_concern_audit(operation);
+    let admits_auditor = least == Role::Admin && operation.auditor() != Auditor::No;
     let alternative = if admits_auditor { " or Auditor" } else { "" };
     let detail = format!(
         "{} needs the role {}{alternative} on tenant {tenant_id}; {:?} has {}",

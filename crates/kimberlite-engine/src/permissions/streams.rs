@@ -2,34 +2,20 @@
 
 use std::sync::Arc;
 
-use kimberlite_wire::{DataClass, Error, ErrorCode, Operation, Role};
+use kimberlite_wire::{DataClass, Error, ErrorCode, Grant, Operation, Role};
 
 use crate::caller::Caller;
 use crate::grants::{Action, Grants};
 use crate::state::{Catalogue, Stream, stream_not_found};
 
-/// Whether a caller with grants may use the operation at all. The match has no catch-all arm, so
-/// that every new operation needs a decision.
+/// Whether a caller with grants may use the operation at all.
 pub(super) fn check_operation(caller: &Caller, operation: Operation) -> Result<(), Error> {
-    use Operation::*;
     let Some(grants) = caller.grants() else { return Ok(()) };
-    let (is_allowed, needed) = match operation {
-        Hello | ListStreams | StreamInfo | CreateStream | OpenProducer | Append | AppendIf
-        | Transact | DescribePermissions => return Ok(()),
-        Read | ReadStored | ReadFiltered | ReadBackwards | Subscribe | Follow | FollowRetained
-        | Query | Verify | Prove | ClaimReader | CommitReader | CommitChecked | CheckReader
-        | CheckHistory | ListReaders | DeleteReader | FollowWith | ClaimWith | GroupHeartbeat
-        | DescribeGroup | ResolveParked | RewindReader => (grants.read_anything(), "a read grant"),
-        // The ledger has records of all streams.
-        SignLedger | ReadLedger => {
-            (may_read_audit(caller.role(), Some(grants)), "the grant read:_audit")
-        }
-        CreateTenant | DeleteTenant | ListTenants | ReadLog | CopyLog | CopyRemovals
-        | ClusterStatus | ChangeCluster | SetPolicy | PlaceHold | ReleaseHold | Erase | Expire
-        | ReportBackup | RemovalStatus | PendingReaders | ClockStatus | ConfirmClock
-        | SettleErasure | DeleteStream | SetDeletingPolicy | SetView | SetQuota | TenantUsage => {
-            (false, "an admin token without grants")
-        }
+    let (is_allowed, needed) = match operation.grant() {
+        Grant::Any => return Ok(()),
+        Grant::Read => (grants.read_anything(), "a read grant"),
+        Grant::Audit => (may_read_audit(caller.role(), Some(grants)), "the grant read:_audit"),
+        Grant::Unrestricted => (false, "an admin token without grants"),
     };
     if is_allowed { Ok(()) } else { Err(denied(caller, operation.name(), needed)) }
 }

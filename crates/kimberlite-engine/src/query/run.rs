@@ -21,7 +21,7 @@ use crate::permissions;
 use crate::pool::{Pipe, PipeReader, SendOutcome};
 use crate::queue::Deadline;
 use crate::read::{AsOf, TenantSnapshot};
-use crate::response::{EngineResponse, OperationResult, PayloadStream};
+use crate::response::{OperationResult, PayloadStream, TaggedResponse};
 use crate::sql::{EventScope, PreparedStatement, Snapshot, TableRead};
 use crate::state::View;
 use crate::wait::block_on;
@@ -80,7 +80,7 @@ impl Query {
     async fn run_inline(
         &mut self,
         deadline: &mut Deadline,
-    ) -> Result<Option<EngineResponse>, Error> {
+    ) -> Result<Option<TaggedResponse>, Error> {
         let timeout = deadline.remaining(self.queries.timeout());
         let limits = self.queries.limits(self.caller.tenant_id(), timeout);
         let snapshot: Arc<dyn Snapshot> = self.snapshot.clone();
@@ -96,7 +96,7 @@ impl Query {
         let columns = prepared.columns().to_vec();
         let Some(batches) = prepared.run_short() else { return Ok(None) };
         let body = Response::Query(QueryResponse { columns, position: self.snapshot.position });
-        Ok(Some(EngineResponse::streaming(body, Box::new(BufferedRows(batches.into())))))
+        Ok(Some(TaggedResponse::streaming(body, Box::new(BufferedRows(batches.into())))))
     }
 
     /// Runs the statement on a thread of the pool, and responds once its columns are known.
@@ -114,7 +114,7 @@ impl Query {
         let columns = async { columns.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
         let columns = deadline.bound("the query", columns).await?;
         let body = Response::Query(QueryResponse { columns, position });
-        Ok(EngineResponse::streaming(body, Box::new(reader)))
+        Ok(TaggedResponse::streaming(body, Box::new(reader)))
     }
 
     fn check_tables(&self, prepared: &PreparedStatement) -> Result<(), Error> {

@@ -12,7 +12,7 @@ use crate::caller::Caller;
 use crate::commit::name_taken;
 use crate::queue::{Deadline, WriteOperation};
 use crate::read::{AsOf, TenantSnapshot};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::sql::{PreparedStatement, prepare};
 use crate::state::{View, Views, stream_names};
 
@@ -37,7 +37,7 @@ pub(crate) async fn set_view(
         let view = Box::new(deadline.bound("validating the view", view).await?);
         let change = WriteOperation::SetView { caller: caller.clone(), view };
         if let Some(body) = queries.writes.run_on_commit_thread(change, deadline.at()).await?? {
-            return Ok(EngineResponse::new(body));
+            return Ok(TaggedResponse::new(body));
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 use kimberlite_proof::{Head, LedgerEntry};
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
-    AppendKey, ClaimWithRequest, CommitReaderRequest, DataClass, Error, EventBatch,
+    AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
     GroupHeartbeatRequest, Operation, PlaceHoldRequest, ReleaseHoldRequest, ResolveParkedRequest,
     Response, RewindReaderRequest, SetPolicyRequest, StreamOffset,
 };
@@ -111,7 +111,7 @@ pub(crate) enum WriteOperation {
 /// A change to a tenant's holds or policies.
 #[derive(Debug)]
 pub(crate) enum RetentionChange {
-    /// The flag is `delete_empty`, for which the released request has no field.
+    /// The flag is the tagged field `delete_empty`.
     SetPolicy(SetPolicyRequest, bool),
     PlaceHold(PlaceHoldRequest),
     ReleaseHold(ReleaseHoldRequest),
@@ -176,8 +176,10 @@ pub(crate) struct RemovalBatch {
 /// What is asked about a named reader or worker group.
 #[derive(Debug)]
 pub(crate) enum ReaderChange {
-    /// The operation selects the type of the response.
-    Claim(ClaimWithRequest, Operation),
+    Claim {
+        claim: ClaimReaderRequest,
+        removal_notices: bool,
+    },
     Heartbeat(Box<GroupHeartbeatRequest>),
     ResolveParked(ResolveParkedRequest),
     Rewind(RewindReaderRequest),

@@ -5,14 +5,14 @@ use kimberlite_wire::{DescribePermissionsResponse, Operation, Response};
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::permissions;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 
 pub(crate) fn describe_permissions(reads: &ReadPath, caller: &Caller) -> OperationResult {
     reads.check(caller, Operation::DescribePermissions)?;
     let (catalogue, tenant_id) = (reads.applied.catalogue(), caller.tenant_id());
     let may = |operation| permissions::check_request(caller, operation).is_ok();
     let read = permissions::check_role(caller, Operation::Read, caller.role(), tenant_id);
-    Ok(EngineResponse::new(Response::DescribePermissions(DescribePermissionsResponse {
+    Ok(TaggedResponse::new(Response::DescribePermissions(DescribePermissionsResponse {
         may_query: may(Operation::Query),
         may_read_events: read.is_ok(),
         may_read_audit: permissions::may_read_audit(caller.role(), caller.grants()),

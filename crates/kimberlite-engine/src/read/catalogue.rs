@@ -12,7 +12,7 @@ use super::snapshot::{AsOf, TenantSnapshot};
 use crate::caller::Caller;
 use crate::grants::Action;
 use crate::permissions;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Catalogue, Stream, name_not_found, stream_names};
 
 pub(crate) fn list_streams(
@@ -37,7 +37,7 @@ pub(crate) fn list_streams(
     let snapshot = TenantSnapshot::new(reads, caller, position, AsOf::Now);
     let streams = visible.iter().map(|stream| snapshot.info(stream)).collect::<Result<_, _>>()?;
     let body = ListStreamsResponse { streams, more, position };
-    Ok(EngineResponse::new(Response::ListStreams(body)))
+    Ok(TaggedResponse::new(Response::ListStreams(body)))
 }
 
 pub(crate) fn stream_info(
@@ -74,7 +74,7 @@ pub(crate) fn stream_info(
     };
     let snapshot = TenantSnapshot::new(reads, caller, position, AsOf::Now);
     let stream = snapshot.info(&stream)?;
-    Ok(EngineResponse::new(Response::StreamInfo(StreamInfoResponse { stream, position })))
+    Ok(TaggedResponse::new(Response::StreamInfo(StreamInfoResponse { stream, position })))
 }
 
 /// A stream whose description and chain the caller may see: one of the tenant's own, its ledger
@@ -110,5 +110,5 @@ pub(crate) fn list_tenants(reads: &ReadPath, caller: &Caller) -> OperationResult
     let position = reads.applied.position();
     let tenant_ids = permissions::administered(&reads.applied.catalogue(), caller)?;
     let body = ListTenantsResponse { tenant_ids, position };
-    Ok(EngineResponse::new(Response::ListTenants(body)))
+    Ok(TaggedResponse::new(Response::ListTenants(body)))
 }

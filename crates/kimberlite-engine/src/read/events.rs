@@ -1,4 +1,4 @@
-//! The operations `read` and `read_stored`: events of a stream by offset.
+//! The operation `read`: events of a stream by offset.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,8 +6,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    DataClass, Error, ErrorCode, Operation, ReadRequest, ReadResponse, ReadStoredRequest,
-    ReadStoredResponse, Response, limit,
+    DataClass, Error, ErrorCode, Operation, ReadRequest, ReadResponse, Response, limit,
 };
 
 use super::block_cursor::BlockCursor;
@@ -17,7 +16,7 @@ use crate::audit::{Delivery, StreamAccess};
 use crate::blocks::{BlockLoader, page_end};
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult, PayloadStream};
+use crate::response::{OperationResult, PayloadStream, TaggedResponse};
 use crate::state::{AppliedState, CachedPage, Stream};
 
 /// The offsets that one read returns.
@@ -36,36 +35,15 @@ pub(crate) struct ReadRange {
     page: CachedPage,
 }
 
-pub(crate) fn read_events(
-    paths: (Arc<ReadPath>, Arc<LogReads>),
-    caller: Arc<Caller>,
-    request: ReadRequest,
-    deadline: Deadline,
-) -> impl Future<Output = OperationResult> {
-    read(paths, caller, Operation::Read, request, deadline)
-}
-
-pub(crate) fn read_stored(
-    paths: (Arc<ReadPath>, Arc<LogReads>),
-    caller: Arc<Caller>,
-    request: ReadStoredRequest,
-    deadline: Deadline,
-) -> impl Future<Output = OperationResult> {
-    let ReadStoredRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale } =
-        request;
-    let request =
-        ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
-    read(paths, caller, Operation::ReadStored, request, deadline)
-}
-
-async fn read(
+/// `from_disk` bypasses the block cache.
+pub(crate) async fn read_events(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
-    operation: Operation,
     request: ReadRequest,
+    from_disk: bool,
     mut deadline: Deadline,
 ) -> OperationResult {
-    reads.check(&caller, operation)?;
+    reads.check(&caller, Operation::Read)?;
     reads.wait_for_position(request.min_position, &mut deadline).await?;
     if request.max_events == 0 {
         return Err(Error::invalid("max_events is 0; it must be at least 1"));
@@ -84,25 +62,23 @@ async fn read(
         let delivery = delivery(&stream, &reads.loader, &request, &range)?;
         range.end_offset = delivery.sent.end;
         let may_block = deadline.may_block;
-        let access = StreamAccess { may_block, ..stream_access(&stream, "read", delivery) };
+        let access =
+            StreamAccess { may_block, ..stream_access(&stream, Operation::Read, delivery) };
         let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a read", ticket).await?;
         ticket.add(range.first_offset, range.end_offset);
     }
     let next_offset = range.next_offset;
-    let body = match operation {
-        Operation::Read => Response::Read(ReadResponse { next_offset, position }),
-        _ => Response::ReadStored(ReadStoredResponse { next_offset, position }),
-    };
-    // Older clients verify chains with `read`.
-    let may_cache = operation == Operation::Read && caller.speaks_version_4();
+    let body = Response::Read(ReadResponse { next_offset, position });
+    // Older clients verify chains without `from_disk`.
+    let may_cache = !from_disk && caller.speaks_version_4();
     let loader = if may_cache { &reads.cached_loader } else { &reads.loader };
     let mut cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
     cursor.cached_page =
         range.page.filter(|page| page.holds(request.stream_id, request.from_offset));
     let (end, applied) = (range.end_offset, reads.applied.clone());
     let payload = ReadPayload { cursor, end, applied, has_sent: false };
-    Ok(EngineResponse::streaming(body, Box::new(payload)))
+    Ok(TaggedResponse::streaming(body, Box::new(payload)))
 }
 
 /// Sends the blocks that contain a range of offsets, from the files.
@@ -142,11 +118,11 @@ fn delivery(
 /// An access to a stream, for its audit record.
 pub(crate) fn stream_access<'a>(
     stream: &'a Stream,
-    operation: &'static str,
+    operation: Operation,
     delivery: Delivery,
 ) -> StreamAccess<'a> {
     StreamAccess {
-        operation,
+        operation: operation.audit_name(),
         stream_id: stream.identity.stream_id,
         stream: &stream.identity.name,
         data_class: stream.identity.data_class,

@@ -7,14 +7,13 @@
 use std::ops::Range;
 
 use kimberlite_wire::{
-    CheckHistoryRequest, CheckHistoryResponse, CommitCheckedRequest, CommitCheckedResponse,
-    CommitReaderRequest, Error, ErrorCode, Operation, Place, Response,
+    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, Operation, Place, Response,
 };
 
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use crate::caller::Caller;
-use crate::response::{BoxFuture, EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Stream, check_position};
 
 /// JavaScript's largest safe integer. In a place, it and all larger numbers mean "after all".
@@ -89,28 +88,15 @@ pub(crate) fn check_history(
             last_ns => place_after_commit(reads, stream.as_deref(), last_ns)?,
         };
         let body = CheckHistoryResponse { timestamp_ns, after_last };
-        return Ok(EngineResponse::new(Response::CheckHistory(body)));
+        return Ok(TaggedResponse::new(Response::CheckHistory(body)));
     }
     let (unit, value) =
         if is_in_stream { ("offset", place.offset) } else { ("position", place.position) };
     Err(changed_history(unit, value))
 }
 
-/// Returns the commit if its owner has seen this log. A place from a lost history would make the
-/// reader's next owner skip events.
-pub(crate) fn check_commit(
-    reads: &ReadPath,
-    caller: &Caller,
-    request: CommitCheckedRequest,
-) -> Result<CommitReaderRequest, Error> {
-    reads.check(caller, Operation::CommitChecked)?;
-    let CommitCheckedRequest { name, owner, place, release, seen_position, seen_timestamp_ns } =
-        request;
-    check_seen(reads, seen_position, seen_timestamp_ns)?;
-    Ok(CommitReaderRequest { name, owner, place, release })
-}
-
-/// Fails unless the entry at a position has this commit time, or the time is 0.
+/// Fails unless the entry at a position has this commit time, or the time is 0. Committing a place
+/// from a lost history would make a reader's next owner skip events.
 pub(crate) fn check_seen(
     reads: &ReadPath,
     seen_position: u64,
@@ -130,15 +116,6 @@ pub(crate) fn check_seen(
         }
     }
     Ok(())
-}
-
-/// Converts the response to `commit_reader` into that to `commit_checked`.
-pub(crate) async fn as_checked(commit: BoxFuture<'static, OperationResult>) -> OperationResult {
-    let mut response = commit.await?;
-    if let Response::CommitReader(done) = &response.body {
-        response.body = Response::CommitChecked(CommitCheckedResponse { position: done.position });
-    }
-    Ok(response)
 }
 
 fn changed_history(unit: &str, value: u64) -> Error {

@@ -12,15 +12,14 @@ use kimberlite_log::{
 };
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{
-    CopyLogRequest, CopyLogResponse, Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse,
-    Response, limit,
+    Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse, Response, Tags, limit, tag,
 };
 
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::clock::Clock;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult, PayloadStream};
+use crate::response::{OperationResult, PayloadStream, TaggedResponse};
 use crate::state::Catalogue;
 use crate::sync::{Mutex, lock};
 
@@ -76,11 +75,6 @@ impl LogReads {
     }
 }
 
-pub(crate) fn as_copy_log(request: &ReadLogRequest) -> CopyLogRequest {
-    let ReadLogRequest { from_index, max_bytes, wait_ms } = *request;
-    CopyLogRequest { from_index, max_bytes, wait_ms }
-}
-
 fn outdated(state: &str, risk: &str) -> Error {
     let detail = format!(
         "the database {state}, and a backup program that uses read_log would {risk}. Upgrade the \
@@ -93,18 +87,19 @@ fn outdated(state: &str, risk: &str) -> Error {
 pub(crate) async fn read_log(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
-    (operation, request, flags): (Operation, CopyLogRequest, Bytes),
+    (request, tags): (ReadLogRequest, Tags),
     (is_encrypted, compactor): (bool, Arc<Compactor>),
     mut wait: Deadline,
     mut deadline: Deadline,
 ) -> OperationResult {
     reads.applied.check_open()?;
-    caller.check_admin_of_all(operation)?;
+    caller.check_admin_of_all(Operation::ReadLog)?;
     reads.loader.later_removals.check_all()?;
-    if operation == Operation::ReadLog && is_encrypted {
+    let protects_copy = tags.or_default(tag::PROTECTS_COPY);
+    if !protects_copy && is_encrypted {
         return Err(outdated("is encrypted", "copy it in plaintext"));
     }
-    let CopyLogRequest { from_index, max_bytes, wait_ms } = request;
+    let ReadLogRequest { from_index, max_bytes, wait_ms } = request;
     if from_index == 0 {
         return Err(Error::invalid("from_index is 0; the log's entries are numbered from 1"));
     }
@@ -142,7 +137,7 @@ pub(crate) async fn read_log(
     let last_removal = last_removal();
     // The backup asks for the records of what was redacted, which must be visible by then.
     reads.wait_for_position(last_removal, &mut deadline).await?;
-    if operation == Operation::ReadLog && last_removal > 0 {
+    if !protects_copy && last_removal > 0 {
         return Err(outdated("has removed events", "restore them"));
     }
     // Only a backup waits, and only after it has stored what it got: its other reads run ahead of
@@ -150,21 +145,14 @@ pub(crate) async fn read_log(
     if wait_ms > 0 && from_index <= position + 1 {
         log.note_progress(from_index, entries.first());
     }
-    let log_id = log.log_id;
-    let body = match operation {
-        Operation::ReadLog => Response::ReadLog(ReadLogResponse { log_id, position }),
-        _ => Response::CopyLog(CopyLogResponse {
-            log_id,
-            position,
-            is_encrypted,
-            last_removal,
-            compacted_through,
-        }),
-    };
-    let may_pack = operation == Operation::CopyLog
-        && flags.first().is_some_and(|flags| flags & CopyLogRequest::ACCEPTS_PACKED_RUNS != 0);
+    let body = Response::ReadLog(ReadLogResponse { log_id: log.log_id, position });
+    let may_pack = protects_copy && tags.or_default(tag::ACCEPTS_PACKED_RUNS);
     let payload = EntriesPayload { entries, encoded_count: 0, encoded: Bytes::new(), may_pack };
-    Ok(EngineResponse::streaming(body, Box::new(payload)))
+    let mut response = TaggedResponse::streaming(body, Box::new(payload));
+    response.tags.set(tag::IS_ENCRYPTED, is_encrypted);
+    response.tags.set(tag::LAST_REMOVAL, last_removal);
+    response.tags.set(tag::COMPACTED_THROUGH, compacted_through);
+    Ok(response)
 }
 
 /// The tenants whose events are in these entries, each after the tenant whose trail records that.

@@ -22,10 +22,10 @@ mod verification;
 
 pub(crate) use self::caller_permissions::describe_permissions;
 pub(crate) use self::catalogue::{list_streams, list_tenants, stream_info};
-pub(crate) use self::events::{block_payload, read_events, read_range, read_stored, stream_access};
+pub(crate) use self::events::{block_payload, read_events, read_range, stream_access};
 pub(crate) use self::filtered::{follow, notice_place, read_backwards, read_filtered};
-pub(crate) use self::history::{as_checked, check_commit, check_history, check_seen};
-pub(crate) use self::log_entries::{BackupProgress, LogReads, as_copy_log, read_log};
+pub(crate) use self::history::{check_history, check_seen};
+pub(crate) use self::log_entries::{BackupProgress, LogReads, read_log};
 pub(crate) use self::named_readers::{check_reader, describe_group, list_readers};
 pub(crate) use self::read_path::ReadPath;
 pub(crate) use self::removal_records::{LoggedRemoval, visit_removals};

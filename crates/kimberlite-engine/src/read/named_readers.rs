@@ -17,7 +17,7 @@ use crate::grants::Action;
 use crate::permissions;
 use crate::pool::Pipe;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{NamedReader, Stream, StreamChanges, parse_block, reader_not_found};
 
 /// A list counts lags in this many streams. Each reader gets an equal share of what those before it
@@ -47,7 +47,7 @@ pub(crate) fn check_reader(
     let same_filter = reader
         .map(|reader| &reader.record)
         .is_some_and(|record| record.owner == request.owner && record.filters.is_unchanged());
-    Ok(EngineResponse::new(Response::CheckReader(CheckReaderResponse { same_filter })))
+    Ok(TaggedResponse::new(Response::CheckReader(CheckReaderResponse { same_filter })))
 }
 
 /// The caller's role was checked. `now_ns` is the time from which lags are counted.
@@ -65,7 +65,7 @@ pub(crate) async fn list_readers(
         visible.map(|(name, reader)| without_lag(name, reader)).collect()
     };
     let readers = measure_lags(reads, caller, readers, (position, now_ns), deadline).await?;
-    Ok(EngineResponse::new(Response::ListReaders(ListReadersResponse { readers, position })))
+    Ok(TaggedResponse::new(Response::ListReaders(ListReadersResponse { readers, position })))
 }
 
 /// Like [`list_readers`], for one reader with its partitions and parked events.
@@ -107,7 +107,7 @@ pub(crate) async fn describe_group(
             .find(|lag| lag.place == partition.place)
             .map_or(0, |lag| lag.lag_ms.min(lags[0].lag_ms)),
     });
-    Ok(EngineResponse::new(Response::DescribeGroup(DescribeGroupResponse {
+    Ok(TaggedResponse::new(Response::DescribeGroup(DescribeGroupResponse {
         reader: lags[0].clone(),
         removal_notices,
         workers: (live.len() as u32).max(info.is_active.into()),

@@ -16,7 +16,7 @@ use crate::audit::{AuditTicket, Delivery, StreamAccess};
 use crate::blocks::BlockLoader;
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::response::{BoxFuture, EngineResponse, OperationResult, PayloadStream};
+use crate::response::{BoxFuture, OperationResult, PayloadStream, TaggedResponse};
 use crate::state::Stream;
 use crate::waiters::WaiterId;
 
@@ -55,7 +55,7 @@ pub(crate) async fn subscribe(
         waiter,
         ended: false,
     };
-    Ok(EngineResponse::streaming(body, Box::new(payload)))
+    Ok(TaggedResponse::streaming(body, Box::new(payload)))
 }
 
 /// The first offset of the block that holds this one, or the offset itself at the stream's end.
@@ -156,8 +156,10 @@ async fn request_ticket(
     stream: Arc<Stream>,
     delivery: Delivery,
 ) -> Result<AuditTicket, Error> {
-    let access =
-        StreamAccess { is_open_ended: true, ..stream_access(&stream, "subscribe", delivery) };
+    let access = StreamAccess {
+        is_open_ended: true,
+        ..stream_access(&stream, Operation::Subscribe, delivery)
+    };
     let ticket = reads.audit.access(&caller, &access).await?;
     ticket.add(access.delivery.sent.start, access.delivery.sent.end);
     Ok(ticket)

@@ -20,7 +20,7 @@ use crate::caller::Caller;
 use crate::errors;
 use crate::pool::Pipe;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::Stream;
 
 /// How many bytes are read at a time.
@@ -42,7 +42,7 @@ pub(crate) async fn verify(
     let position = reads.applied.position();
     let end_offset = stream.end_at(reads.loader.index(), position)?;
     if stream.identity.data_class == DataClass::Phi {
-        let access = stream_access(&stream, "verify", Delivery::exactly(0..end_offset));
+        let access = stream_access(&stream, Operation::Verify, Delivery::exactly(0..end_offset));
         let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a verification", ticket).await?;
         ticket.add(0, end_offset);
@@ -56,7 +56,7 @@ pub(crate) async fn verify(
         let detail = format!("the first {} events are intact, but {}", found.count, end.detail);
         return Err(Error::new(end.code, detail));
     }
-    Ok(EngineResponse::new(Response::Verify(found)))
+    Ok(TaggedResponse::new(Response::Verify(found)))
 }
 
 /// How far a chain was checked.

@@ -13,7 +13,7 @@ use super::report_files::{self, ReportFile, leave_backup_report};
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Backups, Command};
 
 /// Deletes some of this directory's report files, and reads the rest. It blocks.
@@ -88,7 +88,7 @@ pub(crate) async fn report_backup(
         }
     }
     let was_known = before.is_some();
-    Ok(EngineResponse::new(Response::ReportBackup(ReportBackupResponse { was_known })))
+    Ok(TaggedResponse::new(Response::ReportBackup(ReportBackupResponse { was_known })))
 }
 
 /// Moves the report files of all members into the log, where they outlast their directories.

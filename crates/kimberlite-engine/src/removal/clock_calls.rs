@@ -16,12 +16,12 @@ use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::clock::{ClockReading, HOUR_NS, format_seconds};
 use crate::queue::{Deadline, RemovalChange};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 
 pub(crate) fn clock_status(path: &RemovalPath, caller: &Caller) -> OperationResult {
     path.reads.check(caller, Operation::ClockStatus)?;
     let clock = path.read_clock();
-    Ok(EngineResponse::new(Response::ClockStatus(ClockStatusResponse {
+    Ok(TaggedResponse::new(Response::ClockStatus(ClockStatusResponse {
         clock_ns: clock.wall_ns,
         log_ns: clock.log_ns,
         warning: clock.warning().unwrap_or_default(),
@@ -61,7 +61,7 @@ pub(crate) async fn confirm_clock(
             result => result?,
         }
     }
-    Ok(EngineResponse::new(Response::ConfirmClock(ConfirmClockResponse { accepted_jump, resumed })))
+    Ok(TaggedResponse::new(Response::ConfirmClock(ConfirmClockResponse { accepted_jump, resumed })))
 }
 
 /// The clock must show the date in some time zone, from UTC-12 to UTC+14.

@@ -18,7 +18,7 @@ use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, StreamFinder};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::stream_not_found;
 
 pub(crate) async fn delete_stream(
@@ -41,7 +41,7 @@ pub(crate) async fn delete_stream(
     if !dry_run {
         task.finish().await?;
     }
-    Ok(EngineResponse::new(Response::DeleteStream(DeleteStreamResponse { deleted, position })))
+    Ok(TaggedResponse::new(Response::DeleteStream(DeleteStreamResponse { deleted, position })))
 }
 
 /// The expiry of the stream's tombstones, and its deletion. `None` if it is already deleted.

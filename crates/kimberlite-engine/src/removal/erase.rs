@@ -7,11 +7,10 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kimberlite_proof::{Erase, LedgerEntry, reference_hash};
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
-    EraseRequest, EraseResponse, Error, ErrorCode, OffsetRange, Operation, Response,
+    EraseRequest, EraseResponse, Error, ErrorCode, OffsetRange, Operation, Response, Tags,
 };
 use serde_json::{Value, json};
 
@@ -26,7 +25,7 @@ use crate::caller::Caller;
 use crate::ledger::cover_audit;
 use crate::queue::Deadline;
 use crate::read::ReadPath;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{
     CallProgress, Command, ErasureCall, ErasureNote, OffsetSet, Selection, Stream, StreamNote,
     stream_names,
@@ -36,13 +35,13 @@ pub(crate) async fn erase(
     path: Arc<RemovalPath>,
     caller: Arc<Caller>,
     request: EraseRequest,
-    payload: Bytes,
+    tags: Tags,
     deadline: Deadline,
 ) -> OperationResult {
     let mut task = Task::new(path, caller, deadline);
     task.authorize(Operation::Erase)?;
     check(&request)?;
-    let start = CallStart::from_payload(&payload)?;
+    let start = CallStart::of(&tags);
     let EraseRequest { reference, subject, stream_id, prefix, offsets, .. } = &request;
     let call = (task.tenant_id, reference, subject, stream_id, prefix, offsets);
     let (mut earlier, id) = (None, call_id(task.path.call_ids.hash_one(call), start.token));
@@ -58,7 +57,7 @@ pub(crate) async fn erase(
         }
         task.finish().await?;
     }
-    Ok(EngineResponse::new(Response::Erase(response)))
+    Ok(TaggedResponse::new(Response::Erase(response)))
 }
 
 fn check(request: &EraseRequest) -> Result<(), Error> {

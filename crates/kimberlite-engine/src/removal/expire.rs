@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{
-    Error, ErrorCode, ExpireRequest, ExpireResponse, Operation, Response, SetPolicyRequest,
+    Error, ErrorCode, ExpireRequest, ExpireResponse, Operation, Response, SetPolicyRequest, Tagged,
+    Tags, tag,
 };
 use serde_json::json;
 
@@ -21,7 +21,7 @@ use super::task::{Tally, Task};
 use crate::caller::Caller;
 use crate::clock::PLAUSIBLE_GAP_NS;
 use crate::queue::{Deadline, RemovalChange};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::OperationResult;
 use crate::state::{PolicyScope, Retention, TenantState, tenant_not_found};
 use crate::sync::Ordering;
 
@@ -49,13 +49,13 @@ pub(crate) async fn expire(
     path: Arc<RemovalPath>,
     caller: Arc<Caller>,
     request: ExpireRequest,
-    payload: Bytes,
+    tags: Tags,
     deadline: Deadline,
 ) -> OperationResult {
     let mode = if request.dry_run { ExpiryMode::DryRun } else { ExpiryMode::Explicit };
     let mut expiry = Expiry::new(Task::new(path.clone(), caller, deadline), mode);
     expiry.task.authorize(Operation::Expire)?;
-    expiry.start = Some(CallStart::from_payload(&payload)?);
+    expiry.start = Some(CallStart::of(&tags));
     if !request.dry_run {
         // The time is logged even if nothing is due, so that regular calls leave no long gap.
         path.clock.accept(path.reads.applied.last_timestamp_ns(), PLAUSIBLE_GAP_NS);
@@ -77,8 +77,7 @@ pub(crate) async fn expire(
         readers: readers.into_iter().collect(),
         position: path.reads.applied.position(),
     });
-    let trailer = (deleted > 0).then(|| Bytes::copy_from_slice(&deleted.to_le_bytes()));
-    Ok(EngineResponse::with_trailer(body, trailer.unwrap_or_default()))
+    Ok(Tagged::from(body).with(tag::DELETED_STREAMS, deleted).into())
 }
 
 /// One automatic pass. It writes nothing but the time unless events are due. A failure in one

@@ -50,6 +50,6 @@ pub(crate) use self::removal_path::RemovalPath;
 pub use self::removal_path::{RemovalSettings, RemovalStats};
 pub(crate) use self::restore::{copy_removals, reapply, record_skipped, removal_records};
 pub(crate) use self::restore_notes::reapply_notes;
-pub(crate) use self::set_policy::{finish_policy, submit_policy};
+pub(crate) use self::set_policy::finish_policy;
 pub(crate) use self::settle::settle_erasure;
 pub(crate) use self::status::removal_status;

@@ -13,7 +13,7 @@ use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, StreamFinder, notice_place};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 
 /// The name, place and streams of each of a tenant's readers that receive notices.
 pub(super) struct NotifiedReaders {
@@ -73,5 +73,5 @@ pub(crate) async fn pending_readers(
         NotifiedReaders::load(reads, tenant_id).pending(reads, &request)
     });
     let body = PendingReadersResponse { readers: found.await? };
-    Ok(EngineResponse::new(Response::PendingReaders(body)))
+    Ok(TaggedResponse::new(Response::PendingReaders(body)))
 }

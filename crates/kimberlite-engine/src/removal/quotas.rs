@@ -13,7 +13,7 @@ use super::usage::UsageMeasurement;
 use crate::caller::Caller;
 use crate::permissions;
 use crate::queue::{Deadline, MeasuredUsage, QuotaRequest, WriteOperation};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 
 pub(crate) async fn set_quota(
     path: Arc<RemovalPath>,
@@ -27,7 +27,7 @@ pub(crate) async fn set_quota(
         let caller = task.caller.clone();
         let request = QuotaRequest::Set { caller, max_bytes: quota_bytes, measured };
         if let Some(done) = commit(&task, request).await? {
-            return Ok(EngineResponse::new(Response::SetQuota(done)));
+            return Ok(TaggedResponse::new(Response::SetQuota(done)));
         }
         // A removal would invalidate the measurement.
         task.take_turn(tenant_id).await?;
@@ -59,7 +59,7 @@ pub(crate) async fn tenant_usage(
         None => (measure(&mut task_for(path, caller, tenant_id, deadline), position).await?, 0),
     };
     let response = TenantUsageResponse { used_bytes, quota_bytes, position };
-    Ok(EngineResponse::new(Response::TenantUsage(response)))
+    Ok(TaggedResponse::new(Response::TenantUsage(response)))
 }
 
 fn task_for(

@@ -1,7 +1,7 @@
 //! The work of a call's earlier attempts, which belongs in the result of a resent removal.
 
 use kimberlite_proof::{Hash, LedgerEntry};
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, Tags, tag};
 
 use super::expire_search::ExpiryBatch;
 use super::request::audit_record;
@@ -17,14 +17,8 @@ pub(super) struct CallStart {
 }
 
 impl CallStart {
-    pub(super) fn from_payload(payload: &[u8]) -> Result<CallStart, Error> {
-        if ![0, 8, 12].contains(&payload.len()) {
-            let len = payload.len();
-            return Err(Error::protocol(format!("the payload has {len} bytes instead of 8 or 12")));
-        }
-        let position = payload.first_chunk().copied().map(u64::from_le_bytes);
-        let token = payload.get(8..).and_then(<[u8]>::first_chunk).copied().map(u32::from_le_bytes);
-        Ok(CallStart { position, token })
+    pub(super) fn of(tags: &Tags) -> CallStart {
+        CallStart { position: tags.get(tag::START_POSITION), token: tags.get(tag::CALL_TOKEN) }
     }
 
     /// The number of events erased under a reference since then.

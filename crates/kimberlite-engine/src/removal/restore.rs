@@ -17,7 +17,7 @@ use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{OffsetSet, Stream};
 
 /// The size limit of a page, unless its first position has more.
@@ -33,7 +33,7 @@ pub(crate) async fn copy_removals(
     caller.check_admin_of_all(Operation::CopyRemovals)?;
     let mut task = Task::new(path, caller, deadline);
     let records = task.run(move |reads| removal_records(reads, after_position)).await?;
-    Ok(EngineResponse::new(Response::CopyRemovals(CopyRemovalsResponse { records })))
+    Ok(TaggedResponse::new(Response::CopyRemovals(CopyRemovalsResponse { records })))
 }
 
 /// All records of the first positions after this one that have any.

@@ -14,7 +14,7 @@ use super::request::RequestState;
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{CallProgress, Command, ErasureCall, ErasureNote};
 
 pub(crate) async fn settle_erasure(
@@ -31,7 +31,7 @@ pub(crate) async fn settle_erasure(
     loop {
         if let Some(response) = attempt(&mut task, &request).await? {
             task.finish().await?;
-            return Ok(EngineResponse::new(Response::SettleErasure(response)));
+            return Ok(TaggedResponse::new(Response::SettleErasure(response)));
         }
     }
 }

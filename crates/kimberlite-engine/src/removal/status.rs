@@ -12,7 +12,7 @@ use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::BackupProgress;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 
 pub(crate) async fn removal_status(
     path: Arc<RemovalPath>,
@@ -52,7 +52,7 @@ pub(crate) async fn removal_status(
         let known = task.run(move |_| known_backups(&path, Vec::new())).await;
         backed_up = known.ok().and_then(|(known, _)| known.last_removal());
     }
-    Ok(EngineResponse::new(Response::RemovalStatus(RemovalStatusResponse {
+    Ok(TaggedResponse::new(Response::RemovalStatus(RemovalStatusResponse {
         members,
         is_backed_up: backed_up >= Some(position),
         is_expiry_suspended,

@@ -427,6 +427,59 @@ fn every_combination_has_the_expected_result() {
     );
 }
 
+/// `require_actor` applies to exactly the operations that read or write events, or can cause their
+/// removal.
+#[test]
+fn require_actor_covers_access_and_removal() {
+    use Operation::*;
+    let reads = [Read, ReadStored, ReadFiltered, ReadBackwards, Query, Prove, ReadLog, CopyLog];
+    let follows = [Subscribe, Follow, FollowRetained, FollowWith];
+    let claims = [ClaimReader, ClaimWith, GroupHeartbeat];
+    let writes = [Append, AppendIf, Transact];
+    let removals = [Erase, SettleErasure, Expire, DeleteStream, DeleteTenant];
+    let rules = [SetPolicy, SetDeletingPolicy, ReleaseHold, ConfirmClock];
+    let covered = [&reads[..], &follows, &claims, &writes, &removals, &rules].concat();
+    for operation in OPERATIONS.map(|(operation, _)| operation).into_iter().chain(FOR_OPERATORS) {
+        let database = database_for(operation);
+        let service = root(&database.engine);
+        let service = Client { caller: service.caller.requiring_actor(true).into(), ..service };
+        let request = request(operation, Target::Own, stream_of(&database, Target::Own, 0));
+        let reason = block_on(service.start(request, Bytes::new())).err().map(|e| e.reason());
+        let is_denied = reason == Some(ErrorReason::ActorRequired);
+        assert_eq!(is_denied, covered.contains(&operation), "{operation:?}");
+    }
+}
+
+/// The record of a denial has the streams that the request names, in whichever field.
+#[test]
+fn denials_are_audited_with_their_streams() {
+    let (stream_id, mut policy) = (7, Vec::new());
+    SetPolicyRequest { stream_id, ..Default::default() }.encode(&mut policy);
+    let transact = |ids: &[u64]| {
+        let append = |id: &u64| StreamAppend { stream_id: *id, ..Default::default() };
+        let appends = ids.iter().map(append).collect();
+        Request::Transact(TransactRequest { appends, ..Default::default() })
+    };
+    let place = Place { stream_id, ..Place::default() };
+    let one = ("stream_id", serde_json::json!(7));
+    for (request, (field, expected)) in [
+        (Request::SetDeletingPolicy(SetDeletingPolicyRequest { policy }), one.clone()),
+        (
+            Request::ResolveParked(ResolveParkedRequest { stream_id, ..Default::default() }),
+            one.clone(),
+        ),
+        (Request::CheckHistory(CheckHistoryRequest { place, ..Default::default() }), one.clone()),
+        (transact(&[7]), one),
+        (transact(&[7, 9]), ("stream_ids", serde_json::json!([7, 9]))),
+    ] {
+        let database = test_database();
+        let stranger = client(&database.engine, "someone", 1, Role::None);
+        assert_eq!(outcome(&stranger, request.clone()), ErrorCode::PermissionDenied);
+        let record = root(&database.engine).audited().pop().unwrap();
+        assert_eq!(record[field], expected, "{request:?}");
+    }
+}
+
 /// No role on a single tenant allows an operation about the whole database.
 #[test]
 fn the_whole_database_needs_an_admin_of_all_tenants() {

@@ -9,7 +9,9 @@ use kimberlite_engine::Caller;
 use kimberlite_wire::codec::Reader;
 use kimberlite_wire::constant::SUBSCRIPTION_RESERVE_DIVISOR;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
-use kimberlite_wire::{Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, limit};
+use kimberlite_wire::{
+    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, Tagged, limit, older_peers,
+};
 
 use super::inflight::{InflightRequest, RequestState};
 use super::response_stream::panic_error;
@@ -158,7 +160,7 @@ impl Connection {
     }
 
     /// Starts a request, or returns why it was refused.
-    fn start_request(&mut self, frame: Frame) -> Result<(), Error> {
+    fn start_request(&mut self, mut frame: Frame) -> Result<(), Error> {
         let number = frame.header.operation;
         let operation = Operation::from_number(number).ok_or_else(|| {
             Error::protocol(format!("this server does not support operation {number}"))
@@ -175,12 +177,13 @@ impl Connection {
             return Err(Error::protocol(format!("a {name} request takes no payload")));
         }
         let permit = self.request_permit(operation)?;
-        let (actor, request) = decode_request(operation, &frame)?;
         let bytes = frame.body.len() + frame.payload.len();
+        let version = self.caller.protocol_version();
+        let (actor, request) = decode_request(version, operation, &mut frame)?;
         let reservation =
             self.budget.request(bytes).map_err(|refused| self.memory_exhausted(refused))?;
         let timeout = self.timeout(&frame.header);
-        let credit = request.credit_bytes().unwrap_or(limit::INITIAL_CREDIT_BYTES);
+        let credit = request.body.credit_bytes().unwrap_or(limit::INITIAL_CREDIT_BYTES);
         let payload = if frame.payload.len() < COPY_BELOW_BYTES {
             Bytes::copy_from_slice(&frame.payload)
         } else {
@@ -190,7 +193,7 @@ impl Connection {
         let blocked = self.try_block(operation);
         let future = match actor.map(|actor| self.caller.acting_for(Arc::new(actor))).transpose() {
             Ok(caller) => self.submit(caller, request, payload, timeout, blocked.is_some())?,
-            Err(error) => self.shared.engine.refuse(&self.caller, &request, error, Some(timeout)),
+            Err(e) => self.shared.engine.reject(&self.caller, &request.body, e, Some(timeout)),
         };
         let started = Instant::now();
         let deadline = started + timeout;
@@ -230,15 +233,7 @@ impl Connection {
             let what = format!("{bound} requests are in flight on this connection{note}");
             return Err(self.overloaded(ServerLimit::InflightRequests, &what));
         }
-        // These responses are large and built as a whole, so flow control cannot slow them down.
-        let lists = matches!(
-            operation,
-            Operation::ListStreams
-                | Operation::ListTenants
-                | Operation::ListReaders
-                | Operation::DescribeGroup
-        );
-        if lists && self.shared.buffers.is_full() {
+        if operation.has_large_body() && self.shared.buffers.is_full() {
             let total = self.shared.buffers.total();
             let what = format!("connections have buffered {total} bytes, which is the limit");
             return Err(self.overloaded(ServerLimit::TotalBufferBytes, &what));
@@ -287,7 +282,7 @@ impl Connection {
     fn submit(
         &mut self,
         caller: Option<Arc<Caller>>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         timeout: Duration,
         may_block: bool,
@@ -296,17 +291,17 @@ impl Connection {
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             if let Some(stub) = self.shared.stub.get() {
-                return stub(request, payload);
+                return stub(request.body, payload);
             }
             if let Some(cluster) = &self.shared.cluster {
-                if cluster.relays(&request)
+                if cluster.relays(&request.body)
                     && let Some(relay) = self.relay.get_or_init(|| cluster.member.relay())
                 {
-                    return relay.handle(caller, request, payload, timeout);
+                    return relay.execute(caller, request, payload, timeout);
                 }
                 return cluster.handle(caller, request, payload, timeout);
             }
-            self.shared.engine.handle_blocking(caller, request, payload, Some(timeout), may_block)
+            self.shared.engine.execute(caller, request, payload, Some(timeout), may_block)
         }))
         .map_err(|_| panic_error())
     }
@@ -319,10 +314,15 @@ impl Connection {
 }
 
 /// A request, and the person whom it names.
-fn decode_request(operation: Operation, frame: &Frame) -> Result<(Option<Actor>, Request), Error> {
+fn decode_request(
+    version: u16,
+    operation: Operation,
+    frame: &mut Frame,
+) -> Result<(Option<Actor>, Tagged<Request>), Error> {
     let reader = &mut Reader::new(&frame.body);
     let actor = frame.header.has(flag::ACTOR).then(|| reader.required("actor")).transpose()?;
-    Ok((actor, Request::decode(operation, reader.take(reader.len())?)?))
+    let body = reader.take(reader.len())?;
+    Ok((actor, older_peers::decode_request(version, operation, body, &mut frame.payload)?))
 }
 
 /// The error for requests that arrive after a member has asked the client to go elsewhere.

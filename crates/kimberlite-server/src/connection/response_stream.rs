@@ -6,7 +6,9 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use kimberlite_engine::PayloadStream;
 use kimberlite_wire::frame::flag;
-use kimberlite_wire::{Error, ErrorCode, FrameKind, Response, limit};
+use kimberlite_wire::{
+    Error, ErrorCode, FrameKind, Operation, Response, Tagged, limit, older_peers,
+};
 
 use crate::net::outbound::OutboundBuffer;
 
@@ -41,7 +43,10 @@ impl FetchLimit<'_> {
 #[derive(Clone, Copy)]
 pub(super) struct FrameTarget {
     pub(super) request_id: u64,
-    pub(super) operation: u16,
+    /// The operation as the client sent it, which may be a twin.
+    pub(super) operation: Operation,
+    /// The client's protocol version.
+    pub(super) version: u16,
 }
 
 /// The result of one step.
@@ -61,13 +66,13 @@ pub(super) enum StreamStep {
 pub(super) struct ResponseStream {
     source: Box<dyn PayloadStream>,
     /// The body, until the first frame has carried it.
-    body: Option<Response>,
+    body: Option<Tagged<Response>>,
     /// Fetched bytes that have not been sent; never empty.
     held: Option<Bytes>,
 }
 
 impl ResponseStream {
-    pub(super) fn new(body: Response, source: Box<dyn PayloadStream>) -> ResponseStream {
+    pub(super) fn new(body: Tagged<Response>, source: Box<dyn PayloadStream>) -> ResponseStream {
         ResponseStream { source, body: Some(body), held: None }
     }
 
@@ -97,7 +102,7 @@ impl ResponseStream {
                     return StreamStep::Done;
                 }
                 FetchOutcome::Failed(error) => {
-                    outbound.error(to.operation, to.request_id, &error);
+                    outbound.error(to.operation.number(), to.request_id, &error);
                     return StreamStep::Failed(error.code);
                 }
             }
@@ -119,7 +124,7 @@ impl ResponseStream {
             FetchOutcome::Pending => StreamStep::Blocked,
             FetchOutcome::End => StreamStep::Done,
             FetchOutcome::Failed(error) => {
-                outbound.error(to.operation, to.request_id, &error);
+                outbound.error(to.operation.number(), to.request_id, &error);
                 StreamStep::Failed(error.code)
             }
         }
@@ -177,9 +182,9 @@ impl ResponseStream {
     fn frame(&mut self, to: FrameTarget, flags: u8, payload: Bytes, outbound: &mut OutboundBuffer) {
         let body = self.body.take();
         let kind = FrameKind::Response;
-        outbound.frame(kind, flags, to.operation, to.request_id, payload, |out| {
+        outbound.frame(kind, flags, to.operation.number(), to.request_id, payload, |out| {
             if let Some(body) = body {
-                body.encode(out);
+                older_peers::encode_response(to.version, to.operation, &body, out);
             }
         });
     }

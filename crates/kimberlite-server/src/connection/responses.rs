@@ -5,9 +5,9 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
-use kimberlite_engine::EngineResponse;
+use kimberlite_engine::TaggedResponse;
 use kimberlite_wire::frame::flag;
-use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation};
+use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation, older_peers};
 
 use super::inflight::{InflightRequest, RequestState};
 use super::response_stream::{FetchLimit, FrameTarget, ResponseStream, StreamStep, panic_error};
@@ -62,9 +62,9 @@ impl Connection {
         }
     }
 
-    fn respond(&mut self, slot: u32, mut answer: EngineResponse) {
-        let trailer = answer.take_trailer();
-        if let Some(source) = answer.payload {
+    fn respond(&mut self, slot: u32, response: TaggedResponse) {
+        let (body, payload) = response.split();
+        if let Some(source) = payload {
             let Some((entry, _)) = self.inflight.get_mut(slot) else { return };
             if let Some(reservation) = entry.reservation.take() {
                 self.queued_bytes -= reservation.bytes();
@@ -74,7 +74,7 @@ impl Connection {
                 entry.deadline = None;
                 entry.subscription = self.shared.count_subscription();
             }
-            entry.state = RequestState::Streaming(ResponseStream::new(answer.body, source));
+            entry.state = RequestState::Streaming(ResponseStream::new(body, source));
             entry.queued = true;
             self.sending.push_back(slot);
             return;
@@ -84,8 +84,7 @@ impl Connection {
             self.shared.metrics.answered(operation, started.elapsed());
             let (kind, number) = (FrameKind::Response, operation.number());
             self.outbound.frame(kind, flag::END, number, id, Bytes::new(), |out| {
-                answer.body.encode(out);
-                out.extend(trailer.iter().flatten());
+                older_peers::encode_response(self.caller.protocol_version(), operation, &body, out);
             });
         }
     }
@@ -140,8 +139,8 @@ impl Connection {
             let Some(slot) = self.sending.pop_front() else { break };
             let Some((entry, waker)) = self.inflight.get_mut(slot) else { continue };
             let RequestState::Streaming(streaming) = &mut entry.state else { continue };
-            let to =
-                FrameTarget { request_id: entry.request_id, operation: entry.operation.number() };
+            let (request_id, operation) = (entry.request_id, entry.operation);
+            let to = FrameTarget { request_id, operation, version: self.caller.protocol_version() };
             let mut cx = Context::from_waker(waker);
             any = true;
             let mut limit = FetchLimit {

@@ -18,7 +18,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{EngineResponse, PayloadStream};
+use kimberlite_engine::{PayloadStream, TaggedResponse};
 use kimberlite_wire::{
     AppendResponse, Error, ListStreamsRequest, ListStreamsResponse, ReadResponse, Request,
     Response, StreamInfo, SubscribeRequest, SubscribeResponse, VerifyRequest, VerifyResponse,
@@ -87,8 +87,8 @@ impl Stub {
             Request::Read(read) => self.read(read.stream_id, read.max_events as usize, counted),
             Request::Subscribe(_) => {
                 let body = Response::Subscribe(SubscribeResponse::default());
-                let payload = Some(stub_payload(1_000, PayloadEnd::Wait, counted));
-                Box::pin(async { Ok(EngineResponse { body, payload }) })
+                let payload = stub_payload(1_000, PayloadEnd::Wait, counted);
+                Box::pin(async { Ok(TaggedResponse::streaming(body, payload)) })
             }
             Request::Append(append) => {
                 let _disk = self.disk.lock().unwrap();
@@ -114,8 +114,8 @@ impl Stub {
         let then = match stream_id {
             stream::BYTES => {
                 return Box::pin(async move {
-                    let payload = Some(stub_payload(bytes, PayloadEnd::End, counted));
-                    Ok(EngineResponse { body, payload })
+                    let payload = stub_payload(bytes, PayloadEnd::End, counted);
+                    Ok(TaggedResponse::streaming(body, payload))
                 });
             }
             stream::HELD => {
@@ -123,7 +123,7 @@ impl Stub {
                 return Box::pin(async move {
                     released.notified().await;
                     drop(counted);
-                    Ok(EngineResponse { body, payload: None })
+                    Ok(TaggedResponse::new(body))
                 });
             }
             stream::SILENT => {
@@ -139,9 +139,9 @@ impl Stub {
             stream::FAIL_AMID => PayloadEnd::Fail,
             other => panic!("the stub has no stream {other}"),
         };
-        Box::pin(async move {
-            Ok(EngineResponse { body, payload: Some(stub_payload(1_000, then, counted)) })
-        })
+        Box::pin(
+            async move { Ok(TaggedResponse::streaming(body, stub_payload(1_000, then, counted))) },
+        )
     }
 
     fn started(&self) -> usize {
@@ -159,7 +159,7 @@ impl Stub {
 }
 
 fn answer(body: Response) -> ResponseFuture {
-    Box::pin(async { Ok(EngineResponse { body, payload: None }) })
+    Box::pin(async { Ok(TaggedResponse::new(body)) })
 }
 
 struct DropCounter(Arc<AtomicUsize>);

@@ -26,3 +26,4 @@ mod scrub;
 mod signing;
 #[cfg(unix)]
 mod startup;
+mod tagged_fields;

@@ -8,9 +8,8 @@ use crate::codec::DecodeError;
 use crate::generated_contract::ErrorCode;
 use crate::generated_messages::ErrorBody;
 
-/// Precedes the stream id in the detail of a conflict. This is part of the protocol, and every
-/// released server writes it. `Error` and `ErrorBody` cannot gain a field, because programs
-/// construct them with literals.
+/// Precedes the stream id in the detail of a conflict. `Error` stores the id there, because programs
+/// construct it with literals, and so do protocol versions before 5.
 const STREAM_MARKER: &str = " of stream ";
 
 /// Settles an append whose outcome is unknown: append the same events again with this key. They are
@@ -103,6 +102,13 @@ impl Error {
         let mut digits = detail.iter().skip(start).take_while(|byte| byte.is_ascii_digit());
         let id = digits.try_fold(0u64, |id, d| id.checked_mul(10)?.checked_add((d - b'0').into()));
         id.filter(|id| *id != 0)
+    }
+
+    /// Makes [`Error::stream_id`] return this id, whatever the detail says.
+    fn set_stream_id(&mut self, stream_id: u64) {
+        if self.stream_id() != Some(stream_id) {
+            self.detail = format!("conflict{STREAM_MARKER}{stream_id}: {}", self.detail);
+        }
     }
 
     /// The detail, with this name in place of the [`Error::stream_id`] if there is one.

@@ -8,6 +8,8 @@ use super::Error;
 use crate::codec::{DecodeError, Field, Reader};
 use crate::generated_contract::{ErrorCode, ErrorReason};
 use crate::generated_messages::ErrorBody;
+use crate::generated_traits::tag;
+use crate::tags::Tags;
 
 /// Servers before protocol version 4 send no reason. These parts of their messages identify it.
 const RELEASED_MESSAGES: [(ErrorReason, &str); 10] = [
@@ -81,32 +83,39 @@ impl Error {
         if self.reason() == ErrorReason::Unspecified { self.retry_after_ms } else { 0 }
     }
 
-    /// Appends the body of an error frame: an [`ErrorBody`], and the reason if there is one.
+    /// Appends the body of an error frame: an [`ErrorBody`], the reason and the tagged fields.
     pub fn encode(&self, out: &mut Vec<u8>) {
         ErrorBody { retry_after_ms: self.retry_delay_ms(), ..self.to_body() }.encode(out);
-        if self.reason() != ErrorReason::Unspecified {
+        let mut tags = Tags::default();
+        tags.set_unless_default(tag::STREAM_ID, self.stream_id().unwrap_or(0));
+        if self.reason() != ErrorReason::Unspecified || !tags.as_bytes().is_empty() {
             u32::from(self.reason().number()).put(out);
+            out.extend_from_slice(tags.as_bytes());
         }
     }
 
     /// Reads the body of an error frame. An error with code 0 becomes PROTOCOL.
     pub fn decode(bytes: &[u8]) -> Result<Error, DecodeError> {
-        ErrorBody::decode(bytes).map(|body| Error::from_frame(body, bytes))
+        Error::from_frame(ErrorBody::decode(bytes)?, bytes)
     }
 
     /// [`Error::decode`], where `body` was already decoded from `bytes`.
-    pub(crate) fn from_frame(body: ErrorBody, bytes: &[u8]) -> Error {
+    pub(crate) fn from_frame(body: ErrorBody, bytes: &[u8]) -> Result<Error, DecodeError> {
         /// The encoded length of an [`ErrorBody`] with an empty detail.
         const FIXED_BYTES: usize = 25;
         let rest = bytes.get(FIXED_BYTES + body.detail.len()..).unwrap_or_default();
         let mut error = Error::from_body(body);
         // A peer's delay must not be mistaken for a reason.
         error.retry_after_ms = error.retry_delay_ms();
-        let reason = match u32::take(&mut Reader::new(rest)) {
-            Ok(number) => ErrorReason::of_number(number),
-            Err(_) => ErrorReason::of_released_message(&error),
+        let reader = &mut Reader::new(rest);
+        let Ok(number) = u32::take(reader) else {
+            let reason = ErrorReason::of_released_message(&error);
+            return Ok(error.with_reason(reason));
         };
-        error.with_reason(reason)
+        if let Some(stream_id) = Tags::decode(reader.take(reader.len())?)?.get(tag::STREAM_ID) {
+            error.set_stream_id(stream_id);
+        }
+        Ok(error.with_reason(ErrorReason::of_number(number)))
     }
 }
 
@@ -145,6 +154,21 @@ mod tests {
         ErrorBody { retry_after_ms: 1, ..denied.to_body() }.encode(&mut bytes);
         257u32.put(&mut bytes);
         assert_eq!(Error::decode(&bytes), Ok(denied));
+    }
+
+    /// A conflict's stream comes from its tagged field, however the server words the detail.
+    #[test]
+    fn streams_cross_the_wire_as_fields() {
+        let conflict = Error::conflict(ErrorCode::OffsetMismatch, "the next offset", 7, "is 3");
+        let bytes = encoded(&conflict);
+        assert_eq!(Error::decode(&bytes), Ok(conflict.clone()));
+        let after_body = &bytes[25 + conflict.detail.len()..];
+        for detail in ["expected offset 2", "a copy of stream 9 differs"] {
+            let mut reworded = Vec::new();
+            ErrorBody { detail: detail.into(), ..conflict.to_body() }.encode(&mut reworded);
+            let error = Error::decode(&[&reworded, after_body].concat()).unwrap();
+            assert_eq!((error.stream_id(), error.detail.ends_with(detail)), (Some(7), true));
+        }
     }
 
     /// The messages of released servers get their reasons, and quoted names cannot imitate them.

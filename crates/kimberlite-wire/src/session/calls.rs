@@ -10,8 +10,10 @@ use super::payload::CollectedPayload;
 use super::types::{Action, Answer, Call, CallId, CallKind, ConnectionId};
 use super::util::sorted;
 use crate::error::{AppendKey, Error};
-use crate::generated_contract::{ErrorCode, SentTwice};
+use crate::generated_contract::{ErrorCode, Operation, SentTwice};
 use crate::generated_messages::{Actor, OpenProducerRequest, Request, Response, TransactRequest};
+use crate::tagged::Tagged;
+use crate::tags::Tags;
 
 /// A member without a leader refuses a write shortly before its timeout. The refusal gets up to
 /// this long to arrive, because the write's outcome is unknown without it.
@@ -55,6 +57,9 @@ pub(super) enum CallOwner {
 #[derive(Debug)]
 pub(super) struct CallState {
     pub(super) request: Request,
+    pub(super) tags: Tags,
+    /// The operation in its last frame, which for an older server may be a twin.
+    pub(super) sent_as: Operation,
     pub(super) actor: Option<Arc<Actor>>,
     pub(super) stream: Option<Arc<NamedStream>>,
     /// The generation of the name cache in which it was last sent.
@@ -76,7 +81,7 @@ pub(super) struct CallState {
     pub(super) copy_lost: bool,
     refusals: u32,
     refusal: Option<Error>,
-    pub(super) body: Option<Response>,
+    pub(super) body: Option<Tagged<Response>>,
     /// The body was passed on, so the response has begun for a streaming call.
     pub(super) answered: bool,
     pub(super) payload: CollectedPayload,
@@ -85,7 +90,13 @@ pub(super) struct CallState {
 }
 
 impl CallState {
-    fn new(call: Call, owner: CallOwner, max_response_bytes: u64, now_ms: u64) -> CallState {
+    fn new(
+        call: Tagged<Call>,
+        owner: CallOwner,
+        max_response_bytes: u64,
+        now_ms: u64,
+    ) -> CallState {
+        let Tagged { body: call, tags } = call;
         let key = call.request.append_key();
         let payload = CollectedPayload {
             max_bytes: max_response_bytes,
@@ -93,7 +104,9 @@ impl CallState {
             ..CollectedPayload::default()
         };
         CallState {
+            sent_as: call.request.operation(),
             request: call.request,
+            tags,
             actor: None,
             stream: None,
             generation: 0,
@@ -120,12 +133,7 @@ impl CallState {
 
     /// The stream of an append. Transactions share the queue of 0, which no stream has.
     pub(super) const fn append_stream(&self) -> Option<u64> {
-        match &self.request {
-            Request::Append(append) => Some(append.stream_id),
-            Request::Transact(_) => Some(0),
-            Request::AppendIf(append) => Some(append.stream_id()),
-            _ => None,
-        }
+        if self.request.operation().has_events() { Some(self.request.stream_id()) } else { None }
     }
 
     /// Whether it changes the database, so that only a leader serves it.
@@ -193,6 +201,17 @@ fn as_unavailable(error: Error) -> Error {
     )
 }
 
+/// The action that ends a call with its whole response.
+fn done(
+    call: CallId,
+    response: Tagged<Response>,
+    payload: Vec<Bytes>,
+    cut: bool,
+) -> Tagged<Action> {
+    let answer = Answer { body: response.body, payload, cut };
+    Tagged { body: Action::Done { call, result: Ok(answer) }, tags: response.tags }
+}
+
 impl Session {
     pub(super) fn next_call_id(&mut self) -> CallId {
         self.next_call += 1;
@@ -202,7 +221,7 @@ impl Session {
     /// Adds a call and queues it.
     pub(super) fn add_call(
         &mut self,
-        call: Call,
+        call: Tagged<Call>,
         actor: Option<Arc<Actor>>,
         stream: Option<Arc<NamedStream>>,
         owner: CallOwner,
@@ -210,7 +229,7 @@ impl Session {
     ) -> CallId {
         let id = self.next_call_id();
         let max_response_bytes = self.config.options.max_response_bytes;
-        self.deadlines.insert((call.deadline_ms, id));
+        self.deadlines.insert((call.body.deadline_ms, id));
         let call =
             CallState { actor, stream, ..CallState::new(call, owner, max_response_bytes, now_ms) };
         if call.is_write() && owner == CallOwner::Caller {
@@ -253,7 +272,7 @@ impl Session {
             deadline_ms: now_ms.saturating_add(self.config.options.timeout_ms),
             kind: CallKind::Collect,
         };
-        self.add_call(call, None, None, CallOwner::Session, now_ms);
+        self.add_call(call.into(), None, None, CallOwner::Session, now_ms);
     }
 
     /// Removes a call from its queue. If it was sent, the server is asked to cancel it.
@@ -313,18 +332,15 @@ impl Session {
         }
         if call.owner == CallOwner::Session {
             self.producers.opening_ended();
-            if let Some(Response::OpenProducer(opened)) = call.body {
+            if let Some(Tagged { body: Response::OpenProducer(opened), .. }) = call.body {
                 self.producers.opened(opened.producer_id);
             }
             return;
         }
         self.actions.push_back(match call.body {
-            Some(body) => {
-                let answer = Answer { body, payload: call.payload.chunks, cut: false };
-                Action::Done { call: id, result: Ok(answer) }
-            }
+            Some(body) => done(id, body, call.payload.chunks, false),
             // The body of a streaming call was passed on before.
-            None => Action::End { call: id },
+            None => Action::End { call: id }.into(),
         });
     }
 
@@ -332,8 +348,7 @@ impl Session {
     pub(super) fn cut_response(&mut self, id: CallId) {
         self.withdraw(id);
         if let Some(CallState { body: Some(body), payload, .. }) = self.take(id) {
-            let answer = Answer { body, payload: payload.chunks, cut: true };
-            self.actions.push_back(Action::Done { call: id, result: Ok(answer) });
+            self.actions.push_back(done(id, body, payload.chunks, true));
         }
     }
 
@@ -367,7 +382,7 @@ impl Session {
             }
             return;
         }
-        self.actions.push_back(Action::Done { call: id, result: Err(error) });
+        self.actions.push_back(Action::Done { call: id, result: Err(error) }.into());
     }
 
     fn take(&mut self, id: CallId) -> Option<CallState> {

@@ -10,11 +10,11 @@ use crate::codec::Field;
 use crate::error::Error;
 use crate::events::PackedEvents;
 use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame, flag};
-use crate::generated_contract::constant::{
-    ATTRIBUTES_PROTOCOL_VERSION, CLOCK_PROTOCOL_VERSION, LEDGER_PROTOCOL_VERSION,
-};
+use crate::generated_contract::constant::ATTRIBUTES_PROTOCOL_VERSION;
 use crate::generated_contract::{ErrorCode, FrameKind, Operation, limit};
 use crate::generated_messages::{Actor, CreditBody, Request};
+use crate::older_peers::{self, LAST_UNTAGGED_VERSION, UntaggedRequest};
+use crate::tags::Tags;
 
 /// Payloads up to this length are copied into the buffer of the frame, which is cheaper than
 /// another piece.
@@ -158,27 +158,28 @@ impl Connection {
         self.phase == ConnectionPhase::Draining && self.requests.is_empty()
     }
 
-    /// Writes a request and returns its number. LIMIT_EXCEEDED if it is too long for the server,
-    /// and VERSION_MISMATCH if that is too old for it.
+    /// Writes a request, and returns its number and the operation as which it was sent.
+    /// LIMIT_EXCEEDED if it is too long for the server, and VERSION_MISMATCH if that is too old.
     pub(super) fn send_request(
         &mut self,
         request: &Request,
+        tags: &Tags,
         actor: Option<&Actor>,
         payload: &Bytes,
         timeout_ms: u32,
-    ) -> Result<u64, Error> {
-        if let Some(what) = too_new_for(self.version, request, actor, payload) {
+    ) -> Result<(u64, Operation), Error> {
+        let untagged: UntaggedRequest<'_>;
+        let (request, tags, payload, unsupported) = if self.version > LAST_UNTAGGED_VERSION {
+            (request, tags.as_bytes(), payload, None)
+        } else {
+            untagged = older_peers::downgrade_request(self.version, request, tags, payload);
+            (&*untagged.body, &[][..], &untagged.payload, untagged.unsupported)
+        };
+        if let Some(what) = unsupported.or(too_new_for(self.version, request, actor, payload)) {
             let detail =
                 format!("this server is too old for {what}; nothing was done: upgrade the server");
             return Err(Error::new(ErrorCode::VersionMismatch, detail));
         }
-        // An older server would reject this payload, and does the same work without it.
-        let is_older = self.version < CLOCK_PROTOCOL_VERSION.into();
-        let payload = if is_older && request.operation().has_optional_payload() {
-            &Bytes::new()
-        } else {
-            payload
-        };
         let request_id = self.next_request;
         let header = FrameHeader {
             operation: request.operation().number(),
@@ -192,6 +193,7 @@ impl Connection {
         encode_frame(&header, &mut self.tail, |out| {
             actor.into_iter().for_each(|actor| actor.put(out));
             request.encode(out);
+            out.extend_from_slice(tags);
         });
         let len = (self.tail.len() - start - FRAME_HEADER_BYTES + payload.len()) as u64;
         if len > self.max_request_bytes {
@@ -207,7 +209,7 @@ impl Connection {
         self.unconfirmed.push_back((request_id, len));
         self.unconfirmed_bytes += len;
         self.next_request += 1;
-        Ok(request_id)
+        Ok((request_id, request.operation()))
     }
 
     pub(super) fn send_cancel(&mut self, request_id: u64) {
@@ -337,12 +339,8 @@ fn too_new_for(
 ) -> Option<&'static str> {
     let operation = request.operation();
     match request {
-        _ if operation.number() > Operation::FollowRetained.number() => {
-            (version < CLOCK_PROTOCOL_VERSION.into()).then(|| operation.name())
-        }
-        _ if operation.number() >= Operation::SignLedger.number() => {
-            (version < LEDGER_PROTOCOL_VERSION.into()).then(|| operation.name())
-        }
+        // A connection has no version until its hello is answered.
+        _ if operation.since() > version.max(1) => Some(operation.name()),
         _ if version >= ATTRIBUTES_PROTOCOL_VERSION.into() => None,
         _ if actor.is_some() => Some("acting_for"),
         Request::Append(append)
@@ -350,7 +348,7 @@ fn too_new_for(
         {
             Some("events with attributes")
         }
-        _ => (operation.number() >= Operation::Transact.number()).then(|| operation.name()),
+        _ => None,
     }
 }
 

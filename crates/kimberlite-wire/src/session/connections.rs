@@ -123,7 +123,7 @@ impl Session {
         if self.leader == Some(address) {
             self.leader_dialled_ms = Some(now_ms);
         }
-        self.actions.push_back(Action::Dial { connection, address });
+        self.actions.push_back(Action::Dial { connection, address }.into());
     }
 
     /// Sends Hello on an open transport. Nothing else is sent before the server has accepted it.
@@ -147,7 +147,8 @@ impl Session {
         conn.phase = ConnectionPhase::Greeting;
         (conn.last_received_ms, conn.hello_sent_ms) = (now_ms, now_ms);
         let timeout_ms = u32::try_from(conn.dial_deadline_ms.saturating_sub(now_ms)).unwrap_or(0);
-        match conn.send_request(&hello, None, &Default::default(), timeout_ms) {
+        match conn.send_request(&hello, &Default::default(), None, &Default::default(), timeout_ms)
+        {
             Ok(_) => {
                 self.unsent.insert(id);
             }
@@ -179,7 +180,7 @@ impl Session {
             self.move_to_leader(address, now_ms);
         } else if !replaces_pool && self.is_superfluous(address, view.role) {
             self.connections.remove(&id);
-            self.actions.push_back(Action::Drop { connection: id });
+            self.actions.push_back(Action::Drop { connection: id }.into());
             return self.note_superfluous(address, view, now_ms);
         }
         if has_new_token {
@@ -220,7 +221,7 @@ impl Session {
             self.deadlines.remove(&(connect.deadline_ms, call));
             let body = Response::Hello(welcome.clone());
             let answer = Answer { body, payload: Vec::new(), cut: false };
-            self.actions.push_back(Action::Done { call, result: Ok(answer) });
+            self.actions.push_back(Action::Done { call, result: Ok(answer) }.into());
         }
     }
 
@@ -297,7 +298,7 @@ impl Session {
             .collect();
         for id in dials {
             self.connections.remove(&id);
-            self.actions.push_back(Action::Drop { connection: id });
+            self.actions.push_back(Action::Drop { connection: id }.into());
         }
     }
 
@@ -326,14 +327,14 @@ impl Session {
     pub(super) fn drop_if_drained(&mut self, id: ConnectionId) {
         if self.connections.get(&id).is_some_and(Connection::is_drained) {
             self.connections.remove(&id);
-            self.actions.push_back(Action::Drop { connection: id });
+            self.actions.push_back(Action::Drop { connection: id }.into());
         }
     }
 
     /// Drops a connection, although the driver has not reported it as lost.
     pub(super) fn drop_connection(&mut self, id: ConnectionId, error: Error, now_ms: u64) {
         if self.connections.contains_key(&id) {
-            self.actions.push_back(Action::Drop { connection: id });
+            self.actions.push_back(Action::Drop { connection: id }.into());
             self.lost(id, error, now_ms);
         }
     }
@@ -427,7 +428,7 @@ impl Session {
         if let Some(index) = self.connects.iter().position(|connect| connect.call == id) {
             let connect = self.connects.remove(index);
             self.deadlines.remove(&(connect.deadline_ms, id));
-            self.actions.push_back(Action::Done { call: id, result: Err(error) });
+            self.actions.push_back(Action::Done { call: id, result: Err(error) }.into());
         }
     }
 

@@ -45,7 +45,7 @@ impl Session {
             (call.actor.clone(), call.deadline_ms, call.margin_ms);
         let lookup = Call { request, payload: Bytes::new(), deadline_ms, kind: CallKind::Collect };
         // The time only determines the margin, which is that of the call.
-        let lookup = self.add_call(lookup, actor, None, CallOwner::Lookup(id), 0);
+        let lookup = self.add_call(lookup.into(), actor, None, CallOwner::Lookup(id), 0);
         if let Some(lookup) = self.calls.get_mut(&lookup.0) {
             lookup.margin_ms = margin_ms;
         }

@@ -50,7 +50,9 @@ use self::util::{IdMap, Random};
 use crate::error::Error;
 use crate::generated_contract::ErrorCode;
 use crate::generated_messages::{Actor, HelloResponse, Response};
+use crate::older_peers;
 use crate::producer::ProducerTable;
+use crate::tagged::Tagged;
 
 /// At most this many times a tick checks the connections.
 const MAX_CHECKS: usize = 4;
@@ -117,7 +119,8 @@ pub struct Session {
     log_id: Option<[u8; 16]>,
     welcome: Option<HelloResponse>,
 
-    actions: VecDeque<Action>,
+    /// Each with the tagged fields of the response that it carries.
+    actions: VecDeque<Tagged<Action>>,
     /// Connections with data to write.
     unsent: BTreeSet<ConnectionId>,
 }
@@ -192,12 +195,12 @@ impl Session {
     pub fn connect(&mut self, deadline_ms: u64, now_ms: u64) -> CallId {
         let id = self.next_call_id();
         if self.closed {
-            self.actions.push_back(Action::Done { call: id, result: Err(client_closed()) });
+            self.actions.push_back(Action::Done { call: id, result: Err(client_closed()) }.into());
             return id;
         }
         if let Some(welcome) = self.welcome.clone().filter(|_| !self.usable.is_empty()) {
             let answer = Answer { body: Response::Hello(welcome), payload: Vec::new(), cut: false };
-            self.actions.push_back(Action::Done { call: id, result: Ok(answer) });
+            self.actions.push_back(Action::Done { call: id, result: Ok(answer) }.into());
             return id;
         }
         self.needs_connection = true;
@@ -262,9 +265,21 @@ impl Session {
         call: Call,
         now_ms: u64,
     ) -> CallId {
+        self.call_tagged(actor, stream, call.into(), now_ms)
+    }
+
+    /// [`Session::call_named`] for a request with tagged fields.
+    #[doc(hidden)]
+    pub fn call_tagged(
+        &mut self,
+        actor: Option<Arc<Actor>>,
+        stream: Option<Arc<NamedStream>>,
+        call: Tagged<Call>,
+        now_ms: u64,
+    ) -> CallId {
         if self.closed {
             let id = self.next_call_id();
-            self.actions.push_back(Action::Done { call: id, result: Err(client_closed()) });
+            self.actions.push_back(Action::Done { call: id, result: Err(client_closed()) }.into());
             return id;
         }
         self.needs_connection = true;
@@ -324,20 +339,32 @@ impl Session {
             self.fail(id, client_closed());
         }
         for (&id, _) in std::mem::take(&mut self.connections).iter() {
-            self.actions.push_back(Action::Drop { connection: id });
+            self.actions.push_back(Action::Drop { connection: id }.into());
         }
         self.usable.clear();
         self.unsent.clear();
         self.advance(now_ms);
     }
 
-    /// The next action for the driver.
+    /// The next action for the driver. A response's [trailer](Response::trailer) is its payload.
     pub fn poll_action(&mut self) -> Option<Action> {
+        let Tagged { body: mut action, tags } = self.poll_tagged()?;
+        if let Action::Done { result: Ok(answer), .. } = &mut action {
+            let mut trailer = Vec::new();
+            older_peers::put_trailer(answer.body.operation(), &tags, &mut trailer);
+            answer.payload.extend((!trailer.is_empty()).then(|| trailer.into()));
+        }
+        Some(action)
+    }
+
+    /// The next action for the driver, with the tagged fields of the response that it carries.
+    #[doc(hidden)]
+    pub fn poll_tagged(&mut self) -> Option<Tagged<Action>> {
         // Writing comes first, so that the server can work while the driver handles the rest.
         while let Some(id) = self.unsent.pop_first() {
             let pieces = self.connections.get_mut(&id).map(Connection::take_output);
             if let Some(pieces) = pieces.filter(|pieces| !pieces.is_empty()) {
-                return Some(Action::Send { connection: id, pieces });
+                return Some(Action::Send { connection: id, pieces }.into());
             }
         }
         self.actions.pop_front()

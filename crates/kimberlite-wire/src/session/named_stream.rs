@@ -65,26 +65,8 @@ impl NamedStream {
             let detail = format!("the stream {:?} was replaced; read it again", &*self.name);
             return Err(Error::new(ErrorCode::StreamNotFound, detail));
         }
-        let field = stream_field(request);
+        let field = request.stream_id_mut();
         *field.ok_or_else(|| Error::invalid("the operation takes no stream name"))? = stream_id;
         Ok(())
-    }
-}
-
-/// The stream id in a request that may use a name.
-pub(super) fn stream_field(request: &mut Request) -> Option<&mut u64> {
-    match request {
-        Request::Read(read) => Some(&mut read.stream_id),
-        Request::ReadFiltered(read) => Some(&mut read.stream_id),
-        Request::ReadBackwards(read) => Some(&mut read.stream_id),
-        Request::Subscribe(open) => Some(&mut open.stream_id),
-        Request::Follow(open) => Some(&mut open.stream_id),
-        Request::FollowRetained(open) => Some(&mut open.stream_id),
-        Request::FollowWith(open) => Some(&mut open.stream_id),
-        Request::Append(append) => Some(&mut append.stream_id),
-        Request::AppendIf(append) if !append.is_transaction => {
-            append.appends.first_mut().map(|only| &mut only.stream_id)
-        }
-        _ => None,
     }
 }

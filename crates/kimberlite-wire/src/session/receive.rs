@@ -5,13 +5,14 @@ use bytes::Bytes;
 use super::Session;
 use super::calls::CallStage;
 use super::connection::{Connection, ConnectionPhase, InFlight};
-use super::named_stream::stream_field;
 use super::response_check;
 use super::types::{Action, CallId, CallKind, ConnectionId};
 use crate::error::Error;
 use crate::frame::{Frame, flag};
 use crate::generated_contract::{ErrorCode, FrameKind, Operation};
 use crate::generated_messages::{ErrorBody, GoawayBody, HelloResponse, Response};
+use crate::older_peers;
+use crate::tagged::Tagged;
 
 impl Session {
     /// Handles every complete frame.
@@ -136,8 +137,10 @@ impl Session {
             Ok(body) if body.code == ErrorCode::Ok.number() => {
                 return self.invalid_response(id, Error::from_body(body));
             }
-            Ok(decoded) => Error::from_frame(decoded, body),
-            Err(e) => return self.invalid_response(id, e.into()),
+            decoded => match decoded.and_then(|decoded| Error::from_frame(decoded, body)) {
+                Ok(error) => error,
+                Err(e) => return self.invalid_response(id, e.into()),
+            },
         };
         let mut served = self.calls.get(&id.0).map(|call| call.request.operation());
         if error.code == ErrorCode::ClusterUnavailable {
@@ -180,7 +183,7 @@ impl Session {
             return Ok(());
         };
         let operation = call.request.operation();
-        if frame.header.operation != operation.number() {
+        if frame.header.operation != call.sent_as.number() {
             let detail = format!(
                 "the response to {} names operation {}",
                 operation.name(),
@@ -189,8 +192,14 @@ impl Session {
             return self.invalid_response(id, Error::protocol(detail));
         }
         if !call.answered && call.body.is_none() {
-            let body = match Response::decode(operation, &frame.body) {
-                Ok(body) => body,
+            let version = self.connections.get(&connection).map_or(0, |conn| conn.version);
+            let decoded = match operation.is_twin() {
+                // A program that sends a twin itself expects that twin's response.
+                true => Response::decode(operation, &frame.body).map(Tagged::from),
+                false => older_peers::decode_response(version, call.sent_as, &frame.body),
+            };
+            let Tagged { body, tags } = match decoded {
+                Ok(response) => response,
                 Err(e) => return self.invalid_response(id, e.into()),
             };
             if let Err(e) = response_check::check(&call.request, &body, call.is_repeat) {
@@ -200,26 +209,22 @@ impl Session {
                 self.names.learn(&call.request, &body, conn.generation, call.generation);
             }
             if let Some(stream) = &call.stream
-                && let Some(stream_id) = stream_field(&mut call.request)
+                && let Some(stream_id) = call.request.stream_id_mut()
             {
                 stream.reached(*stream_id);
             }
             if call.kind == CallKind::Collect {
-                call.payload.extend(body.trailer(&frame.body));
-                if let Err(e) = call.payload.is_cut() {
-                    return self.invalid_response(id, e);
-                }
-                call.body = Some(body);
+                call.body = Some(Tagged { body, tags });
             } else {
                 call.answered = true;
-                self.actions.push_back(Action::Answer { call: id, body });
+                self.actions.push_back(Tagged { body: Action::Answer { call: id, body }, tags });
                 if let Some(conn) = self.connections.get_mut(&connection) {
                     conn.has_subscribed |= operation.is_endless();
                     conn.note_streaming(frame.header.request_id);
                 }
             }
         }
-        if !frame.payload.is_empty() && !response_check::has_payload(operation) {
+        if !frame.payload.is_empty() && !operation.has_response_payload() {
             let detail = format!("the response to {} has a payload", operation.name());
             return self.invalid_response(id, Error::protocol(detail));
         }
@@ -265,7 +270,7 @@ impl Session {
         };
         call.credit_left = credit_left;
         if call.kind == CallKind::Stream {
-            self.actions.push_back(Action::Chunk { call: id, payload });
+            self.actions.push_back(Action::Chunk { call: id, payload }.into());
             return Ok(());
         }
         call.payload.extend([payload]);

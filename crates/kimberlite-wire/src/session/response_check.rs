@@ -3,7 +3,7 @@
 
 use crate::constant::{ANY_OFFSET, NO_OFFSET};
 use crate::error::Error;
-use crate::generated_contract::{DataClass, Operation};
+use crate::generated_contract::DataClass;
 use crate::generated_messages::{
     AppendRequest, AppendResponse, ListStreamsRequest, ListStreamsResponse, Request, Response,
     StreamAppend, StreamInfo, StreamInfoRequest, VerifyResponse,
@@ -57,14 +57,6 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
         }
         _ => Ok(()),
     }
-}
-
-/// Whether the response to an operation may have a payload.
-pub(super) const fn has_payload(operation: Operation) -> bool {
-    use Operation::{CopyLog, Query, ReadBackwards, ReadFiltered, ReadLog};
-    matches!(operation, ReadFiltered | ReadBackwards | Query | ReadLog | CopyLog)
-        || operation.returns_blocks()
-        || operation.is_endless()
 }
 
 /// PROTOCOL.

@@ -177,14 +177,16 @@ impl Session {
             conn.send_ping(now_ms);
         }
         let actor = call.actor.as_deref();
-        let request_id = match conn.send_request(&call.request, actor, &call.bytes, timeout_ms) {
-            Ok(request_id) => request_id,
+        let sent = conn.send_request(&call.request, &call.tags, actor, &call.bytes, timeout_ms);
+        let (request_id, sent_as) = match sent {
+            Ok(sent) => sent,
             Err(e) => {
                 self.fail(id, e);
                 return false;
             }
         };
         call.stage = CallStage::Sent { connection, request_id };
+        call.sent_as = sent_as;
         call.generation = self.names.generation;
         // How many bytes of payload the server may send before the first credit frame.
         call.credit_left = call.request.credit_bytes().unwrap_or(conn.initial_credit);

@@ -157,7 +157,7 @@ impl Session {
         self.connections.retain(|id, conn| {
             let has_sent_token = conn.phase == ConnectionPhase::Greeting;
             if has_sent_token {
-                self.actions.push_back(Action::Drop { connection: *id });
+                self.actions.push_back(Action::Drop { connection: *id }.into());
             }
             !has_sent_token
         });

@@ -7,14 +7,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use kimberlite_engine::{Caller, EngineResponse};
+use kimberlite_engine::Caller;
 use kimberlite_wire::producer::{ProducerTable, Take};
-use kimberlite_wire::session::Answer;
-use kimberlite_wire::{AppendKey, Error, ErrorCode, OpenProducerRequest, Request, Response};
+use kimberlite_wire::{
+    AppendKey, Error, ErrorCode, OpenProducerRequest, Request, Response, Tagged,
+};
 use tokio::sync::{Mutex as FairMutex, Notify};
 
 use super::EmbeddedBackend;
 use super::pending_calls::CallDeadline;
+use crate::answer::Answer;
 use crate::sync::lock;
 use crate::types::unexpected_response;
 
@@ -63,12 +65,12 @@ impl EmbeddedBackend {
     pub(super) async fn append(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         let _in_progress = InProgress::begin(&self.numbers.in_progress);
-        if let Some(key) = request.append_key() {
+        if let Some(key) = request.body.append_key() {
             let acked_below = lock(&self.numbers.producers).acked_below(key);
             return self.append_once(caller, request, key, acked_below, payload, deadline).await;
         }
@@ -99,14 +101,14 @@ impl EmbeddedBackend {
     async fn append_once(
         &self,
         caller: &Arc<Caller>,
-        mut request: Request,
+        mut request: Tagged<Request>,
         key: AppendKey,
         acked_below: u64,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
-        let is_repeat = request.append_key().is_some();
-        request.set_append_key(key, acked_below);
+        let is_repeat = request.body.append_key().is_some();
+        request.body.set_append_key(key, acked_below);
         let mut number = UsedNumber { numbers: &self.numbers, key, settled: false };
         let timeout = Some(deadline.left());
         match self.begin(caller, request, payload, timeout, deadline).await {
@@ -116,10 +118,7 @@ impl EmbeddedBackend {
             }
             result => {
                 number.settled = true;
-                let (body, payload) = result?;
-                let mut response = EngineResponse { body, payload };
-                let payload = Vec::from_iter(response.take_trailer());
-                Ok(Answer { body: response.body, payload, cut: false })
+                Ok(result?.0.into())
             }
         }
     }
@@ -144,7 +143,7 @@ impl EmbeddedBackend {
 
     async fn open_producer(&self, deadline: &CallDeadline<'_>) -> Result<(), Error> {
         let mut opening = ProducerOpening { numbers: &self.numbers, producer_id: None };
-        let request = Request::OpenProducer(OpenProducerRequest {});
+        let request = Request::OpenProducer(OpenProducerRequest {}).into();
         match self.request(&self.caller, request, Bytes::new(), deadline).await?.body {
             Response::OpenProducer(body) => opening.producer_id = Some(body.producer_id),
             other => return Err(unexpected_response(&other)),

@@ -19,14 +19,15 @@ use bytes::Bytes;
 use kimberlite_engine::{
     Caller, CompressionSettings, Engine, KeySource, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings,
 };
-use kimberlite_wire::session::{Answer, CollectedPayload, NameCache, NamedStream};
-use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
+use kimberlite_wire::session::{CollectedPayload, NameCache, NamedStream};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role, Tagged};
 
 use self::appends::{AppendNumbers, release_when_queued};
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
 use self::registry::Lease;
 use self::stream_names::CreationQueue;
 use crate::address::{EmbeddedAddress, EmbeddedParameters};
+use crate::answer::Answer;
 use crate::cancellation::{ClosedFlag, Stop, client_closed};
 use crate::config::Config;
 use crate::connect_options::ConnectOptions;
@@ -140,14 +141,14 @@ impl EmbeddedBackend {
         &self,
         actor: Option<Arc<Actor>>,
         stream: Option<&NamedStream>,
-        mut request: Request,
+        mut request: Tagged<Request>,
         payload: Bytes,
         timeout: Duration,
         stop: Option<&Stop>,
     ) -> Result<Answer, Error> {
-        let deadline = CallDeadline::new(request.operation().name(), timeout, stop);
+        let deadline = CallDeadline::new(request.body.operation().name(), timeout, stop);
         let caller = &self.caller_for(actor)?;
-        let turn = self.resolve(caller, stream, &mut request, &deadline).await?;
+        let turn = self.resolve(caller, stream, &mut request.body, &deadline).await?;
         let sent = pin!(self.send(caller, request, payload, &deadline));
         release_when_queued(turn, sent).await
     }
@@ -156,13 +157,13 @@ impl EmbeddedBackend {
     async fn send(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         loop {
             let (request, payload) = (request.clone(), payload.clone());
-            let result = match request.operation().has_events() {
+            let result = match request.body.operation().has_events() {
                 true => self.append(caller, request, payload, deadline).await,
                 false => self.request(caller, request, payload, deadline).await,
             };
@@ -186,18 +187,18 @@ impl EmbeddedBackend {
     async fn request(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         let timeout = Some(deadline.left());
         let (body, stream) = self.begin(caller, request, payload, timeout, deadline).await?;
         let Some(mut stream) = stream else {
-            return Ok(Answer { body, payload: Vec::new(), cut: false });
+            return Ok(body.into());
         };
         let mut collected = CollectedPayload {
             max_bytes: self.max_response_bytes,
-            may_be_cut: body.operation().returns_blocks(),
+            may_be_cut: body.body.operation().returns_blocks(),
             ..CollectedPayload::default()
         };
         let mut cut = false;
@@ -209,46 +210,37 @@ impl EmbeddedBackend {
             Ok::<(), Error>(())
         };
         self.pending.bounded(collect, deadline).await??;
-        Ok(Answer { body, payload: collected.chunks, cut })
+        Ok(Answer { payload: collected.chunks, cut, ..body.into() })
     }
 
     /// Waits for the body of a response. `timeout` is the engine's, for the whole response.
     async fn begin(
         &self,
         caller: &Arc<Caller>,
-        request: Request,
+        request: Tagged<Request>,
         payload: Bytes,
         timeout: Option<Duration>,
         deadline: &CallDeadline<'_>,
-    ) -> Result<(Response, Option<Box<dyn PayloadStream>>), Error> {
-        if self.is_removal_lazy
-            && matches!(
-                request,
-                Request::Erase(_)
-                    | Request::Expire(_)
-                    | Request::SetPolicy(_)
-                    | Request::SetDeletingPolicy(_)
-                    | Request::DeleteStream(_)
-            )
-        {
+    ) -> Result<(Tagged<Response>, Option<Box<dyn PayloadStream>>), Error> {
+        if self.is_removal_lazy && request.body.operation().removes() {
             let engine = &self.engine()?;
             if !engine.is_removal_enabled() {
                 configure_removal(engine, true)?;
             }
         }
-        let is_single = request.operation().has_events() && self.numbers.is_single();
+        let is_single = request.body.operation().has_events() && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
         let naming = matches!(
-            request,
+            request.body,
             Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_)
         )
-        .then(|| request.clone());
-        let future = self.engine()?.handle_blocking(caller, request, payload, timeout, may_block);
+        .then(|| request.body.clone());
+        let future = self.engine()?.execute(caller, request, payload, timeout, may_block);
         let response = self.pending.bounded(future, deadline).await??;
         if let Some(request) = naming {
             lock(&self.names).learn(&request, &response.body, 0, 0);
         }
-        Ok((response.body, response.payload))
+        Ok(response.split())
     }
 
     /// Sends a request and returns its payload as it arrives. The timeout bounds the wait for the
@@ -256,13 +248,13 @@ impl EmbeddedBackend {
     pub(crate) async fn stream(
         &self,
         actor: Option<Arc<Actor>>,
-        request: Request,
+        request: Tagged<Request>,
         timeout: Duration,
-    ) -> Result<(Response, EmbeddedResponseStream), Error> {
-        let deadline = CallDeadline::new(request.operation().name(), timeout, None);
+    ) -> Result<(Tagged<Response>, EmbeddedResponseStream), Error> {
+        let deadline = CallDeadline::new(request.body.operation().name(), timeout, None);
         let caller = &self.caller_for(actor)?;
         loop {
-            let timeout = Some(stream_timeout(&request, deadline.left()));
+            let timeout = Some(stream_timeout(&request.body, deadline.left()));
             match self.begin(caller, request.clone(), Bytes::new(), timeout, &deadline).await {
                 Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
                 result => {

@@ -32,13 +32,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_wire::session::{Answer, Call, CallId, CallKind, NamedStream, SessionConfig};
-use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
+use kimberlite_wire::session::{Call, CallId, CallKind, NamedStream, SessionConfig};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role, Tagged};
 
 pub(crate) use self::driver::SessionDriver;
 use self::response_buffer::ResponseBuffer;
 use self::session_calls::SessionCalls;
 use crate::address::ServerAddress;
+use crate::answer::Answer;
 use crate::cancellation::Stop;
 use crate::config::Config;
 use crate::process;
@@ -105,7 +106,7 @@ impl ServerBackend {
         &self,
         actor: Option<Arc<Actor>>,
         stream: Option<Arc<NamedStream>>,
-        request: Request,
+        Tagged { body: request, tags }: Tagged<Request>,
         payload: Bytes,
         timeout: Duration,
         stop: Option<&Stop>,
@@ -116,7 +117,7 @@ impl ServerBackend {
                 response,
                 actor,
                 stream,
-                Call { request, payload, deadline_ms, kind },
+                Tagged { body: Call { request, payload, deadline_ms, kind }, tags },
                 now_ms,
             )
         });
@@ -130,9 +131,9 @@ impl ServerBackend {
         &self,
         actor: Option<Arc<Actor>>,
         stream: Option<Arc<NamedStream>>,
-        request: Request,
+        Tagged { body: request, tags }: Tagged<Request>,
         timeout: Duration,
-    ) -> Result<(Response, ServerResponseStream), Error> {
+    ) -> Result<(Tagged<Response>, ServerResponseStream), Error> {
         let (operation, is_endless) =
             (request.operation().name(), request.operation().is_endless());
         let mut call = self.begin(|calls, response, now_ms| {
@@ -141,7 +142,7 @@ impl ServerBackend {
                 response,
                 actor,
                 stream,
-                Call { request, payload, deadline_ms: u64::MAX, kind },
+                Tagged { body: Call { request, payload, deadline_ms: u64::MAX, kind }, tags },
                 now_ms,
             )
         });

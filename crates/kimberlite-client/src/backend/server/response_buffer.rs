@@ -6,9 +6,9 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use kimberlite_wire::session::Answer;
-use kimberlite_wire::{Error, Response};
+use kimberlite_wire::{Error, Response, Tagged};
 
+use crate::answer::Answer;
 use crate::sync::lock;
 
 /// The response to one call.
@@ -20,7 +20,7 @@ pub(super) struct ResponseBuffer {
 #[derive(Default)]
 struct ReceivedResponse {
     waker: Option<Waker>,
-    body: Option<Response>,
+    body: Option<Tagged<Response>>,
     chunks: VecDeque<Bytes>,
     /// How the call ended: with a whole response, with the end of a stream, or with an error.
     result: Option<Result<Option<Answer>, Error>>,
@@ -29,7 +29,7 @@ struct ReceivedResponse {
 /// What the receiving thread adds. Each method returns the task to wake, which must happen without
 /// any lock.
 impl ResponseBuffer {
-    pub(super) fn put_body(&self, body: Response) -> Option<Waker> {
+    pub(super) fn put_body(&self, body: Tagged<Response>) -> Option<Waker> {
         let mut received = lock(&self.received);
         received.body = Some(body);
         received.waker.take()
@@ -60,7 +60,7 @@ impl ResponseBuffer {
     }
 
     /// The body of a response that is streamed.
-    pub(super) fn poll_body(&self, context: &Context<'_>) -> Poll<Result<Response, Error>> {
+    pub(super) fn poll_body(&self, context: &Context<'_>) -> Poll<Result<Tagged<Response>, Error>> {
         let mut received = lock(&self.received);
         if let Some(body) = received.body.take() {
             return Poll::Ready(Ok(body));

@@ -4,10 +4,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Waker;
 
-use kimberlite_wire::Actor;
 use kimberlite_wire::session::{Action, Call, CallId, NamedStream, Session};
+use kimberlite_wire::{Actor, Tagged};
 
 use super::response_buffer::ResponseBuffer;
+use crate::answer::Answer;
 
 /// Who handles an action of the session.
 pub(super) enum Routed {
@@ -33,10 +34,10 @@ impl SessionCalls {
         response: Arc<ResponseBuffer>,
         actor: Option<Arc<Actor>>,
         stream: Option<Arc<NamedStream>>,
-        call: Call,
+        call: Tagged<Call>,
         now_ms: u64,
     ) -> CallId {
-        let id = self.session.call_named(actor, stream, call, now_ms);
+        let id = self.session.call_tagged(actor, stream, call, now_ms);
         self.responses.insert(id, response);
         id
     }
@@ -86,9 +87,10 @@ impl SessionCalls {
     }
 
     /// Hands an action of the session to the call that it concerns, if it concerns one.
-    pub(super) fn route(&mut self, action: Action) -> Routed {
+    pub(super) fn route(&mut self, Tagged { body: action, tags }: Tagged<Action>) -> Routed {
         Routed::ToCaller(match action {
             Action::Answer { call, body } => {
+                let body = Tagged { body, tags };
                 self.responses.get(&call).and_then(|response| response.put_body(body))
             }
             Action::Chunk { call, payload } => {
@@ -98,7 +100,10 @@ impl SessionCalls {
                 self.responses.remove(&call).and_then(|response| response.finish(Ok(None)))
             }
             Action::Done { call, result } => {
-                self.responses.remove(&call).and_then(|response| response.finish(result.map(Some)))
+                let result = result.map(|whole| {
+                    Some(Answer { body: whole.body, tags, payload: whole.payload, cut: whole.cut })
+                });
+                self.responses.remove(&call).and_then(|response| response.finish(result))
             }
             Action::Dial { .. } | Action::Send { .. } | Action::Drop { .. } => {
                 return Routed::ToDriver(action);

@@ -1,7 +1,9 @@
 //! The events of some of a group's partitions.
 
 use bytes::Bytes;
-use kimberlite_wire::{Error, FollowWithRequest, Place, Request, Response};
+use kimberlite_wire::{
+    Error, EventFilter, FollowRequest, Place, Request, Response, Tagged, Tags, tag,
+};
 
 use crate::read::page::PageBuilder;
 use crate::read::run_assembler::RunAssembler;
@@ -13,7 +15,8 @@ use crate::types::unexpected_response;
 const WINDOW_BYTES: u64 = 256 << 10;
 
 pub(super) struct PartitionFeed {
-    request: FollowWithRequest,
+    filter: EventFilter,
+    tags: Tags,
     runs: RunAssembler,
 }
 
@@ -24,15 +27,13 @@ impl PartitionFeed {
         partition_count: u32,
         partitions: Vec<u32>,
     ) -> PartitionFeed {
-        let request = FollowWithRequest {
-            filter: options.filter.clone().unwrap_or_default(),
-            skip_expired: options.skip_expired,
-            removal_notices: options.removal_notices,
-            partition_count,
-            partitions,
-            ..FollowWithRequest::default()
-        };
-        PartitionFeed { request, runs: RunAssembler::new(0, from) }
+        let mut tags = Tags::default();
+        tags.set_unless_default(tag::SKIP_EXPIRED, options.skip_expired);
+        tags.set_unless_default(tag::REMOVAL_NOTICES, options.removal_notices);
+        tags.set(tag::PARTITION_COUNT, partition_count);
+        tags.set(tag::PARTITIONS, partitions);
+        let filter = options.filter.clone().unwrap_or_default();
+        PartitionFeed { filter, tags, runs: RunAssembler::new(0, from) }
     }
 }
 
@@ -41,13 +42,14 @@ impl Feed for PartitionFeed {
         WINDOW_BYTES
     }
 
-    fn request(&self, credit_bytes: u32) -> Request {
-        let from = self.place();
-        Request::FollowWith(FollowWithRequest { from, credit_bytes, ..self.request.clone() })
+    fn request(&self, credit_bytes: u32) -> Tagged<Request> {
+        let (from, filter) = (self.place(), self.filter.clone());
+        let body = Request::Follow(FollowRequest { stream_id: 0, from, filter, credit_bytes });
+        Tagged { body, tags: self.tags.clone() }
     }
 
     fn opened(&mut self, body: &Response) -> Result<Place, Error> {
-        let Response::FollowWith(opened) = body else { return Err(unexpected_response(body)) };
+        let Response::Follow(opened) = body else { return Err(unexpected_response(body)) };
         self.runs = RunAssembler::new(0, self.place());
         Ok(Place::before(opened.position.saturating_add(1)))
     }

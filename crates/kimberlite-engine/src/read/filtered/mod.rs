@@ -17,9 +17,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, FollowResponse, FollowRetainedResponse, FollowWithRequest, FollowWithResponse,
-    Operation, Place, ReadBackwardsRequest, ReadBackwardsResponse, ReadFilteredRequest,
-    ReadFilteredResponse, Response,
+    Error, FollowRequest, FollowResponse, Operation, Place, ReadBackwardsRequest,
+    ReadBackwardsResponse, ReadFilteredRequest, ReadFilteredResponse, Response, Tags, tag,
 };
 
 use self::merge::{BlockMerge, Followed};
@@ -33,7 +32,7 @@ use super::history::check_place;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult};
+use crate::response::{OperationResult, TaggedResponse};
 use crate::state::Timer;
 
 pub(crate) async fn read_filtered(
@@ -55,7 +54,7 @@ pub(crate) async fn read_filtered(
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
     let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
     payload.await_first_record(&mut deadline).await?;
-    Ok(EngineResponse::streaming(body, payload))
+    Ok(TaggedResponse::streaming(body, payload))
 }
 
 pub(crate) async fn read_backwards(
@@ -81,7 +80,7 @@ pub(crate) async fn read_backwards(
     let body = Response::ReadBackwards(ReadBackwardsResponse { next_offset, position });
     let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
     payload.await_first_record(&mut deadline).await?;
-    Ok(EngineResponse::streaming(body, payload))
+    Ok(TaggedResponse::streaming(body, payload))
 }
 
 fn bounds(max_events: u64, max_bytes: u64) -> Result<RunBounds, Error> {
@@ -94,13 +93,14 @@ fn bounds(max_events: u64, max_bytes: u64) -> Result<RunBounds, Error> {
 pub(crate) fn follow(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
-    request: FollowWithRequest,
-    operation: Operation,
+    request: FollowRequest,
+    tags: &Tags,
     timer: Timer,
 ) -> OperationResult {
-    reads.check(&caller, operation)?;
+    reads.check(&caller, Operation::Follow)?;
     request.filter.check(request.stream_id != 0)?;
-    let partitions = PartitionSet::new(request.partition_count, &request.partitions)?;
+    let partition_count = tags.or_default(tag::PARTITION_COUNT);
+    let partitions = PartitionSet::new(partition_count, &tags.or_default(tag::PARTITIONS))?;
     let position = reads.applied.position();
     let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
     let mut subscriber = changes.subscribers.add(request.stream_id, &request.filter, timer);
@@ -112,12 +112,12 @@ pub(crate) fn follow(
     } else {
         one_stream(&reads, &caller, request.stream_id, request.from.offset, position)?
     };
-    let skips_expired = request.skip_expired;
+    let skips_expired = tags.or_default(tag::SKIP_EXPIRED);
     if !skips_expired {
         followed.check_retained(from)?;
     }
     let mut merge = BlockMerge::new(followed, from, &request.filter, None);
-    if request.removal_notices {
+    if tags.or_default(tag::REMOVAL_NOTICES) {
         subscriber.match_removals();
         merge.notices = Some(match merge.stream() {
             Some(stream) => NoticeCursor::in_stream(&reads, stream, from.offset)?,
@@ -129,14 +129,8 @@ pub(crate) fn follow(
         RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
     writer.may_batch = caller.speaks_version_4();
     writer.partitions = partitions;
-    let body = match operation {
-        Operation::FollowWith => Response::FollowWith(FollowWithResponse { next_offset, position }),
-        Operation::FollowRetained => {
-            Response::FollowRetained(FollowRetainedResponse { next_offset, position })
-        }
-        _ => Response::Follow(FollowResponse { next_offset, position }),
-    };
-    Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+    let body = Response::Follow(FollowResponse { next_offset, position });
+    Ok(TaggedResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
 }
 
 /// A stream, the place of an offset in it, and its next offset at a position.

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use kimberlite_wire::runs::write_progress_at;
-use kimberlite_wire::{DataClass, Error, ErrorCode, Place, limit};
+use kimberlite_wire::{DataClass, Error, ErrorCode, Operation, Place, limit};
 
 use super::excerpts;
 use super::merge::BlockMerge;
@@ -277,7 +277,7 @@ async fn record(
     is_read: bool,
     may_block: bool,
 ) -> Result<Tickets, Error> {
-    let operation = if is_read { "read" } else { "follow" };
+    let operation = if is_read { Operation::ReadFiltered } else { Operation::Follow };
     let accesses = offsets.values().map(|(stream, offsets)| StreamAccess {
         filter: Some(&filter),
         is_open_ended: !is_read,

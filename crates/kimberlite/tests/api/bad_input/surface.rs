@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 
 use syn::{Fields, FnArg, ImplItem, Item, Signature, UseTree, Visibility};
 
+/// The crates whose hidden items are internal. Users cannot pass input to those.
+const HAVE_INTERNAL_ITEMS: [&str; 3] = ["kimberlite-wire", "kimberlite-log", "kimberlite-engine"];
+
 /// A module's items, with the path to it.
 struct Module {
     path: Vec<String>,
@@ -26,9 +29,28 @@ pub fn functions(crate_folder: &str) -> BTreeSet<String> {
     let mut modules = Vec::new();
     let text = std::fs::read_to_string(root.join("lib.rs")).expect("a crate has a lib.rs");
     load(&mut modules, &root, Vec::new(), parse(&text));
+    if HAVE_INTERNAL_ITEMS.contains(&crate_folder) {
+        modules.iter_mut().for_each(|module| remove_hidden(&mut module.items));
+    }
     let mut surface = Surface { modules, reached: BTreeMap::new() };
     surface.reach(&[], &[]);
     surface.functions()
+}
+
+fn remove_hidden(items: &mut Vec<Item>) {
+    let is_hidden = |attributes: &[syn::Attribute]| {
+        let mut lists = attributes.iter().filter_map(|a| a.meta.require_list().ok());
+        lists.any(|list| list.path.is_ident("doc") && list.tokens.to_string() == "hidden")
+    };
+    items.retain_mut(|item| match item {
+        Item::Mod(module) => !is_hidden(&module.attrs),
+        Item::Use(import) => !is_hidden(&import.attrs),
+        Item::Impl(block) => {
+            block.items.retain(|item| !matches!(item, ImplItem::Fn(f) if is_hidden(&f.attrs)));
+            true
+        }
+        _ => true,
+    });
 }
 
 fn parse(text: &str) -> Vec<Item> {

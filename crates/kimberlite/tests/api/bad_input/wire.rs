@@ -63,8 +63,6 @@ fn wire() {
         ("block::genesis", "hashes every identity"),
         ("codec::DecodeError::new", "takes every text"),
         ("codec::Reader::new", "takes every body; what it takes from it is judged"),
-        ("sorting::sort_by", "sorts every slice"),
-        ("sorting::sort_by_key", "sorts every slice"),
         ("varint::put_varint", "writes every number"),
         ("codec::put_bytes", "writes every byte string"),
         ("codec::put_nested", "writes what its closure writes"),

@@ -1,0 +1,221 @@
+//! The contract's operations with their traits, and the tagged fields of their messages.
+//!
+//! Comments in spec/api.toml explain each key.
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::contract::Field;
+
+/// The keys that a twin declares itself. It inherits all others.
+const OWN_KEYS: [&str; 6] = ["name", "number", "since", "doc", "request", "response"];
+
+/// The newest protocol version that needed twins.
+const LAST_TWIN_VERSION: u16 = 4;
+
+/// The highest bit of a tag on the wire marks a required field.
+const MAX_TAG: u16 = 0x7fff;
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Operation {
+    pub name: String,
+    pub number: u16,
+    pub since: u16,
+    pub twin_of: Option<String>,
+    pub role: String,
+    #[serde(default)]
+    pub auditor: Auditor,
+    pub grant: Grant,
+    pub needs_actor: bool,
+    pub stream_field: Option<String>,
+    pub tenant_field: Option<String>,
+    pub routing: Routing,
+    pub sent_twice: SentTwice,
+    pub audit_name: Option<String>,
+    #[serde(default)]
+    pub endless: bool,
+    #[serde(default)]
+    pub removes: bool,
+    #[serde(default)]
+    pub admin_overrides_owner: bool,
+    #[serde(default)]
+    pub large_body: bool,
+    #[serde(default)]
+    pub for_operators: bool,
+    pub doc: String,
+    pub request: Vec<Field>,
+    pub response: Vec<Field>,
+    pub request_payload: Option<String>,
+    pub response_payload: Option<String>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Auditor {
+    #[default]
+    No,
+    Listing,
+    Trail,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Grant {
+    Any,
+    Read,
+    Audit,
+    Unrestricted,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Routing {
+    CatchUp,
+    Direct,
+    Member,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SentTwice {
+    Read,
+    Same,
+    Producer,
+    No,
+}
+
+/// An optional field at the end of a body.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct TaggedField {
+    pub name: String,
+    pub tag: u16,
+    pub since: u16,
+    #[serde(rename = "type")]
+    pub kind: String,
+    #[serde(default)]
+    pub requests: Vec<String>,
+    #[serde(default)]
+    pub responses: Vec<String>,
+    #[serde(default)]
+    pub errors: bool,
+    pub required: Option<bool>,
+    pub doc: String,
+}
+
+/// Deserializes the operations, and gives each twin the traits of the operation that it extends.
+pub fn with_inherited_traits<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<Operation>, D::Error> {
+    let tables = Vec::<toml::Table>::deserialize(deserializer)?;
+    let complete = |table: &toml::Table| {
+        let base = table
+            .get("twin_of")
+            .and_then(|name| tables.iter().find(|other| other.get("name") == Some(name)));
+        let mut complete = base.cloned().unwrap_or_default();
+        complete.retain(|key, _| !OWN_KEYS.contains(&key));
+        complete.extend(table.clone());
+        let name = table.get("name").and_then(toml::Value::as_str).unwrap_or_default();
+        complete.try_into().map_err(|e| D::Error::custom(format!("operation {name}: {e}")))
+    };
+    tables.iter().map(complete).collect()
+}
+
+impl Operation {
+    pub fn check(&self) -> Result<(), String> {
+        if self.twin_of.is_some() {
+            return match self.since {
+                ..=LAST_TWIN_VERSION => Ok(()),
+                _ => Err("add a [[tagged_field]] instead of a twin".into()),
+            };
+        }
+        let has = |name: &str| self.request.iter().any(|field| field.name == name);
+        for (key, declared, usual) in [
+            ("stream_field", &self.stream_field, "stream_id"),
+            ("tenant_field", &self.tenant_field, "tenant_id"),
+        ] {
+            match declared.as_ref().and_then(|path| path.split('.').next()) {
+                Some(field) if !has(field) => {
+                    return Err(format!("{key} names {field}, which the request does not have"));
+                }
+                // The tenant of a hello is the caller's own.
+                None if has(usual) && self.name != "hello" => {
+                    return Err(format!("declare {key}, so that denials are audited with {usual}"));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl TaggedField {
+    pub fn check(&self, operations: &[Operation], protocol_version: u16) -> Result<(), String> {
+        if !(1..=MAX_TAG).contains(&self.tag) {
+            return Err(format!("tag must be from 1 to {MAX_TAG}"));
+        }
+        if !(LAST_TWIN_VERSION + 1..=protocol_version).contains(&self.since) {
+            return Err(format!(
+                "since must be from 5 to the protocol version, {protocol_version}"
+            ));
+        }
+        if self.requests.is_empty() && self.responses.is_empty() && !self.errors {
+            return Err("set requests, responses or errors".into());
+        }
+        if self.requests.is_empty() == self.required.is_some() {
+            return Err("request fields, and only those, must set required".into());
+        }
+        let is_known = |name: &&String| {
+            operations.iter().any(|known| known.name == **name && known.twin_of.is_none())
+        };
+        match self.requests.iter().chain(&self.responses).find(|name| !is_known(name)) {
+            Some(name) => Err(format!("{name} is not an operation, or is a twin")),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::contract::Contract;
+    use crate::files;
+
+    /// The error for the contract with one change.
+    fn rejection(old: &str, new: &str) -> String {
+        let text = files::read(&crate::root().join("spec/api.toml")).unwrap();
+        assert!(text.contains(old), "{old}");
+        Contract::parse(&text.replacen(old, new, 1)).err().unwrap_or_default()
+    }
+
+    /// An operation cannot omit a decision about access, or the stream that its denials report.
+    #[test]
+    fn traits_must_be_declared() {
+        for (old, new, expected) in [
+            ("needs_actor = true\n", "", "needs_actor"),
+            ("grant = \"read\"\n", "", "grant"),
+            ("routing = \"direct\"", "routing = \"anywhere\"", "anywhere"),
+            ("stream_field = \"stream_id\"\n", "", "declare stream_field"),
+            ("tenant_field = \"tenant_id\"", "tenant_field = \"other\"", "names other"),
+            ("since = 4\ntwin_of", "since = 5\ntwin_of", "instead of a twin"),
+        ] {
+            let error = rejection(old, new);
+            assert!(error.contains(expected), "{old}: {error}");
+        }
+    }
+
+    /// A tagged field has its own tag and known operations, and says whether it is required.
+    #[test]
+    fn tagged_fields_are_validated() {
+        for (old, new, expected) in [
+            ("tag = 2\n", "tag = 1\n", "duplicate tag"),
+            ("tag = 2\n", "tag = 32768\n", "from 1 to 32767"),
+            ("tag = 2\nsince = 5", "tag = 2\nsince = 99", "protocol version"),
+            ("requests = [\"read\"]", "requests = [\"read_stored\"]", "is a twin"),
+            ("[\"read\"]\nrequired = true", "[\"read\"]", "must set required"),
+        ] {
+            let error = rejection(old, new);
+            assert!(error.contains(expected), "{old}: {error}");
+        }
+    }
+}
