@@ -7,13 +7,23 @@ pub struct Figures(Vec<f64>);
 impl Figures {
     /// Adds a round's figure.
     pub fn push(&mut self, figure: f64) {
-        self.0.push(figure);
-        self.0.sort_by(f64::total_cmp);
+        let index = self.0.partition_point(|other| other.total_cmp(&figure).is_le());
+        self.0.insert(index, figure);
     }
 
     /// The median.
     pub fn median(&self) -> f64 {
         self.0.get(self.0.len() / 2).copied().unwrap_or(0.0)
+    }
+
+    /// A 95 % confidence interval of the median, from order statistics, so it assumes no particular
+    /// distribution. With fewer than nine figures, it is their whole range.
+    pub fn interval(&self) -> (f64, f64) {
+        // The number of figures below the true median is binomial, with this standard deviation.
+        let (count, deviation) = (self.0.len() as f64, (self.0.len() as f64).sqrt() / 2.0);
+        let excluded = ((count - 1.0) / 2.0 - 1.96 * deviation).max(0.0) as usize;
+        let low = self.0.get(excluded).copied().unwrap_or(0.0);
+        (low, self.0.iter().rev().nth(excluded).copied().unwrap_or(0.0))
     }
 
     /// The minimum.
@@ -27,11 +37,17 @@ impl Figures {
     }
 }
 
+impl FromIterator<f64> for Figures {
+    fn from_iter<I: IntoIterator<Item = f64>>(all: I) -> Figures {
+        let mut figures = Figures::default();
+        all.into_iter().for_each(|figure| figures.push(figure));
+        figures
+    }
+}
+
 /// The median of some figures.
 pub fn median(all: impl IntoIterator<Item = f64>) -> f64 {
-    let mut figures = Figures::default();
-    all.into_iter().for_each(|figure| figures.push(figure));
-    figures.median()
+    Figures::from_iter(all).median()
 }
 
 /// Formats a figure with three significant digits.
@@ -89,6 +105,15 @@ mod tests {
         ];
         for (figure, text) in cases {
             assert_eq!(short(figure), text);
+        }
+    }
+
+    /// The bounds are the ranks that the binomial distribution gives for 95 %.
+    #[test]
+    fn intervals_have_the_binomial_ranks() {
+        for (count, low, high) in [(3, 1, 3), (8, 1, 8), (9, 2, 8), (20, 6, 15), (100, 40, 61)] {
+            let figures = Figures::from_iter((1..=count).rev().map(f64::from));
+            assert_eq!(figures.interval(), (f64::from(low), f64::from(high)), "{count}");
         }
     }
 

@@ -26,6 +26,9 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let mut page = context.arguments.page.as_ref();
     for _ in context.rounds() {
         footprint::measure(context, &filled, &mut rust)?;
+        // The control compares the Rust client with itself, which shows the method's own error.
+        let command = rust.program.command.clone();
+        pairs::measure(context, &pairs::start_server(context)?, &command, &mut rust)?;
         sdks.retain_mut(|results| {
             let outcome = measure(context, &filled, &rust.program, results, &mut other);
             report.part(results.program.sdk.title, outcome)
@@ -45,7 +48,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     report.add_exceeded(requirements::exceeded(&rust, &sdks));
     sdks.insert(0, rust);
     report.text(&tables::footprints(&sdks));
-    sdks.iter().skip(1).for_each(|results| report.text(&tables::comparisons(results)));
+    sdks.iter().for_each(|results| report.text(&tables::comparisons(results)));
     report.text("## Event loop, browser and TLS");
     report.table(&other);
     Ok(report)
@@ -64,7 +67,7 @@ fn measure(
         footprint::measure(context, filled, results)?;
     }
     let server = pairs::start_server(context)?;
-    pairs::measure(context, &server, rust, results)?;
+    pairs::measure(context, &server, &rust.command, results)?;
     if results.program.sdk.name == "typescript" {
         responsiveness::event_loop(context, other, &server, &results.program)?;
     }

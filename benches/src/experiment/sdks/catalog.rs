@@ -30,7 +30,7 @@ const PYTHON: &[(&str, &str)] =
 
 /// In the order of the tables. The baseline comes first.
 pub static SDKS: [Sdk; 11] = [
-    sdk("rust", "Rust"),
+    sdk("rust", "Rust (control)"),
     sdk("c", "C"),
     sdk("cpp", "C++"),
     Sdk { other_reads: PYTHON, ..sdk("python", "Python") },

@@ -1,17 +1,24 @@
 //! Measures throughput and latency. The SDK and the Rust client take short turns, so that changes
-//! in the machine's speed affect both alike.
+//! in the machine's speed affect both alike. They alternate in going first, because the second
+//! program inherits the first one's warm caches and unfinished background work.
 
 use std::time::{Duration, Instant};
 
 use kimberlite_client::CallOptions;
 
-use super::catalog::{Program, open};
+use super::catalog::open;
 use super::results::{Backend, Metric, Results};
 use crate::context::{BenchContext, remove};
 use crate::coprocess::Coprocess;
-use crate::figures::median;
+use crate::figures::{Figures, median};
 use crate::server::Server;
 use crate::{Failure, work};
+
+/// A required rate is measured until its interval is this narrow, in percentage points.
+const INTERVAL_WIDTH: f64 = 5.0;
+
+/// How long a round measures one required rate at most, however wide its interval remains.
+const MAX_TIME: Duration = Duration::from_secs(4);
 
 /// The running programs of the Rust client and of one SDK.
 struct Pair<'a> {
@@ -29,6 +36,13 @@ struct Turn<const N: usize> {
     sdk: [f64; N],
 }
 
+impl Turn<1> {
+    /// The SDK's rate as a percentage of Rust's.
+    fn percent(&self) -> f64 {
+        100.0 * self.sdk[0] / self.rust[0]
+    }
+}
+
 /// Starts an empty server with one I/O thread. With more, the two programs get different threads,
 /// and even identical clients then differ by about 10 %.
 pub fn start_server(context: &BenchContext) -> Result<Server, Failure> {
@@ -42,11 +56,11 @@ pub fn start_server(context: &BenchContext) -> Result<Server, Failure> {
 pub fn measure(
     context: &BenchContext,
     server: &Server,
-    rust: &Program,
+    rust_command: &str,
     results: &mut Results,
 ) -> Result<(), Failure> {
     let properties = results.program.sdk;
-    let commands = [rust.command.clone(), results.program.command.clone()];
+    let commands = [rust_command.to_string(), results.program.command.clone()];
     let start =
         || Ok::<_, Failure>((Coprocess::start(&commands[0])?, Coprocess::start(&commands[1])?));
     let (rust, sdk) = start()?;
@@ -121,7 +135,8 @@ impl Pair<'_> {
         let batches = self.context.amount(200, 20);
         let Some(server) = self.server else {
             let command = format!("{append} {batches}");
-            return self.turn::<1>(&command, &command).map(drop);
+            self.rust.request(&command)?;
+            return self.sdk.request(&command).map(drop);
         };
         let client = self.context.client(server)?;
         let stream = work::stream(&client, stream)?;
@@ -143,10 +158,19 @@ impl Pair<'_> {
             Metric::ConcurrentRate => 500,
             _ => 300,
         });
-        let turns = self.turns::<1>(rust, sdk, time)?;
+        let start = Instant::now();
+        let mut turns = self.turns::<1>(rust, sdk, time)?;
+        let is_wide = |turns: &[Turn<1>]| {
+            let (low, high) = Figures::from_iter(turns.iter().map(Turn::percent)).interval();
+            high - low > INTERVAL_WIDTH
+        };
+        let max_time = self.context.amount(MAX_TIME, Duration::ZERO);
+        while metric != Metric::OtherRate && start.elapsed() < max_time && is_wide(&turns) {
+            turns.extend(self.in_both_orders(rust, sdk)?);
+        }
         let rate = median(turns.iter().map(|turn| turn.sdk[0]));
-        let percent = median(turns.iter().map(|turn| 100.0 * turn.sdk[0] / turn.rust[0]));
-        self.results.add(title, metric, self.backend(), rate, percent);
+        let percents = Vec::from_iter(turns.iter().map(Turn::percent));
+        self.results.add(title, metric, self.backend(), rate, &percents);
         Ok(())
     }
 
@@ -160,34 +184,41 @@ impl Pair<'_> {
                 let own = median(turns.iter().map(|turn| turn.sdk[index]));
                 let added = median(turns.iter().map(|turn| turn.sdk[index] - turn.rust[index]));
                 let title = format!("single {call}, {name}");
-                self.results.add(&title, metric, self.backend(), own, added);
+                self.results.add(&title, metric, self.backend(), own, &[added]);
             }
         }
         Ok(())
     }
 
-    /// Warms up for a quarter of `time`, then takes turns for `time`, and at least three.
+    /// Warms up for a quarter of `time`, then takes turns for `time`, and at least four.
     fn turns<const N: usize>(
         &mut self,
         rust: &str,
         sdk: &str,
         time: Duration,
     ) -> Result<Vec<Turn<N>>, Failure> {
-        let (time, least) = self.context.amount((time, 3), (time / 10, 1));
+        let (time, least) = self.context.amount((time, 4), (time / 10, 1));
         let mut turns = Vec::new();
         for (time, least) in [(time / 4, 1), (time, least)] {
             turns.clear();
             let start = Instant::now();
-            // An odd number of turns has an unbiased median.
-            while turns.len() < least || start.elapsed() < time || turns.len() % 2 == 0 {
-                turns.push(self.turn(rust, sdk)?);
+            while turns.len() < least || start.elapsed() < time {
+                turns.extend(self.in_both_orders(rust, sdk)?);
             }
         }
         Ok(turns)
     }
 
-    fn turn<const N: usize>(&mut self, rust: &str, sdk: &str) -> Result<Turn<N>, Failure> {
-        Ok(Turn { rust: self.rust.figures(rust)?, sdk: self.sdk.figures(sdk)? })
+    fn in_both_orders<const N: usize>(
+        &mut self,
+        rust: &str,
+        sdk: &str,
+    ) -> Result<[Turn<N>; 2], Failure> {
+        // Fields are evaluated in the order in which they are written.
+        Ok([
+            Turn { rust: self.rust.figures(rust)?, sdk: self.sdk.figures(sdk)? },
+            Turn { sdk: self.sdk.figures(sdk)?, rust: self.rust.figures(rust)? },
+        ])
     }
 
     fn backend(&self) -> Backend {

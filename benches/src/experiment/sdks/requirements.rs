@@ -1,6 +1,7 @@
 //! The five performance requirements, and the table that holds each SDK against them.
 
 use super::results::{Backend, Metric, Results};
+use crate::figures::Figures;
 
 /// How a figure must compare with its limit.
 #[derive(Clone, Copy)]
@@ -86,14 +87,35 @@ impl Requirement {
         format!("{sign} {} {}", self.limit, self.unit)
     }
 
-    /// Formats a figure, with more digits where rounding would move it across the limit.
-    pub fn cell(&self, figure: f64) -> String {
+    /// Formats an exact figure.
+    fn cell(&self, figure: f64) -> String {
+        marked(self.rounded(figure), self.is_met(figure))
+    }
+
+    /// Formats the median of noisy figures with its interval, which may include the limit.
+    pub fn estimate(&self, figures: &Figures) -> String {
+        let text = format!("{} {}", self.rounded(figures.median()), interval(figures));
+        let (low, high) = figures.interval();
+        match self.is_met(low) == self.is_met(high) {
+            true => marked(text, self.is_met(low)),
+            false => format!("{text}, inconclusive"),
+        }
+    }
+
+    /// The figure has more digits where rounding would move it across the limit.
+    fn rounded(&self, figure: f64) -> String {
         let is_met = self.is_met(figure);
         let rounded = (self.decimals..6)
             .map(|decimals| format!("{figure:.decimals$}"))
             .find(|text| text.parse().is_ok_and(|rounded| self.is_met(rounded) == is_met));
-        marked(format!("{} {}", rounded.unwrap_or_else(|| figure.to_string()), self.unit), is_met)
+        format!("{} {}", rounded.unwrap_or_else(|| figure.to_string()), self.unit)
     }
+}
+
+/// Formats the confidence interval of a median, rounded outward.
+pub fn interval(figures: &Figures) -> String {
+    let (low, high) = figures.interval();
+    format!("({}–{})", low.floor(), high.ceil())
 }
 
 /// Marks a figure that misses its target.
@@ -101,18 +123,30 @@ fn marked(text: String, is_met: bool) -> String {
     if is_met { text } else { format!("**{text}, missed**") }
 }
 
+/// What a cell of the table shows.
+enum Figure<'a> {
+    Exact(f64),
+    /// The pairs of turns of one workload.
+    Noisy(&'a Figures),
+}
+
 /// An SDK's worst figure for each of the [`COLUMNS`], if it was measured.
-fn worst(rust: &Results, sdk: &Results) -> [Option<f64>; 7] {
-    let p99s = [Backend::Server, Backend::Memory].map(|backend| sdk.medians(Metric::P99, backend));
-    let slowest = |backend| sdk.medians(Metric::RequiredRate, backend).reduce(f64::min);
-    let measured = |figure: f64| (!sdk.program.sdk.latency_only).then_some(figure);
+fn worst<'a>(rust: &Results, sdk: &'a Results) -> [Option<Figure<'a>>; 7] {
+    let p99s = [Backend::Server, Backend::Memory].map(|b| sdk.versus_rust(Metric::P99, b));
+    let p99 = p99s.into_iter().flatten().map(Figures::median).reduce(f64::max);
+    let slowest = |metric, backend| {
+        let rates = sdk.versus_rust(metric, backend);
+        rates.min_by(|a, b| a.median().total_cmp(&b.median())).map(Figure::Noisy)
+    };
+    let measured = |figure| (!sdk.program.sdk.latency_only).then_some(Figure::Exact(figure));
     [
-        p99s.into_iter().flatten().reduce(f64::max).map(|micros| micros / 1e3),
+        p99.map(|micros| Figure::Exact(micros / 1e3)),
         measured(sdk.footprint.holding_mb.median() / rust.footprint.holding_mb.median()),
-        slowest(Backend::Server),
-        sdk.medians(Metric::ConcurrentRate, Backend::Server).reduce(f64::min),
-        slowest(Backend::Memory),
-        measured(sdk.program.library_bytes / 1e6),
+        slowest(Metric::RequiredRate, Backend::Server),
+        slowest(Metric::ConcurrentRate, Backend::Server),
+        slowest(Metric::RequiredRate, Backend::Memory),
+        // Rust has no library, only the whole program.
+        measured(sdk.program.library_bytes / 1e6).filter(|_| !std::ptr::eq(rust, sdk)),
         measured(sdk.footprint.cold_start_ms.median()),
     ]
 }
@@ -123,9 +157,13 @@ pub fn table(rust: &Results, sdks: &[Results]) -> String {
     let mut text = row("SDK", &COLUMNS.map(|column| column.title.into()));
     text += &row("---", &COLUMNS.map(|_| "---".into()));
     text += &row("*requirement*", &COLUMNS.map(|column| column.target()));
-    for sdk in sdks.iter().filter(|results| !results.program.sdk.latency_only) {
+    for sdk in [rust].into_iter().chain(sdks).filter(|results| !results.program.sdk.latency_only) {
         let cells = COLUMNS.iter().zip(worst(rust, sdk));
-        let cells = cells.map(|(column, figure)| figure.map_or("n/a".into(), |f| column.cell(f)));
+        let cells = cells.map(|(column, figure)| match figure {
+            Some(Figure::Exact(figure)) => column.cell(figure),
+            Some(Figure::Noisy(figures)) => column.estimate(figures),
+            None => "n/a".into(),
+        });
         text += &row(sdk.program.sdk.title, &cells.collect::<Vec<_>>());
     }
     text
@@ -137,7 +175,9 @@ pub fn exceeded(rust: &Results, sdks: &[Results]) -> Vec<String> {
     for sdk in sdks {
         let name = sdk.program.sdk.name;
         for (column, figure) in COLUMNS.iter().zip(worst(rust, sdk)) {
-            if let Some(figure) = figure.filter(|f| (column.is_checked)(name) && !column.is_met(*f))
+            if let Some(Figure::Exact(figure)) = figure
+                && (column.is_checked)(name)
+                && !column.is_met(figure)
             {
                 let (title, target) = (column.title, column.target());
                 exceeded.push(format!("{name}: {title} is {figure:.3}, but must be {target}"));
@@ -162,6 +202,19 @@ mod tests {
         assert_eq!(LIBRARY.cell(10.0), "**10.0 MB, missed**");
     }
 
+    /// Noisy figures get a verdict only if their whole interval is on one side of the limit.
+    #[test]
+    fn estimates_can_be_inconclusive() {
+        for (figures, cell) in [
+            ([90.0, 95.0, 99.2], "95 % (90–100)"),
+            ([89.9, 95.0, 99.0], "95 % (89–99), inconclusive"),
+            ([80.0, 88.0, 91.0], "88 % (80–91), inconclusive"),
+            ([80.0, 85.0, 89.0], "**85 % (80–89), missed**"),
+        ] {
+            assert_eq!(THROUGHPUT.estimate(&Figures::from_iter(figures)), cell);
+        }
+    }
+
     /// A cell shows the worst required workload, and throughput never fails `--check`.
     #[test]
     fn reports_the_worst_workload() {
@@ -171,15 +224,14 @@ mod tests {
         rust.footprint.holding_mb.push(300.0);
         c.footprint.holding_mb.push(330.0);
         c.footprint.cold_start_ms.push(4.0);
-        c.add("appends", Metric::RequiredRate, Backend::Server, 1.0, 97.0);
-        c.add("reads", Metric::RequiredRate, Backend::Server, 1.0, 80.0);
-        c.add("four", Metric::ConcurrentRate, Backend::Server, 1.0, 95.0);
-        c.add("rows", Metric::OtherRate, Backend::Server, 1.0, 20.0);
-        c.add("call", Metric::P99, Backend::Server, 1.0, 10.0);
-        c.add("call", Metric::P99, Backend::Memory, 1.0, 250.0);
+        c.add("appends", Metric::RequiredRate, Backend::Server, 1.0, &[97.0]);
+        c.add("reads", Metric::RequiredRate, Backend::Server, 1.0, &[80.0]);
+        c.add("four", Metric::ConcurrentRate, Backend::Server, 1.0, &[95.0]);
+        c.add("rows", Metric::OtherRate, Backend::Server, 1.0, &[20.0]);
+        c.add("call", Metric::P99, Backend::Server, 1.0, &[10.0]);
+        c.add("call", Metric::P99, Backend::Memory, 1.0, &[250.0]);
         let sdks = [c];
-        let row =
-            "| C | 0.25 ms | **1.10 ×, missed** | **80 %, missed** | 95 % | n/a | 5.0 MB | 4 ms |";
+        let row = "| C | 0.25 ms | **1.10 ×, missed** | **80 % (80–80), missed** | 95 % (95–95) | n/a | 5.0 MB | 4 ms |";
         assert_eq!(table(&rust, &sdks).lines().last(), Some(row));
         assert_eq!(exceeded(&rust, &sdks), ["c: memory is 1.100, but must be ≤ 1.05 ×"]);
     }

@@ -27,7 +27,8 @@ pub enum Metric {
 pub struct Comparison {
     /// The SDK's events per second, or its latency in µs.
     pub own: Figures,
-    /// The percentage of Rust's rate, or the µs added to Rust's latency.
+    /// The percentage of Rust's rate in every pair of turns, or each round's µs added to Rust's
+    /// latency.
     pub versus_rust: Figures,
 }
 
@@ -65,19 +66,19 @@ impl Results {
     }
 
     /// Records a round's figures.
-    pub fn add(&mut self, title: &str, metric: Metric, backend: Backend, own: f64, versus: f64) {
+    pub fn add(&mut self, title: &str, metric: Metric, backend: Backend, own: f64, versus: &[f64]) {
         let index = self.rows.iter().position(|row| row.title == title).unwrap_or_else(|| {
             self.rows.push(Row { title: title.into(), metric, cells: [None, None] });
             self.rows.len() - 1
         });
         let cell = self.rows[index].cells[backend as usize].get_or_insert_default();
         cell.own.push(own);
-        cell.versus_rust.push(versus);
+        versus.iter().for_each(|figure| cell.versus_rust.push(*figure));
     }
 
-    /// The median versus Rust of each workload that has this metric.
-    pub fn medians(&self, metric: Metric, backend: Backend) -> impl Iterator<Item = f64> {
+    /// The figures versus Rust of each workload that has this metric.
+    pub fn versus_rust(&self, metric: Metric, backend: Backend) -> impl Iterator<Item = &Figures> {
         let rows = self.rows.iter().filter(move |row| row.metric == metric);
-        rows.filter_map(move |row| Some(row.cells[backend as usize].as_ref()?.versus_rust.median()))
+        rows.filter_map(move |row| Some(&row.cells[backend as usize].as_ref()?.versus_rust))
     }
 }

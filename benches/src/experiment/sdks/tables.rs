@@ -1,6 +1,6 @@
 //! Formats the figures behind the table of requirements.
 
-use super::requirements::THROUGHPUT;
+use super::requirements::{THROUGHPUT, interval};
 use super::results::{Backend, Comparison, Metric, Results, Row};
 use crate::figures::{Figures, short};
 
@@ -62,10 +62,10 @@ fn line(title: &str, server: Option<[String; 2]>, memory: Option<[String; 2]>) -
 fn rate_cells(row: &Row, backend: Backend) -> Option<[String; 2]> {
     let Comparison { own, versus_rust } = row.cells[backend as usize].as_ref()?;
     let percent = match row.metric {
-        Metric::RequiredRate | Metric::ConcurrentRate => THROUGHPUT.cell(versus_rust.median()),
-        _ => format!("{:.0} %", versus_rust.median()),
+        Metric::RequiredRate | Metric::ConcurrentRate => THROUGHPUT.estimate(versus_rust),
+        _ => format!("{:.0} % {}", versus_rust.median(), interval(versus_rust)),
     };
-    Some([format!("{}/s", short(own.median())), format!("{percent} ({})", range(versus_rust))])
+    Some([format!("{}/s", short(own.median())), percent])
 }
 
 fn latency_cells(rows: [&Row; 2], backend: Backend) -> Option<[String; 2]> {
