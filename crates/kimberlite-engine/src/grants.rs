@@ -88,7 +88,7 @@ impl Grants {
             let grants = grants.as_ref().map_or(&everything[..], |grants| &grants.0[..]);
             all.extend(grants.iter().filter_map(|grant| grant.within(*role)));
         }
-        kimberlite_wire::sorting::sort_by(&mut all, Ord::cmp);
+        all.sort();
         all.dedup();
         (highest, Some(Grants(all.into())))
     }

@@ -71,7 +71,7 @@ impl<'a> Visitor<'a> for MemberVisitor {
         while let Some(member) = map.next_entry()? {
             members.push(member);
         }
-        kimberlite_wire::sorting::sort_by(&mut members, |a, b| a.0.cmp(&b.0));
+        members.sort_by(|a, b| a.0.cmp(&b.0));
         Ok(members)
     }
 }

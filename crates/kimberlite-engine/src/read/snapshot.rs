@@ -378,9 +378,7 @@ impl StreamDirectory for TenantSnapshot {
             stream_ids.iter().filter_map(|id| catalogue.stream(*id).cloned()).collect()
         };
         if by_name {
-            kimberlite_wire::sorting::sort_by(&mut streams, |a, b| {
-                a.identity.name.cmp(&b.identity.name)
-            });
+            streams.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
         }
         let span = |s: &Stream| s.identity.created_at + 1..s.last_index().min(self.position) + 1;
         streams.iter().map(|stream| (stream.identity.stream_id, span(stream))).collect()

@@ -30,7 +30,7 @@ impl ErasureSource for RemovalPath {
         if requests.is_empty() {
             return Ok(Vec::new());
         }
-        kimberlite_wire::sorting::sort_by_key(&mut requests, |(_, state)| state.first_position);
+        requests.sort_by_key(|(_, state)| state.first_position);
         let mut members = self.member_progress(requests.iter().map(|(_, state)| state.position))?;
         let reports = block_on(member_reports(self, Vec::new()))?;
         for silent in reports.silent {

@@ -39,7 +39,7 @@ pub(crate) async fn carry_over(
     for ((tenant_id, scope), (position, policy)) in &later.policies {
         carrier.policy((*tenant_id, *position), scope, policy).await?;
     }
-    kimberlite_wire::sorting::sort_by_key(&mut carrier.rules, |rule| rule.position);
+    carrier.rules.sort_by_key(|rule| rule.position);
     Ok(carrier.rules)
 }
 

@@ -299,7 +299,7 @@ fn select(
         let named = names.take_while(|(name, _)| name.starts_with(&prefix));
         let mut streams: Vec<_> = named.map(|(_, stream)| stream.clone()).collect();
         drop(catalogue);
-        kimberlite_wire::sorting::sort_by_key(&mut streams, |stream| stream.identity.stream_id);
+        streams.sort_by_key(|stream| stream.identity.stream_id);
         return Ok((streams, all));
     }
     let stream = reads.applied.catalogue().client_stream(tenant_id, request.stream_id)?.clone();

@@ -65,7 +65,7 @@ pub(super) fn released_usage(reads: &ReadPath, records: &[LedgerEntry]) -> Resul
             removed_ranges(record).into_iter().map(move |(id, offsets)| (id, offsets, is_expiry))
         })
         .collect();
-    kimberlite_wire::sorting::sort_by_key(&mut removed, |(stream_id, ..)| *stream_id);
+    removed.sort_by_key(|(stream_id, ..)| *stream_id);
     let mut bytes = 0;
     for ranges in removed.chunk_by(|a, b| a.0 == b.0) {
         let stream = reads.applied.catalogue().stream(ranges[0].0).cloned();

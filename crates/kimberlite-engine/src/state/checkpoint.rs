@@ -246,7 +246,7 @@ fn encode_catalogue(catalogue: &Catalogue, first_segment: u64, out: &mut Vec<u8>
         }
     }
     let mut streams: Vec<&Arc<Stream>> = catalogue.streams().collect();
-    kimberlite_wire::sorting::sort_by_key(&mut streams, |stream| stream.identity.stream_id);
+    streams.sort_by_key(|stream| stream.identity.stream_id);
     put_count(streams.len(), out);
     streams.into_iter().for_each(|stream| encode_stream(stream, first_segment, out));
 }

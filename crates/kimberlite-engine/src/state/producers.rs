@@ -93,7 +93,7 @@ impl Producers {
     /// Every producer in the order of the ids.
     pub(crate) fn sorted(&self) -> Vec<(u64, &Producer)> {
         let mut sorted: Vec<_> = self.producers.iter().map(|(id, p)| (*id, p)).collect();
-        kimberlite_wire::sorting::sort_by_key(&mut sorted, |(id, _)| *id);
+        sorted.sort_by_key(|(id, _)| *id);
         sorted
     }
 
@@ -208,9 +208,7 @@ impl Producers {
             !spared && !p.outcomes.is_empty()
         };
         let mut found: Vec<_> = self.producers.iter().filter(|(_, p)| may_go(p)).collect();
-        kimberlite_wire::sorting::sort_by_key(&mut found, |(id, p)| {
-            (Reverse(by_tenant[&p.tenant_id]), p.last_used_ns, **id)
-        });
+        found.sort_by_key(|(id, p)| (Reverse(by_tenant[&p.tenant_id]), p.last_used_ns, **id));
         let mut room = 0;
         let still_needed = |(_, producer): &(&u64, &Producer)| {
             let needed = room < outcomes;

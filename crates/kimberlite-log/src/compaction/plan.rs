@@ -43,9 +43,7 @@ impl Plan {
         let mut removals = Vec::new();
         source.visit(after, &mut |removal| removals.push(removal))?;
         removals.retain(|removal| removal.position <= position && !removal.offsets.is_empty());
-        kimberlite_wire::sorting::sort_by_key(&mut removals, |removal| {
-            (removal.stream_id, removal.offsets.start)
-        });
+        removals.sort_by_key(|removal| (removal.stream_id, removal.offsets.start));
 
         let mut plan = Plan { position, is_cumulative: after == 0, ..Plan::default() };
         let is_done = |segment, at| progress.segments.get(&segment).is_some_and(|done| *done >= at);

@@ -61,7 +61,7 @@ impl KeyStatus {
             let is_member_file = [file_names::VOTE, file_names::INTEGRITY].contains(&name.as_str());
             !(is_member_file || file_names::is_encrypted(name) || file_names::is_harmless(name))
         });
-        kimberlite_wire::sorting::sort_by(&mut status.foreign, Ord::cmp);
+        status.foreign.sort();
         Ok(status)
     }
 }
@@ -96,7 +96,7 @@ impl Inventory {
                 listed => listed.map_err(|e| storage(format_args!("list {directory}"), &e))?,
             };
             names.retain(|name| file_names::is_encrypted(name) && seen.insert(name.clone()));
-            kimberlite_wire::sorting::sort_by_key(&mut names, |name| file_names::is_data(name));
+            names.sort_by_key(|name| file_names::is_data(name));
             for name in names {
                 match examine(&name) {
                     Ok((layout, bytes)) => files.push(StoredFile { name, layout, bytes }),
@@ -107,7 +107,7 @@ impl Inventory {
                 }
             }
         }
-        kimberlite_wire::sorting::sort_by(&mut files, |a, b| a.name.cmp(&b.name));
+        files.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(Inventory { files, completeness })
     }
 }

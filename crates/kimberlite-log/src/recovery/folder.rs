@@ -31,7 +31,7 @@ pub(crate) fn check(
     }
     let unrelated = listed.iter().filter(|name| !file_names::is_harmless(name));
     let mut unrelated: Vec<&String> = unrelated.collect();
-    kimberlite_wire::sorting::sort_by(&mut unrelated, Ord::cmp);
+    unrelated.sort();
     if !unrelated.is_empty() {
         let named = unrelated.iter().take(MAX_NAMED_FILES).map(|name| format!("{name:?}"));
         let named: Vec<String> = named.collect();

@@ -23,7 +23,7 @@ pub(crate) fn set_aside(
 ) -> Result<bool, Error> {
     let mut listed = disk.list().map_err(|e| storage("list the data directory", &e))?;
     // The first segment goes last, because the log must stay damaged until it is empty.
-    kimberlite_wire::sorting::sort_by_key(&mut listed, |name| *name == file_names::segment(1));
+    listed.sort_by_key(|name| *name == file_names::segment(1));
     let files = Arc::new(OpenFiles::new(Arc::new(ReadOnlyDisk(disk.clone()))));
     let recovery = Recovery::new(&files, options, &listed, Some(member));
     // Until its first election, the founder has sent its entries to nobody.

@@ -88,7 +88,7 @@ impl LogRepair {
         let listed = list(&disk)?;
         let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
         let mut headers: Vec<SegmentHeader> = numbers.filter_map(|n| header(&disk, n)).collect();
-        kimberlite_wire::sorting::sort_by_key(&mut headers, |header| header.segment);
+        headers.sort_by_key(|header| header.segment);
         let indexes = checkpoint_files::indexes(&listed).into_iter().rev();
         let checkpoints = indexes.filter_map(|index| checkpoint_files::read(&disk, index));
         let mut checkpoints: Vec<CheckpointHeader> =

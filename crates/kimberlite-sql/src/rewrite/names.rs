@@ -25,7 +25,7 @@ pub(super) fn candidates(columns: &[Column], table: Option<&str>, name: &str) ->
             && table.map_or(!column.is_merged, |table| column.table.eq_ignore_ascii_case(table))
     };
     let mut found: Vec<usize> = (0..columns.len()).filter(matches).collect();
-    kimberlite_wire::sorting::sort_by_key(&mut found, |index| columns[*index].rank);
+    found.sort_by_key(|index| columns[*index].rank);
     found
 }
 

@@ -64,7 +64,7 @@ fn encode_column(values: &[&[u8]], words: &mut [u32], repeatable: u32) -> Vec<u8
         savings.entry(value).and_modify(|sum| *sum += saved).or_default();
     }
     let mut best = Vec::from_iter(savings.into_iter().filter(|(_, saved)| *saved > 0));
-    crate::sorting::sort_by_key(&mut best, |(_, saved)| Reverse(*saved));
+    best.sort_by_key(|(_, saved)| Reverse(*saved));
     let mut codes: BTreeMap<&[u8], Option<u8>> =
         best.into_iter().take(REPEATABLE_VALUES).map(|(value, _)| (value, None)).collect();
     let (mut out, mut next_code) = (Vec::new(), 1);

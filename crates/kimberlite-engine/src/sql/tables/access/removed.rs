@@ -24,9 +24,7 @@ pub(super) struct RemovedStreams {
 impl RemovedStreams {
     pub(super) fn of(audited: &AuditedStreams) -> RemovedStreams {
         let mut streams = audited.with_removals.clone();
-        kimberlite_wire::sorting::sort_by(&mut streams, |a, b| {
-            a.identity.name.cmp(&b.identity.name)
-        });
+        streams.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
         let AuditedStreams { last_removal_ns, last_deletion_ns, tenant_id, .. } = *audited;
         let applied = audited.applied.clone();
         RemovedStreams { streams, last_removal_ns, last_deletion_ns, tenant_id, applied }

@@ -102,7 +102,7 @@ impl SubjectEvents {
                 found.memory.push(&mut found.streams, events)?;
             }
         }
-        kimberlite_wire::sorting::sort_by(&mut found.streams, |a, b| a.name.cmp(&b.name));
+        found.streams.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(found)
     }
 
