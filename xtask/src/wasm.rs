@@ -66,16 +66,7 @@ pub fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
         run(build)
     })?;
     let built = cross::folder(root).join(TARGET).join(cross::profile_folder(profile));
-    let linked = built.join("kimberlite_wasm.wasm");
-    if profile == SHIPPED { reorder(root, &linked) } else { Ok(linked) }
-}
-
-/// Writes a copy of the module that compresses better; returns its path.
-fn reorder(root: &Path, linked: &Path) -> Result<PathBuf, String> {
-    let program = package(root).join("reorder/main.mjs");
-    let reordered = linked.with_file_name("kimberlite.wasm");
-    once("wasm module reordered", || run(cmd!("node {program} {linked} {reordered}")))?;
-    Ok(reordered)
+    Ok(built.join("kimberlite_wasm.wasm"))
 }
 
 /// `cargo xtask wasm`: builds what the package's scripts need of Rust, and prints the module's
