@@ -2,6 +2,10 @@
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
+    // Cargo would also pass the arguments to the libraries that link kimberlite-ffi-rlib in.
+    if env!("CARGO_PKG_NAME").ends_with("-rlib") && !cfg!(feature = "python") {
+        return;
+    }
     let os = std::env::var("CARGO_CFG_TARGET_OS").unwrap_or_default();
     match os.as_str() {
         // Its threads outlive a dlclose, so it must stay loaded.

@@ -2802,6 +2802,27 @@ uint32_t kmb_detail_reason(const KmbDetail *detail);
 uint64_t kmb_detail_stream_id(const KmbDetail *detail);
 
 /**
+ * Whether connecting to an address would search for the engine library, which embedded databases
+ * need. If so, a wrapper that has to extract that library does it now, and calls kmb_engine_load.
+ * Returns false for a server's address or an invalid one, if the engine is linked or loaded, and
+ * if the environment variable KIMBERLITE_ENGINE_LIBRARY is set.
+ *
+ * address: address_len bytes of UTF-8.
+ */
+bool kmb_engine_is_needed(const char *address, size_t address_len);
+
+/**
+ * Loads the engine library from a file, which may be deleted afterwards if the system allows that.
+ * Without this call, the first embedded database loads it from this library's directory. Does
+ * nothing if the engine is linked or loaded, or if KIMBERLITE_ENGINE_LIBRARY is set. Fails with
+ * KMB_ERR_VERSION_MISMATCH if the file is of another release, and with KMB_ERR_INVALID_ARGUMENT if
+ * it cannot be loaded.
+ *
+ * path: path_len bytes of UTF-8.
+ */
+KmbError kmb_engine_load(const char *path, size_t path_len, KmbDetail **detail_out);
+
+/**
  * Whether a retry of any operation may succeed and cannot create duplicates.
  */
 bool kmb_error_is_retryable(KmbError error);

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs the C package below a prefix: install.sh PREFIX LIBRARY_FOLDER
-# LIBRARY_FOLDER contains the built libraries: the shared one, the static one, or both.
+# LIBRARY_FOLDER contains the built libraries: the shared one, the static one, or both, and the
+# engine library if the shared one needs it.
 set -eu
 
 if [ $# -ne 2 ]; then
@@ -35,6 +36,10 @@ if [ -z "$found" ]; then
   echo "$built contains no kimberlite-ffi library; build the package kimberlite-ffi first" >&2
   exit 1
 fi
+# The shared library finds the engine library in its own directory.
+for file in lib/libkimberlite_embedded.so lib/libkimberlite_embedded.dylib bin/kimberlite_embedded.dll; do
+  if [ -f "$built/${file#*/}" ] && [ -d "$prefix/${file%/*}" ]; then cp "$built/${file#*/}" "$prefix/$file"; fi
+done
 
 fill() { sed -e "s|@VERSION@|$version|" -e "s|@PRIVATE_LIBS@|$private_libs|" "$1"; }
 fill "$here/kimberlite-ffi.pc.in" >"$prefix/lib/pkgconfig/kimberlite-ffi.pc"

@@ -44,6 +44,13 @@ if command -v pkg-config >/dev/null; then
       -Wl,-rpath,"$(pkg-config --variable=libdir kimberlite-ffi)"
     # cut-end
     runs ./program shared
+    # The all-in-one library needs no other file. Packages of the development build lack it.
+    if [ -f "$prefix/lib/all-in-one/libkimberlite_ffi.so" ]; then
+      mkdir alone
+      cp "$prefix/lib/all-in-one/libkimberlite_ffi.so" alone/
+      cc program.c -o program $(pkg-config --cflags --libs kimberlite-ffi) -Wl,-rpath,"$work/alone"
+      runs ./program shared
+    fi
     # cut-begin static
     cc program.c -o program $(pkg-config --cflags --libs kimberlite-ffi-static)
     # cut-end

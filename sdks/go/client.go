@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -46,6 +47,11 @@ func ConnectContext(ctx context.Context, config Config) (*Client, error) {
 		return nil, err
 	}
 	defer options.free()
+	for _, address := range config.Addresses {
+		if err := native.SupplyEngine(address, loadEngine); err != nil {
+			return nil, loadError(err)
+		}
+	}
 	queue, code, detail := native.NewQueue()
 	if code != 0 {
 		return nil, taken(code, detail)
@@ -71,6 +77,13 @@ func ConnectContext(ctx context.Context, config Config) (*Client, error) {
 	call.Release()
 	runtime.SetFinalizer(c, (*Client).forgotten)
 	return c, nil
+}
+
+// loadEngine loads the engine library from a file.
+func loadEngine(path string) error {
+	var detail uintptr
+	code := native.EngineLoad(unsafe.StringData(path), uintptr(len(path)), &detail)
+	return taken(code, detail)
 }
 
 // forgotten closes a client that was collected without being closed.

@@ -33,6 +33,7 @@
     <cargo.target>${project.basedir}/../../target</cargo.target>
     <native.folder>${cargo.target}/debug</native.folder>
     <native.library>libkimberlite_jni.so</native.library>
+    <native.engine>libkimberlite_embedded.so</native.engine>
     <native.system>linux</native.system>
     <native.processor>x86_64</native.processor>
     <error-prone.version>2.42.0</error-prone.version>
@@ -129,6 +130,7 @@
         <directory>${native.folder}</directory>
         <includes>
           <include>${native.library}</include>
+          <include>${native.engine}</include>
         </includes>
         <targetPath>native/${native.processor}-${native.system}</targetPath>
       </resource>
@@ -371,6 +373,7 @@
       </activation>
       <properties>
         <native.library>libkimberlite_jni.dylib</native.library>
+        <native.engine>libkimberlite_embedded.dylib</native.engine>
         <native.system>macos</native.system>
       </properties>
     </profile>
@@ -383,6 +386,7 @@
       </activation>
       <properties>
         <native.library>kimberlite_jni.dll</native.library>
+        <native.engine>kimberlite_embedded.dll</native.engine>
         <native.system>windows</native.system>
       </properties>
     </profile>

@@ -39,6 +39,10 @@ class LibraryHook(BuildHookInterface):
         build_data["tag"] = f"py3-none-{platform}"
         included = build_data["force_include"]
         included[library] = f"kimberlite/_lib/{Path(library).name}"
+        # A library that is built from the sources contains the engine.
+        engine = os.environ.get("KIMBERLITE_WHEEL_ENGINE")
+        if engine:
+            included[engine] = f"kimberlite/_lib/{Path(engine).name}"
         # Hatchling takes a licence by itself only from the package's own folder.
         others = [] if is_distribution else [str(repository / "LICENSE")]
         for path in filter(None, [*others, os.environ.get("KIMBERLITE_WHEEL_NOTICES")]):

@@ -27,6 +27,7 @@ pub fn java() -> PathBuf {
 /// Maven for the package, whose native library is built first.
 pub fn maven(root: &Path, profile: &str) -> Result<Command, String> {
     native::build_artifact(root, Artifact::Jni, profile)?;
+    native::build_artifact(root, Artifact::Engine, profile)?;
     let mut maven = cmd!("mvn --batch-mode --no-transfer-progress");
     maven.current_dir(package(root));
     if profile != PROFILE {

@@ -25,8 +25,8 @@ pub fn build_all(root: &Path) -> Result<PathBuf, String> {
     Ok(built)
 }
 
-/// Builds the C, Node and JNI libraries and the server, which is all that the quickstart runs;
-/// returns their directory.
+/// Builds the C, Node, JNI and engine libraries and the server, which is all that the quickstart
+/// runs; returns their directory.
 pub fn build_library(root: &Path) -> Result<PathBuf, String> {
     once("libraries", || run(libraries_and_server(root)))?;
     Ok(built(root))
@@ -54,8 +54,12 @@ pub fn build_program(root: &Path, name: &str) -> Result<PathBuf, String> {
 /// A product of a platform's build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Artifact {
-    /// The C library, shared and static.
+    /// The shared C library without the engine.
     Library,
+    /// The C library with the engine, shared and static.
+    AllInOne,
+    /// The engine library, which `Library`, `Addon` and `Jni` load.
+    Engine,
     /// The addon for Node.
     Addon,
     /// The library for Java.
@@ -68,18 +72,38 @@ impl Artifact {
     /// The crates that it is built from.
     pub const fn crates(self) -> &'static [&'static str] {
         match self {
-            Artifact::Library => &["kimberlite-ffi"],
+            Artifact::Library => &["kimberlite-ffi-rlib"],
+            Artifact::AllInOne => &["kimberlite-ffi"],
+            Artifact::Engine => &["kimberlite-embedded"],
             Artifact::Addon => &["kimberlite-node"],
             Artifact::Jni => &["kimberlite-jni"],
             Artifact::Programs => &["kimberlite-cli", "kimberlite-server"],
         }
     }
 
+    /// The crates whose code a package with this artifact holds.
+    pub const fn packaged_crates(self) -> &'static [&'static str] {
+        match self {
+            Artifact::Library => &["kimberlite-ffi-rlib", "kimberlite-embedded"],
+            Artifact::AllInOne => &["kimberlite-ffi", "kimberlite-ffi-rlib", "kimberlite-embedded"],
+            Artifact::Addon => &["kimberlite-node", "kimberlite-embedded"],
+            Artifact::Jni => &["kimberlite-jni", "kimberlite-embedded"],
+            Artifact::Engine | Artifact::Programs => self.crates(),
+        }
+    }
+
+    /// The name that Cargo gives its shared library, where that of kimberlite-ffi is `c_library`.
+    pub fn file_name(self, c_library: &str) -> String {
+        c_library.replace("kimberlite_ffi", &self.crates()[0].replace('-', "_"))
+    }
+
     /// Cargo's subcommand and what it selects.
     pub fn arguments(self) -> Vec<&'static str> {
         let mut arguments = match self {
             // Cargo leaves out link-time optimisation if the crate is also built as an rlib.
-            Artifact::Library => vec!["rustc", "--lib", "--crate-type", "cdylib,staticlib"],
+            Artifact::AllInOne => vec!["rustc", "--lib", "--crate-type", "cdylib,staticlib"],
+            Artifact::Engine => vec!["rustc", "--lib", "--crate-type", "cdylib"],
+            Artifact::Library => vec!["rustc", "--lib", "--crate-type=cdylib", "--features=python"],
             Artifact::Addon | Artifact::Jni => vec!["build", "--lib"],
             Artifact::Programs => vec!["build", "--bins"],
         };
@@ -89,9 +113,6 @@ impl Artifact {
             _ => self.crates(),
         };
         arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
-        if self != Artifact::Programs {
-            arguments.extend(["--config", "packaging/library-profile.toml"]);
-        }
         arguments
     }
 }
@@ -103,10 +124,10 @@ pub fn build_artifact(root: &Path, artifact: Artifact, profile: &str) -> Result<
         return if artifact == Artifact::Programs { build_all(root) } else { build_library(root) };
     }
     let built = target(root).join(profile);
-    if artifact == Artifact::Library {
+    if matches!(artifact, Artifact::AllInOne | Artifact::Engine) {
         // A plain `cargo build` leaves a library of the same name without link-time optimization,
         // which Cargo would consider up to date.
-        let _ = std::fs::remove_file(built.join("deps").join(library_name()));
+        let _ = std::fs::remove_file(built.join("deps").join(artifact.file_name(&library_name())));
     }
     run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
     Ok(built)
@@ -181,6 +202,18 @@ mod tests {
         graph["units"].as_array().unwrap().iter().map(describe).collect()
     }
 
+    /// The client libraries of packages contain no engine, and the all-in-one library no loader.
+    #[test]
+    fn only_the_all_in_one_library_contains_the_engine() {
+        for artifact in [Artifact::Library, Artifact::Addon, Artifact::Jni, Artifact::AllInOne] {
+            let crates = crates(&mut cargo(&crate::root(), artifact.arguments()));
+            let has = |name| crates.iter().any(|(found, _)| found == name);
+            let is_whole = artifact == Artifact::AllInOne;
+            assert_eq!(has("kimberlite_engine"), is_whole, "{artifact:?}");
+            assert_eq!(has("libloading"), !is_whole, "{artifact:?}");
+        }
+    }
+
     /// The quickstart compiles only what it runs, and the tests need not compile any of it again.
     #[test]
     fn the_quickstart_builds_a_subset_of_the_tests() {
@@ -193,7 +226,9 @@ mod tests {
         assert!(different.is_empty(), "the tests select other features for {different:#?}");
 
         let has = |crates: &BTreeSet<(String, String)>, name| crates.iter().any(|c| c.0 == name);
-        for name in ["kimberlite-server", "kimberlite_ffi", "kimberlite_jni", "kimberlite_node"] {
+        let libraries =
+            ["kimberlite_embedded", "kimberlite_ffi", "kimberlite_jni", "kimberlite_node"];
+        for name in libraries.into_iter().chain(["kimberlite-server"]) {
             assert!(has(&quickstart, name), "the quickstart needs {name}");
         }
         for name in ["kimberlite_fuzz", "object_store", "parquet"] {

@@ -60,6 +60,11 @@ impl Target {
         self.library.replace("_ffi", &format!("_{name}"))
     }
 
+    /// The file of the engine library.
+    pub fn engine(&self) -> String {
+        self.library_of("embedded")
+    }
+
     /// The file of a program.
     pub fn program(&self, name: &str) -> String {
         format!("{name}{}", if self.is_windows() { ".exe" } else { "" })

@@ -74,17 +74,21 @@ pub fn install(package: &Path) -> Result<(), String> {
     quiet(npm(package, ["ci", "--ignore-scripts", "--prefer-offline"])).map(drop)
 }
 
-/// Builds the addon; returns it under the name by which Node knows addons.
+/// Builds the addon and the engine library; returns the addon under the name by which Node knows
+/// addons.
 pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
-    let library = native::library_name().replace("_ffi", "_node");
-    let built = native::build_artifact(root, Artifact::Addon, profile)?.join(library);
-    let addon = target(root).join("typescript").join(profile).join("kimberlite.node");
-    once(&addon.to_string_lossy(), || {
-        let new = addon.with_extension(std::process::id().to_string());
-        // Replaced atomically: another process may have the old one loaded.
-        files::copy(&built, &new)?;
-        std::fs::rename(&new, &addon).map_err(files::named(&addon))
-    })?;
+    let folder = target(root).join("typescript").join(profile);
+    let (library, addon) = (native::library_name(), folder.join("kimberlite.node"));
+    let engine = folder.join(Artifact::Engine.file_name(&library));
+    for (artifact, to) in [(Artifact::Engine, &engine), (Artifact::Addon, &addon)] {
+        let built = native::build_artifact(root, artifact, profile)?;
+        once(&to.to_string_lossy(), || {
+            let new = to.with_extension(std::process::id().to_string());
+            // Replaced atomically: another process may have the old one loaded.
+            files::copy(&built.join(artifact.file_name(&library)), &new)?;
+            std::fs::rename(&new, to).map_err(files::named(to))
+        })?;
+    }
     Ok(addon)
 }
 

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 #[cfg(feature = "embedded")]
-use kimberlite_engine::KeySource;
+use kimberlite_local::KeySource;
+use kimberlite_local::KeySources;
 use kimberlite_wire::{ClientOptions, Error};
 
 /// Additional options for [`Client::connect_with`](crate::Client::connect_with).
@@ -11,10 +12,7 @@ use kimberlite_wire::{ClientOptions, Error};
 pub struct ConnectOptions {
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) must_exist: bool,
-    #[cfg(feature = "embedded")]
-    pub(crate) data_keys: Option<KeySource>,
-    #[cfg(feature = "embedded")]
-    pub(crate) signing_keys: Option<KeySource>,
+    pub(crate) keys: KeySources,
 }
 
 impl ConnectOptions {
@@ -40,7 +38,7 @@ impl ConnectOptions {
         data: Option<KeySource>,
         signing: Option<KeySource>,
     ) -> ConnectOptions {
-        (self.data_keys, self.signing_keys) = (data, signing);
+        self.keys = KeySources { data, signing };
         self
     }
 

@@ -26,7 +26,6 @@ mod flow_control;
 mod generated_blocking;
 #[cfg(target_family = "wasm")]
 pub mod host;
-mod log_subscriber;
 pub mod process;
 mod query;
 mod read;
@@ -45,6 +44,8 @@ mod types;
 mod wait;
 
 #[doc(hidden)]
+pub use address::is_embedded_address;
+#[doc(hidden)]
 pub use admin::generated_dispatch::{invoke, invoke_offline};
 pub use admin::*;
 pub use append_options::AppendOptions;
@@ -54,6 +55,7 @@ pub use cloud_events::format::to_cloud_event;
 pub use cloud_events::parse::{from_cloud_event, from_cloud_events};
 pub use config::{At, CallOptions, Config, ExpectedOffset};
 pub use connect_options::ConnectOptions;
+pub use kimberlite_local::LogSubscriber;
 pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
@@ -64,7 +66,6 @@ pub use kimberlite_wire::{
     SubjectCondition, SubscriptionState, Value, ValueType, VerifyResponse, constant, limit,
     sql_table, system_event_type,
 };
-pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow};
 pub use query::mask::mask_sql;

@@ -21,11 +21,8 @@ pub fn mark_forked() {
     }
 }
 
-/// The descriptors by which this process, or its parent before the fork, locks the folders of
-/// embedded databases. While a child keeps them open, the folders stay locked even after its parent
-/// has ended; it may replace them by other files. A fork handler may call this.
-#[cfg(all(unix, feature = "embedded"))]
-pub use kimberlite_engine::held_locks;
+#[cfg(all(unix, feature = "local"))]
+pub use kimberlite_local::held_locks;
 
 /// Notes that there are threads, sockets or databases that a child would not have.
 pub(crate) fn mark_used() {

@@ -25,6 +25,9 @@ pub(super) fn check_versions() {
     assert_eq!(kmb_abi_version(), KMB_ABI_VERSION);
     let version = unsafe { CStr::from_ptr(kmb_version()) };
     assert_eq!(version.to_str(), Ok(env!("CARGO_PKG_VERSION")));
+    // The fuzzer links the engine, so there is nothing to load.
+    assert!(!unsafe { kmb_engine_is_needed(c"memory:".as_ptr(), 7) });
+    assert_eq!(unsafe { kmb_engine_load(std::ptr::null(), 0, std::ptr::null_mut()) }, KMB_OK);
 }
 
 unsafe extern "C" fn check_log_line(

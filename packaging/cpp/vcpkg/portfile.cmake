@@ -5,10 +5,11 @@ set(package "${CURRENT_PACKAGES_DIR}")
 set(VCPKG_BUILD_TYPE release)
 
 file(COPY "${tree}/include" DESTINATION "${package}")
-file(GLOB libraries "${tree}/lib/*kimberlite_ffi*")
+file(GLOB libraries "${tree}/lib/*kimberlite_*")
 file(COPY ${libraries} DESTINATION "${package}/lib")
 if(EXISTS "${tree}/bin")
-  file(COPY "${tree}/bin" DESTINATION "${package}")
+  # On Windows, vcpkg copies only a program's imports to its directory, so it gets one whole DLL.
+  file(INSTALL "${tree}/lib/all-in-one/kimberlite_ffi.dll" DESTINATION "${package}/bin")
 endif()
 
 # vcpkg expects the CMake files in share/NAME, one level higher than usual.

@@ -27,7 +27,7 @@ function load(): Addon {
   if (hasChosen && /\.(so|dylib|dll)$/i.test(chosen)) {
     throw new Error(
       `${OVERRIDE} is ${chosen}, but must name a .node file. ` +
-        'Copy the kimberlite_node library to kimberlite.node, and use that path.',
+        'Copy the kimberlite_node library to kimberlite.node in its directory, and use that path.',
     );
   }
   for (const name of hasChosen ? [chosen] : platforms()) {

@@ -1,4 +1,5 @@
 import './dispose.js';
+import { addon } from './addon.js';
 import { WorkerMethods } from './worker-methods.js';
 import { listOf, pack } from './append.js';
 import {
@@ -167,7 +168,11 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   static async connect(options: ConnectOptions): Promise<Client> {
     checkObject(options, 'options', ['addresses', 'tenantId']);
     logByDefault();
-    const start = (tag: number): Started => queue.connect(connection(options), tag);
+    const start = (tag: number): Started => {
+      const settings = connection(options);
+      const needsEngine = settings.addresses.some((address) => addon.engineIsNeeded?.(address));
+      return (needsEngine ? addon.supplyEngine?.() : null) ?? queue.connect(settings, tag);
+    };
     const handle = await run(undefined, start, handleOf, options.signal);
     return new Client(
       new Caller(new ClientHandle(handle, [...options.addresses])),

@@ -245,6 +245,11 @@ export interface Addon {
   readonly RECORD_WORDS: number;
   version(): string;
   abiVersion(): number;
+  /** Whether connecting would search for the engine library. Absent in WebAssembly. */
+  readonly engineIsNeeded?: (address: string) => boolean;
+  readonly engineLoad?: (path: string) => Failure | null;
+  /** Loads a bundle's copy of the engine library, which the addon would not find. */
+  supplyEngine?: () => Failure | null | undefined;
   /** Releases a buffer's memory; all its views become empty. */
   detach(memory: ArrayBuffer): void;
   invokeOffline(call: number, record: Uint8Array): Buffer | Failure;

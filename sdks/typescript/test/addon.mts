@@ -4,7 +4,7 @@
  */
 
 import { copyFileSync, existsSync, renameSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const LIBRARIES: Readonly<Record<string, string>> = {
@@ -20,10 +20,16 @@ if (!process.env['KIMBERLITE_NODE_ADDON']) {
     console.error(`${library} is missing; build it: cargo xtask build`);
     process.exit(1);
   }
-  // Node recognises addons by their ending. Another process may have the old copy loaded.
-  const addon = fileURLToPath(new URL('kimberlite.node', import.meta.url));
-  const copy = `${addon}-${process.pid}`;
-  copyFileSync(library, copy);
-  renameSync(copy, addon);
+  const install = (from: string, name: string): string => {
+    const to = fileURLToPath(new URL(name, import.meta.url));
+    // Another process may have the old copy loaded.
+    copyFileSync(from, `${to}-${process.pid}`);
+    renameSync(`${to}-${process.pid}`, to);
+    return to;
+  };
+  const engine = basename(library).replace('_node', '_embedded');
+  install(join(target, 'debug', engine), engine);
+  // Node recognises addons by their ending.
+  const addon = install(library, 'kimberlite.node');
   process.env['KIMBERLITE_NODE_ADDON'] = addon;
 }

@@ -19,7 +19,8 @@ const PSYCOPG: &str = "psycopg[binary]==3.3.11";
 const PG: &str = "pg@8.23.1";
 
 /// Variables that would replace an installed package or its library.
-const OVERRIDES: [&str; 3] = ["KIMBERLITE_LIBRARY", "KIMBERLITE_NODE_ADDON", "PYTHONPATH"];
+const OVERRIDES: [&str; 4] =
+    ["KIMBERLITE_ENGINE_LIBRARY", "KIMBERLITE_LIBRARY", "KIMBERLITE_NODE_ADDON", "PYTHONPATH"];
 
 /// The name of an SDK's package for `cargo xtask package`.
 pub fn package_of(sdk: Sdk) -> Option<String> {

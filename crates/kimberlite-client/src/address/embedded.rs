@@ -5,23 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
+use kimberlite_local::{EmbeddedAddress, EmbeddedParameters};
 use kimberlite_wire::Error;
 
-use super::parameters::{self, EmbeddedParameters, SUPPORTED};
+use super::parameters::{self, SUPPORTED};
 use super::text::{invalid, redacted, trimmed};
-
-/// A database in this process.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum EmbeddedAddress {
-    /// In a folder.
-    Folder(PathBuf),
-    /// In a folder, which is neither locked nor written.
-    ReadOnlyFolder(PathBuf),
-    /// In memory, shared by all clients in the process that use this name.
-    SharedMemory(String),
-    /// In memory, for one client alone.
-    PrivateMemory,
-}
 
 /// Parses `embedded:<folder>`, `memory:` and `memory:<name>` with their parameters; `None` for the
 /// address of a server.

@@ -8,11 +8,10 @@ mod text;
 
 use std::net::Ipv6Addr;
 
+pub(crate) use kimberlite_local::{EmbeddedAddress, EmbeddedParameters};
 use kimberlite_wire::{DEFAULT_PORT, Error, limit};
 
-pub(crate) use self::embedded::EmbeddedAddress;
 use self::embedded::parse_embedded;
-pub(crate) use self::parameters::EmbeddedParameters;
 pub(crate) use self::text::redacted;
 use self::text::{invalid, trimmed};
 
@@ -66,6 +65,11 @@ pub(crate) fn parse(addresses: &[String]) -> Result<Target, Error> {
     }
     check_count(servers.len())?;
     Ok(Target::Servers(servers))
+}
+
+/// Whether the text is a valid address of a database in this process.
+pub fn is_embedded_address(address: &str) -> bool {
+    matches!(parse_embedded(address), Ok(Some(_)))
 }
 
 fn check_count(count: usize) -> Result<(), Error> {

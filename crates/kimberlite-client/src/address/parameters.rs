@@ -5,21 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
+use kimberlite_local::EmbeddedParameters;
+
 /// The parameters that errors list.
 pub(super) const SUPPORTED: &str =
     "read_only, key_file, signing_key_file, compression and allow_removal";
-
-/// How an embedded database is opened.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct EmbeddedParameters {
-    pub(super) read_only: bool,
-    pub(crate) key_file: Option<PathBuf>,
-    pub(crate) signing_key_file: Option<PathBuf>,
-    pub(crate) compression: Option<bool>,
-    pub(crate) allow_removal: bool,
-    /// Whether removal stays disabled until a call needs it.
-    pub(crate) is_removal_lazy: bool,
-}
 
 /// Splits a directory or name from its parameters. The error continues a sentence about the
 /// address, and quotes no value.

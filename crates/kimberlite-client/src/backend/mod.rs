@@ -3,7 +3,7 @@
 //! [`Backend`] takes the same requests for both. Every call checks for a fork first and ends by its
 //! deadline.
 
-#[cfg(feature = "embedded")]
+#[cfg(feature = "local")]
 mod embedded;
 mod response_stream;
 pub(crate) mod server;
@@ -17,7 +17,7 @@ use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::session::NamedStream;
 use kimberlite_wire::{Actor, ClientOptions, DataClass, Error, Request, Response, Role, Tagged};
 
-#[cfg(feature = "embedded")]
+#[cfg(feature = "local")]
 use self::embedded::EmbeddedBackend;
 pub(crate) use self::response_stream::{FlowControl, ResponseStream};
 use self::server::ServerBackend;
@@ -55,7 +55,7 @@ impl fmt::Debug for Backend {
 
 enum BackendKind {
     Server(ServerBackend),
-    #[cfg(feature = "embedded")]
+    #[cfg(feature = "local")]
     Embedded(Arc<EmbeddedBackend>),
 }
 
@@ -77,13 +77,13 @@ impl Backend {
                 config.check_tls_is_used(&servers)?;
                 BackendKind::Server(ServerBackend::connect(config, token_file, servers).await?)
             }
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             Target::Embedded(address, parameters) => {
                 let opened =
                     EmbeddedBackend::open(&config, &extra, address, parameters, closed.clone());
                 BackendKind::Embedded(opened.await?)
             }
-            #[cfg(not(feature = "embedded"))]
+            #[cfg(not(feature = "local"))]
             Target::Embedded(..) => {
                 return Err(Error::invalid(format!(
                     "address {:?} names an embedded database, but this build has none; use a \
@@ -130,7 +130,7 @@ impl Backend {
     pub(crate) fn cached_stream_id(&self, name: &str) -> Option<StreamId> {
         match &self.shared.kind {
             BackendKind::Server(server) => server.cached_stream_id(name).map(StreamId),
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             BackendKind::Embedded(_) => None,
         }
     }
@@ -171,7 +171,7 @@ impl Backend {
     pub(crate) fn is_cluster(&self) -> bool {
         match &self.shared.kind {
             BackendKind::Server(server) => server.is_cluster(),
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             BackendKind::Embedded(_) => false,
         }
     }
@@ -180,7 +180,7 @@ impl Backend {
     pub(crate) fn protocol_version(&self) -> u16 {
         match &self.shared.kind {
             BackendKind::Server(server) => server.protocol_version(),
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             BackendKind::Embedded(_) => kimberlite_wire::PROTOCOL_VERSION,
         }
     }
@@ -188,8 +188,8 @@ impl Backend {
     pub(crate) fn log_id(&self) -> [u8; 16] {
         match &self.shared.kind {
             BackendKind::Server(server) => server.log_id(),
-            #[cfg(feature = "embedded")]
-            BackendKind::Embedded(embedded) => embedded.log_id(),
+            #[cfg(feature = "local")]
+            BackendKind::Embedded(embedded) => embedded.identity.log_id,
         }
     }
 
@@ -233,7 +233,7 @@ impl Backend {
                     .call(self.actor.clone(), self.stream.clone(), request, payload, timeout, stop)
                     .await
             }
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             BackendKind::Embedded(embedded) => {
                 embedded
                     .call(
@@ -265,7 +265,7 @@ impl Backend {
                     .await?;
                 Ok((body, ResponseStream::Server(stream)))
             }
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             BackendKind::Embedded(embedded) => {
                 let (body, stream) = embedded.stream(self.actor.clone(), request, timeout).await?;
                 Ok((body, ResponseStream::Embedded(stream)))
@@ -284,9 +284,9 @@ impl Backend {
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {
             BackendKind::Server(server) => server.set_token(token, timeout).await,
-            #[cfg(feature = "embedded")]
-            BackendKind::Embedded(_) => {
-                Ok((kimberlite_engine::LOCAL_PRINCIPAL.into(), Role::Admin))
+            #[cfg(feature = "local")]
+            BackendKind::Embedded(embedded) => {
+                Ok((embedded.identity.principal.clone(), Role::Admin))
             }
         }
     }
@@ -297,7 +297,7 @@ impl Backend {
         self.shared.closed.set();
         match &self.shared.kind {
             BackendKind::Server(server) => server.close(timeout).await,
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             BackendKind::Embedded(embedded) => embedded.close(timeout).await,
         }
     }

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use kimberlite_wire::{Error, ErrorCode};
 
-#[cfg(feature = "embedded")]
+#[cfg(feature = "local")]
 use super::embedded::EmbeddedResponseStream;
 use super::server::{ServerFlowControl, ServerResponseStream};
 use crate::wait::timer::Timer;
@@ -13,7 +13,7 @@ use crate::wait::timer::Timer;
 /// The payload of a response as it arrives. Dropping it stops the operation that produces it.
 pub(crate) enum ResponseStream {
     Server(ServerResponseStream),
-    #[cfg(feature = "embedded")]
+    #[cfg(feature = "local")]
     Embedded(EmbeddedResponseStream),
 }
 
@@ -25,7 +25,7 @@ impl ResponseStream {
     ) -> Poll<Option<Result<Bytes, Error>>> {
         match self {
             ResponseStream::Server(stream) => stream.poll_chunk(context),
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             ResponseStream::Embedded(stream) => stream.poll_chunk(context),
         }
     }
@@ -54,7 +54,7 @@ impl ResponseStream {
     pub(crate) fn flow_control(&self) -> FlowControl {
         match self {
             ResponseStream::Server(stream) => FlowControl::Server(stream.flow_control()),
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             ResponseStream::Embedded(_) => FlowControl::Embedded,
         }
     }
@@ -65,7 +65,7 @@ impl ResponseStream {
 pub(crate) enum FlowControl {
     Server(ServerFlowControl),
     /// An embedded database is asked for each chunk, so it never sends ahead.
-    #[cfg(feature = "embedded")]
+    #[cfg(feature = "local")]
     Embedded,
 }
 
@@ -73,7 +73,7 @@ impl FlowControl {
     pub(crate) fn grant(&self, bytes: u64) {
         match self {
             FlowControl::Server(flow_control) => flow_control.grant(bytes),
-            #[cfg(feature = "embedded")]
+            #[cfg(feature = "local")]
             FlowControl::Embedded => {}
         }
     }

@@ -110,7 +110,7 @@ impl Drop for WaitScope {
 }
 
 /// Whether the future that this thread is polling may block it.
-#[cfg(feature = "embedded")]
+#[cfg(feature = "local")]
 pub(crate) fn in_blocking_wait() -> bool {
     WAIT.get() == Wait::Unbounded
 }

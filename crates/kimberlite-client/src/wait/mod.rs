@@ -14,7 +14,7 @@ mod epoll;
 pub(crate) mod lending;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) mod poller;
-#[cfg(feature = "embedded")]
+#[cfg(feature = "local")]
 pub(crate) mod spawn_blocking;
 pub(crate) mod timeout;
 #[cfg_attr(target_family = "wasm", path = "../host/timer.rs")]

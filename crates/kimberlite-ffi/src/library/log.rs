@@ -214,6 +214,7 @@ pub(crate) fn stop() {
 
 fn subscribe() -> Result<(), Error> {
     static SUBSCRIBED: OnceLock<bool> = OnceLock::new();
+    kimberlite_local::forward_logs(SUBSCRIBER);
     match SUBSCRIBED.get_or_init(|| tracing::subscriber::set_global_default(SUBSCRIBER).is_ok()) {
         true => Ok(()),
         false => Err(Error::invalid(

@@ -1,12 +1,14 @@
-//! The library as a whole: its version, its start and its log. Whatever opens a thread or a
-//! descriptor calls [`start`] first; after that the library stays loaded and notices forks.
+//! The library as a whole: its version, its start, its engine and its log. Whatever opens a thread
+//! or a descriptor calls [`start`] first; after that the library stays loaded and notices forks.
 
+mod engine;
 pub(crate) mod log;
 mod pin;
 
 use std::ffi::{CStr, c_char};
 use std::sync::Once;
 
+pub use engine::{kmb_engine_is_needed, kmb_engine_load};
 pub use log::{KmbLogCallback, kmb_log_set_callback};
 
 use crate::errors;

@@ -48,6 +48,12 @@ void test_library(void) {
   CHECK(!kmb_error_is_retryable(KMB_ERR_TIMEOUT));
   CHECK(!kmb_error_is_retryable(4000000000u));
   CHECK(kmb_last_error_detail() == NULL);
+  CHECK(!kmb_engine_is_needed(TEXT("127.0.0.1:1")) && !kmb_engine_is_needed(NULL, 3));
+  NULLED("path", kmb_engine_load(NULL, 3, DETAIL));
+  NOT_UTF8("path", kmb_engine_load(TEXT(BAD_TEXT), DETAIL));
+  if (kmb_engine_is_needed(TEXT("memory:"))) {
+    NAMES(KMB_ERR_INVALID_ARGUMENT, "/missing/engine", kmb_engine_load(TEXT("/missing/engine"), DETAIL));
+  }
   CHECK(kmb_detail_reason(NULL) == KMB_REASON_UNSPECIFIED);
   kmb_detail_free(NULL);
   kmb_page_free(NULL);

@@ -1025,6 +1025,27 @@ namespace Kimberlite.Client
         internal static extern ulong kmb_detail_stream_id(
             KmbDetail* @detail);
 
+        /// <summary>Whether connecting to an address would search for the engine library, which
+        /// embedded databases need. If so, a wrapper that has to extract that library does it now,
+        /// and calls kmb_engine_load. Returns false for a server's address or an invalid one, if
+        /// the engine is linked or loaded, and if the environment variable
+        /// KIMBERLITE_ENGINE_LIBRARY is set.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern byte kmb_engine_is_needed(
+            byte* @address,
+            UIntPtr @addressLen);
+
+        /// <summary>Loads the engine library from a file, which may be deleted afterwards if the
+        /// system allows that. Without this call, the first embedded database loads it from this
+        /// library's directory. Does nothing if the engine is linked or loaded, or if
+        /// KIMBERLITE_ENGINE_LIBRARY is set. Fails with KMB_ERR_VERSION_MISMATCH if the file is of
+        /// another release, and with KMB_ERR_INVALID_ARGUMENT if it cannot be loaded.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_engine_load(
+            byte* @path,
+            UIntPtr @pathLen,
+            KmbDetail** @detailOut);
+
         /// <summary>Whether a retry of any operation may succeed and cannot create
         /// duplicates.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]

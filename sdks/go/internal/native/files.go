@@ -11,24 +11,24 @@ import (
 
 // files loads the library from a file in a private folder: in the user's cache, where it remains
 // for the next start, or else in the folder for temporary files.
-func files(library []byte) []source {
-	sum := sha256.Sum256(library)
+func (e embedded) files(open opener) []source {
+	sum := sha256.Sum256(e.content)
 	name := "kimberlite-" + hex.EncodeToString(sum[:16])
 	var sources []source
 	if cache, err := os.UserCacheDir(); err == nil {
-		sources = append(sources, file(filepath.Join(cache, name), library))
+		sources = append(sources, e.file(filepath.Join(cache, name), open))
 	}
 	own := fmt.Sprintf("%s-%d", name, os.Getuid())
-	return append(sources, file(filepath.Join(os.TempDir(), own), library))
+	return append(sources, e.file(filepath.Join(os.TempDir(), own), open))
 }
 
-func file(folder string, library []byte) source {
-	path := filepath.Join(folder, libraryName)
+func (e embedded) file(folder string, open opener) source {
+	path := filepath.Join(folder, e.name)
 	return source{path, func() (uintptr, error) {
 		if err := private(folder); err != nil {
 			return 0, err
 		}
-		if err := write(path, library); err != nil {
+		if err := write(path, e.content); err != nil {
 			return 0, err
 		}
 		return open(path)

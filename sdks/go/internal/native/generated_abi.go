@@ -556,6 +556,8 @@ const (
 	inDetailFree
 	inDetailReason
 	inDetailStreamID
+	inEngineIsNeeded
+	inEngineLoad
 	inErrorIsRetryable
 	inErrorMessage
 	inErrorName
@@ -671,6 +673,8 @@ var symbols = [...]string{
 	"kmb_detail_free",
 	"kmb_detail_reason",
 	"kmb_detail_stream_id",
+	"kmb_engine_is_needed",
+	"kmb_engine_load",
 	"kmb_error_is_retryable",
 	"kmb_error_message",
 	"kmb_error_name",
@@ -847,6 +851,18 @@ func DetailReason(detail uintptr) uint32 {
 func DetailStreamID(detail uintptr) uint64 {
 	r, _, _ := purego.SyscallN(addresses[inDetailStreamID], detail)
 	return uint64(r)
+}
+
+// EngineIsNeeded is kmb_engine_is_needed: Whether connecting to an address would search for the engine library, which embedded databases need. If so, a wrapper that has to extract that library does it now, and calls kmb_engine_load. Returns false for a server's address or an invalid one, if the engine is linked or loaded, and if the environment variable KIMBERLITE_ENGINE_LIBRARY is set.
+func EngineIsNeeded(address *byte, addressLen uintptr) bool {
+	r, _, _ := purego.SyscallN(addresses[inEngineIsNeeded], uintptr(unsafe.Pointer(address)), addressLen)
+	return uint8(r) != 0
+}
+
+// EngineLoad is kmb_engine_load: Loads the engine library from a file, which may be deleted afterwards if the system allows that. Without this call, the first embedded database loads it from this library's directory. Does nothing if the engine is linked or loaded, or if KIMBERLITE_ENGINE_LIBRARY is set. Fails with KMB_ERR_VERSION_MISMATCH if the file is of another release, and with KMB_ERR_INVALID_ARGUMENT if it cannot be loaded.
+func EngineLoad(path *byte, pathLen uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inEngineLoad], uintptr(unsafe.Pointer(path)), pathLen, uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
 }
 
 // ErrorIsRetryable is kmb_error_is_retryable: Whether a retry of any operation may succeed and cannot create duplicates.

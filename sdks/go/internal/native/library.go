@@ -17,12 +17,19 @@ import (
 // one.
 const Variable = "KIMBERLITE_LIBRARY"
 
-// embedded is the library for this platform, and libraryName its file name. They are set by a file
-// that only packaged modules have. It is not compressed, because that would delay every start.
-var (
-	embedded    []byte
-	libraryName string
-)
+// embedded is a library inside the program. It is not compressed, because that would delay every
+// start.
+type embedded struct {
+	name    string
+	content []byte
+}
+
+// client and engine are this platform's libraries. They are set by a file that only packaged
+// modules have.
+var client, engine embedded
+
+// opener loads the library at a path.
+type opener func(path string) (uintptr, error)
 
 // loaded lets calls skip the lock once the library is loaded.
 var loaded atomic.Bool
@@ -55,7 +62,7 @@ var load = sync.OnceValue(func() error {
 			"%s/%s is a 32-bit platform, but Kimberlite needs 64 bits", runtime.GOOS, runtime.GOARCH)
 	}
 	err := loadFrom(sources)
-	evict(embedded)
+	evict(client.content)
 	loaded.Store(err == nil)
 	return err
 })
@@ -66,14 +73,20 @@ func sources(try func(source) bool) {
 		try(source{path, func() (uintptr, error) { return open(path) }})
 		return
 	}
-	if len(embedded) == 0 {
-		return
+	if len(client.content) > 0 {
+		client.sources(open)(try)
 	}
-	// File names contain a checksum, which is not needed if the library loads from memory.
-	for _, find := range []func([]byte) []source{memory, files} {
-		for _, source := range find(embedded) {
-			if !try(source) {
-				return
+}
+
+// sources returns the places to which the library can be extracted.
+func (e embedded) sources(open opener) iter.Seq[source] {
+	return func(try func(source) bool) {
+		// File names contain a checksum, which is not needed if the library loads from memory.
+		for _, find := range []func(opener) []source{e.memory, e.files} {
+			for _, source := range find(open) {
+				if !try(source) {
+					return
+				}
 			}
 		}
 	}

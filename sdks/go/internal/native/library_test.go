@@ -13,8 +13,8 @@ import (
 // built returns the library that the tests are run with, or the module's.
 func built(t *testing.T) []byte {
 	t.Helper()
-	if len(embedded) > 0 {
-		return embedded
+	if len(client.content) > 0 {
+		return client.content
 	}
 	library, err := os.ReadFile(os.Getenv(Variable))
 	if err != nil {
@@ -38,21 +38,19 @@ func alone(t *testing.T, sources []source) {
 // The embedded library is loaded from memory if the system supports that, and otherwise from a
 // private file, which is written once, and again if it was changed.
 func TestEverySourceWorks(t *testing.T) {
-	library := built(t)
-	libraryName = "library"
-	defer func() { libraryName = "" }()
+	library := embedded{"library", built(t)}
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("TMPDIR", t.TempDir())
-	alone(t, append(memory(library), files(library)...))
+	alone(t, append(library.memory(open), library.files(open)...))
 
 	// This replaces the file, because the loaded one is still in use.
-	cached := files(library)[0].name
+	cached := library.files(open)[0].name
 	err := errors.Join(os.Remove(cached), os.WriteFile(cached, []byte("damaged"), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
-	alone(t, files(library)[:1])
-	if now, err := os.ReadFile(cached); err != nil || len(now) != len(library) {
+	alone(t, library.files(open)[:1])
+	if now, err := os.ReadFile(cached); err != nil || len(now) != len(library.content) {
 		t.Errorf("the damaged file has %d bytes now, %v", len(now), err)
 	}
 	entries, err := os.ReadDir(filepath.Dir(cached))
@@ -63,10 +61,8 @@ func TestEverySourceWorks(t *testing.T) {
 
 // A folder to which others can write is refused, because they could replace the library.
 func TestForeignFoldersAreRefused(t *testing.T) {
-	libraryName = "library"
-	defer func() { libraryName = "" }()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	sources := files([]byte("no library"))
+	sources := embedded{"library", []byte("no library")}.files(open)
 	folder := filepath.Dir(sources[0].name)
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)

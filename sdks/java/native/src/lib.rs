@@ -20,6 +20,7 @@ mod admin;
 mod calls;
 mod conversions;
 mod detail;
+mod engine;
 mod environment;
 mod events;
 mod following;

@@ -310,6 +310,8 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_detail_free", None, (c_void_p,)),
     ("kmb_detail_reason", c_uint32, (c_void_p,)),
     ("kmb_detail_stream_id", c_uint64, (c_void_p,)),
+    ("kmb_engine_is_needed", c_bool, (c_void_p, c_size_t)),
+    ("kmb_engine_load", c_uint32, (c_void_p, c_size_t, c_void_p)),
     ("kmb_error_is_retryable", c_bool, (c_uint32,)),
     ("kmb_error_message", c_char_p, (c_uint32,)),
     ("kmb_error_name", c_char_p, (c_uint32,)),

@@ -317,6 +317,19 @@ class Functions:
         detail: Any,
         /,
     ) -> int: ...
+    def kmb_engine_is_needed(
+        self,
+        address: Any,
+        address_len: int,
+        /,
+    ) -> bool: ...
+    def kmb_engine_load(
+        self,
+        path: Any,
+        path_len: int,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_error_is_retryable(
         self,
         error: int,

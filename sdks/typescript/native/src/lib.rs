@@ -12,6 +12,7 @@
 mod buffers;
 mod calls;
 mod cloud_events;
+mod engine;
 mod failure;
 mod filters;
 mod invoke;

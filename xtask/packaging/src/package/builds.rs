@@ -14,8 +14,14 @@ use xtask::{files, native};
 
 use super::RELEASE_PROFILE;
 
-/// The size limit of each optimized, stripped library.
-const MAX_LIBRARY_BYTES: usize = 10_000_000;
+/// The size limit of an optimized, stripped library. Programs that ship one file accept its size.
+const fn max_bytes(artifact: Artifact) -> usize {
+    match artifact {
+        Artifact::Library | Artifact::Addon | Artifact::Jni => 5_000_000,
+        Artifact::Engine => 9_999_999,
+        Artifact::AllInOne | Artifact::Programs => usize::MAX,
+    }
+}
 
 /// Installs what these platforms are built with: from rustup where it can, else from Debian.
 pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> {
@@ -91,6 +97,26 @@ impl<'a> Builds<'a> {
         Ok(folder)
     }
 
+    /// Whether the libraries are those of the shared development build. Its one C library loads the
+    /// engine library, and there is no all-in-one library.
+    pub fn is_shared_build(&self, target: &Target) -> bool {
+        self.profile == native::PROFILE && self.is_local(target)
+    }
+
+    /// Copies a client library, and the engine library into the same directory. Returns the path of
+    /// the engine library.
+    pub fn copy_libraries(
+        &self,
+        target: &Target,
+        artifact: Artifact,
+        to: &Path,
+    ) -> Result<PathBuf, String> {
+        let engine = to.with_file_name(target.engine());
+        self.copy_library(target, artifact, to)?;
+        self.copy_library(target, Artifact::Engine, &engine)?;
+        Ok(engine)
+    }
+
     /// Copies an artifact's shared library, stripped, and checks it unless it is unoptimized.
     pub fn copy_library(
         &self,
@@ -98,16 +124,17 @@ impl<'a> Builds<'a> {
         artifact: Artifact,
         to: &Path,
     ) -> Result<(), String> {
-        let name = artifact.crates()[0].trim_start_matches("kimberlite-");
-        self.copy_stripped(
-            target,
-            &self.folder(target, artifact)?.join(target.library_of(name)),
-            to,
-        )?;
+        let name = match artifact {
+            Artifact::Library if self.is_shared_build(target) => target.library.clone(),
+            _ => artifact.file_name(&target.library),
+        };
+        self.copy_stripped(target, &self.folder(target, artifact)?.join(name), to)?;
         if self.profile == native::PROFILE {
             return Ok(());
         }
-        check_library(&files::read_bytes(to)?).map_err(|e| format!("{}: {e}", to.display()))
+        // The limits are for the profile with link-time optimization.
+        let limit = if self.profile == RELEASE_PROFILE { max_bytes(artifact) } else { usize::MAX };
+        check_library(&files::read_bytes(to)?, limit).map_err(|e| format!("{}: {e}", to.display()))
     }
 
     /// Copies a program or shared library without its symbols. Cargo has already removed them from
@@ -121,9 +148,9 @@ impl<'a> Builds<'a> {
     }
 }
 
-fn check_library(bytes: &[u8]) -> Result<(), String> {
-    if bytes.len() > MAX_LIBRARY_BYTES {
-        return Err(format!("{} bytes exceed the limit of {MAX_LIBRARY_BYTES}", bytes.len()));
+fn check_library(bytes: &[u8], limit: usize) -> Result<(), String> {
+    if bytes.len() > limit {
+        return Err(format!("{} bytes exceed the limit of {limit}", bytes.len()));
     }
     if memchr::memmem::find(bytes, b"kmb_test_").is_some() {
         return Err("it contains kmb_test_ functions; build it without test features".into());
@@ -146,14 +173,17 @@ mod tests {
     /// A library at the limit is accepted, and one more byte is rejected.
     #[test]
     fn libraries_have_a_size_limit() {
-        let bytes = vec![0; MAX_LIBRARY_BYTES + 1];
-        check_library(&bytes[1..]).unwrap();
-        assert!(check_library(&bytes).unwrap_err().contains("limit of 10000000"));
+        for (artifact, limit) in [(Artifact::Addon, 5_000_000), (Artifact::Engine, 9_999_999)] {
+            let bytes = vec![0; limit + 1];
+            check_library(&bytes[1..], max_bytes(artifact)).unwrap();
+            let error = check_library(&bytes, max_bytes(artifact)).unwrap_err();
+            assert!(error.contains(&format!("limit of {limit}")), "{error}");
+        }
     }
 
     #[test]
     fn test_functions_are_not_shipped() {
-        check_library(b"\0kmb_client_free\0").unwrap();
-        assert!(check_library(b"\0kmb_client_free\0kmb_test_panic\0").is_err());
+        check_library(b"\0kmb_client_free\0", usize::MAX).unwrap();
+        assert!(check_library(b"\0kmb_client_free\0kmb_test_panic\0", usize::MAX).is_err());
     }
 }

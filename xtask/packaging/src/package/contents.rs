@@ -24,9 +24,9 @@ pub fn with_public_links(text: &str, folder: &str) -> String {
     text.replace("](../../", public).replace("](../", &format!("{public}{parent}/"))
 }
 
-/// The notices of what an artifact has inside on a platform.
+/// The notices of what a package with an artifact holds on a platform.
 pub fn notices_of(root: &Path, artifact: Artifact, target: &Target) -> Result<String, String> {
-    notices::text(root, artifact.crates(), &target.triple)
+    notices::text(root, artifact.packaged_crates(), &target.triple)
 }
 
 /// Writes our licence and those notices into a folder.

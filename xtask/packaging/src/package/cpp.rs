@@ -57,7 +57,7 @@ pub fn test_sources(root: &Path, project: &Path) -> Result<(), String> {
 
 /// A device's program for Linux on arm64, run by an emulator.
 fn test_device(root: &Path, unpacked: &Path, target: &Target) -> Result<(), String> {
-    let library = cross::build(root, target, native::PROFILE, native::Artifact::Library)?;
+    let library = cross::build(root, target, native::PROFILE, native::Artifact::AllInOne)?;
     let program = unpacked.join("infusion_pump");
     let mut compiler = cmd!("aarch64-linux-gnu-g++ -std=c++17 -O1 -fno-exceptions -fno-rtti");
     compiler.args(words!("{root}/examples/cpp/infusion_pump.cpp -I{unpacked}/include"));

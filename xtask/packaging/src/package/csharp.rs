@@ -12,14 +12,14 @@ use super::builds::Builds;
 use super::contents::{NOTICES, notices_of, readme};
 use super::{PackageFile, VERSION, zip_entries};
 
-/// Makes the package with the library of each platform.
+/// Makes the package with the libraries of each platform.
 pub fn pack(builds: &Builds<'_>, to: &Path) -> Result<PackageFile, String> {
     let root = builds.root;
     let native = fresh(target(root).join("csharp/native"))?;
     for platform in &builds.targets {
         let place = native.join("runtimes").join(&platform.dotnet);
         let library = place.join("native").join(&platform.library);
-        builds.copy_library(platform, Artifact::Library, &library)?;
+        builds.copy_libraries(platform, Artifact::Library, &library)?;
         write(&place.join(NOTICES), &notices_of(root, Artifact::Library, platform)?)?;
     }
     readme(root, "sdks/csharp", &native)?;

@@ -56,7 +56,7 @@ fn add_to_proxy(root: &Path, module: &Path, name: &str) -> Result<(), String> {
     write(&folder.join(format!("{version}.info")), &format!("{{\"Version\":\"{version}\"}}\n"))
 }
 
-/// Adds a platform's library, and the file that embeds it only in programs for that platform.
+/// Adds a platform's libraries, and the file that embeds them only in programs for that platform.
 fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), String> {
     // Go reads the system and the processor from the end of a file's name.
     let platform = target.go.replace('/', "_");
@@ -66,17 +66,19 @@ fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), Stri
         _ => (platform, ""),
     };
     let folder = module.join("internal/native");
-    let path = format!("libraries/{platform}/{}", target.library);
-    let file = folder.join(&path);
-    builds.copy_library(target, Artifact::Library, &file)?;
+    let (directory, library, engine) =
+        (format!("libraries/{platform}"), &target.library, target.engine());
+    let file = folder.join(&directory).join(library);
+    builds.copy_libraries(target, Artifact::Library, &file)?;
     // `go mod vendor` takes along the files of a package's folder whose names begin so.
     let notices = folder.join(format!("NOTICE-{platform}.txt"));
     write(&notices, &notices_of(builds.root, Artifact::Library, target)?)?;
     let text = format!(
         "// Written by `cargo xtask package go`.\n\n{constraint}package native\n\n\
-         import _ \"embed\"\n\n//go:embed {path}\nvar library []byte\n\n\
-         func init() {{ embedded, libraryName = library, {:?} }}\n",
-        target.library
+         import _ \"embed\"\n\n//go:embed {directory}/{library}\nvar clientFile []byte\n\n\
+         //go:embed {directory}/{engine}\nvar engineFile []byte\n\nfunc init() {{\n\
+         \tclient = embedded{{{library:?}, clientFile}}\n\
+         \tengine = embedded{{{engine:?}, engineFile}}\n}}\n"
     );
     write(&folder.join(format!("embedded_{platform}.go")), &text)
 }

@@ -51,10 +51,11 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
 fn native_entries(builds: &Builds<'_>, platform: &Target) -> Result<Entries, String> {
     let (name, folder) = (platform.library_of("jni"), format!("native/{}", platform.java));
     let library = target(builds.root).join("java").join(&folder).join(&name);
-    builds.copy_library(platform, Artifact::Jni, &library)?;
+    let engine = builds.copy_libraries(platform, Artifact::Jni, &library)?;
     let notices = notices_of(builds.root, Artifact::Jni, platform)?;
     Ok(vec![
         (format!("{folder}/{name}"), read_bytes(&library)?),
+        (format!("{folder}/{}", platform.engine()), read_bytes(&engine)?),
         (format!("{folder}/{NOTICES}"), notices.into_bytes()),
     ])
 }

@@ -14,8 +14,14 @@ pub const LICENSES: &str = "packaging/licenses";
 
 /// Crates that one run of Cargo may build together. They then share features, so that one of them
 /// can link a crate that only another asks for.
-const BUILT_TOGETHER: [&str; 5] =
-    ["kimberlite-cli", "kimberlite-ffi", "kimberlite-jni", "kimberlite-node", "kimberlite-server"];
+const BUILT_TOGETHER: [&str; 6] = [
+    "kimberlite-cli",
+    "kimberlite-embedded",
+    "kimberlite-ffi",
+    "kimberlite-jni",
+    "kimberlite-node",
+    "kimberlite-server",
+];
 
 /// Components by `name@version`, or by their name if they have no version.
 pub type Components = BTreeMap<String, Component>;

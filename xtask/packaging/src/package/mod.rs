@@ -111,13 +111,14 @@ impl Package {
             Package::Java => Some(Artifact::Jni),
             Package::Cli | Package::System | Package::Image => Some(Artifact::Programs),
             Package::Wasm => None,
-            _ => Some(Artifact::Library),
+            Package::C | Package::Cpp => Some(Artifact::AllInOne),
+            Package::Python | Package::Go | Package::Csharp => Some(Artifact::Library),
         }
     }
 
     /// The crates whose code it holds.
     fn crates(self) -> &'static [&'static str] {
-        self.artifact().map_or(&[npm::WASM_CRATE], Artifact::crates)
+        self.artifact().map_or(&[npm::WASM_CRATE], Artifact::packaged_crates)
     }
 }
 

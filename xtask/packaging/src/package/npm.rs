@@ -34,9 +34,13 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     let mut made = Vec::new();
     for target in &builds.targets {
         let native = stage(root, folder, &target.node)?;
-        builds.copy_library(target, Artifact::Addon, &native.join("kimberlite.node"))?;
+        builds.copy_libraries(target, Artifact::Addon, &native.join("kimberlite.node"))?;
         licences(root, Artifact::Addon, target, &native)?;
-        files::copy(&root.join("sdks/typescript/bundled.mjs"), &native.join("bundled.mjs"))?;
+        for name in ["bun.mjs", "bundled.mjs"] {
+            let text = files::read(&root.join("sdks/typescript").join(name))?;
+            let text = text.replace("libkimberlite_embedded.so", &target.engine());
+            files::write(&native.join(name), &text)?;
+        }
         let mut platform = json!({
             "name": addon_package(&target.node),
             "version": manifest["version"],
@@ -45,9 +49,9 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
             "repository": manifest["repository"],
             "engines": manifest["engines"],
             "main": "kimberlite.node",
-            // Only bundlers know the condition `module`, which has to come first.
+            // Only bundlers know the condition `module`. The first known condition wins.
             "exports": {
-                ".": {"module": "./bundled.mjs", "require": "./kimberlite.node"},
+                ".": {"bun": "./bun.mjs", "module": "./bundled.mjs", "require": "./kimberlite.node"},
                 "./*": "./*",
             },
         });
@@ -170,13 +174,15 @@ pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), Stri
     test_bundled(root, &project, &folder.join("npm-bundled"))
 }
 
-/// Fails where what collects a program's files for a deployment misses the addon.
+/// Fails where what collects a program's files for a deployment misses a library.
 const TRACED: &str = "
 const [program] = process.argv.slice(1);
 require('@vercel/nft').nodeFileTrace([program], { base: '/' }).then(({ fileList }) => {
-  const addon = [...fileList].find((file) => file.endsWith('.node'));
-  if (addon === undefined) throw new Error('no addon is among the files of ' + program);
-  console.log('traced', addon);
+  for (const name of ['kimberlite.node', 'kimberlite_embedded.']) {
+    const traced = [...fileList].find((file) => file.includes(name));
+    if (traced === undefined) throw new Error(name + ' is not among the files of ' + program);
+    console.log('traced', traced);
+  }
 });";
 
 /// Bundles the program with each bundler, which gets no setting for the addon. Each bundle runs in
@@ -191,7 +197,8 @@ fn test_bundled(root: &Path, project: &Path, elsewhere: &Path) -> Result<(), Str
         ("rollup", "main.mjs", words!("--silent --plugin node-resolve --plugin commonjs")),
         ("webpack", "main.cjs", words!("--mode production --target node --stats errors-only")),
     ];
-    let addon = project.join("node_modules").join(addon_package(&targets::here()?.node));
+    let here = targets::here()?;
+    let addon = project.join("node_modules").join(addon_package(&here.node));
     for (name, file, options) in bundlers {
         println!("--- bundled by {name}");
         let (inside, outside) = (project.join(name), elsewhere.join(name));
@@ -208,7 +215,9 @@ fn test_bundled(root: &Path, project: &Path, elsewhere: &Path) -> Result<(), Str
         }
         // The others copy no files.
         if name != "webpack" {
-            files::copy(&addon.join("kimberlite.node"), &outside.join("kimberlite.node"))?;
+            for file in ["kimberlite.node", &here.engine()] {
+                files::copy(&addon.join(file), &outside.join(file))?;
+            }
         }
         for folder in [inside, outside] {
             run(cmd!("node {file}").current_dir(folder).env_remove("KIMBERLITE_NODE_ADDON"))?;

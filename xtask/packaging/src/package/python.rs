@@ -1,6 +1,6 @@
 //! The wheels, and the sources from which pip builds one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use xtask::cross;
@@ -27,13 +27,15 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     let mut made = Vec::new();
     for target in &builds.targets {
         let library = staging.join("built").join(&target.library);
-        builds.copy_library(target, Artifact::Library, &library)?;
+        let engine = builds.copy_libraries(target, Artifact::Library, &library)?;
         let notices = library.with_file_name(NOTICES);
         files::write(&notices, &notices_of(root, Artifact::Library, target)?)?;
-        let tag = wheel_platform(builds, target, &library)?;
+        let tag = wheel_platform(builds, target, &[library.clone(), engine.clone()])?;
         let mut build = build(root, &staging, "--wheel", folder)?;
         build.env("KIMBERLITE_WHEEL_LIBRARY", &library).env("KIMBERLITE_WHEEL_NOTICES", &notices);
-        quiet(build.env("KIMBERLITE_WHEEL_PLATFORM", &tag))?;
+        quiet(
+            build.env("KIMBERLITE_WHEEL_ENGINE", &engine).env("KIMBERLITE_WHEEL_PLATFORM", &tag),
+        )?;
         let wheel = folder.join(format!("kimberlite-{VERSION}-py3-none-{tag}.whl"));
         made.push(PackageFile::new(wheel, [target]));
     }
@@ -62,12 +64,16 @@ fn stage_crates(root: &Path, to: &Path) -> Result<(), String> {
     quiet(cargo(root, words!("update --workspace --manifest-path {to}/Cargo.toml"))).map(drop)
 }
 
-/// The wheel's platform tag. That of a local build says how new a glibc the library needs.
-fn wheel_platform(builds: &Builds<'_>, target: &Target, library: &Path) -> Result<String, String> {
+/// The wheel's platform tag. That of a local build says how new a glibc the libraries need.
+fn wheel_platform(
+    builds: &Builds<'_>,
+    target: &Target,
+    libraries: &[PathBuf],
+) -> Result<String, String> {
     if !builds.is_local(target) || !target.has_glibc() {
         return Ok(target.wheel.clone());
     }
-    let symbols = quiet(cmd!("objdump -T {library}"))?;
+    let symbols = quiet(cmd!("objdump -T {libraries...}"))?;
     let minor = cross::newest_glibc(&symbols).ok_or("the library names no version of glibc")?;
     Ok(format!("manylinux_2_{minor}_{}", std::env::consts::ARCH))
 }

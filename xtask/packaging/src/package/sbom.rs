@@ -132,7 +132,7 @@ mod tests {
         let package = work.path().join("client.jar");
         files::write(&package, "abc").unwrap();
         let triples = ["x86_64-unknown-linux-musl", "x86_64-pc-windows-gnu"];
-        write(root(), &["kimberlite-jni"], &triples, &package).unwrap();
+        write(root(), xtask::native::Artifact::Jni.packaged_crates(), &triples, &package).unwrap();
         let text = files::read(&work.path().join("client.jar.cdx.json")).unwrap();
         let bom: Value = serde_json::from_str(&text).unwrap();
         let sum = &bom["metadata"]["component"]["hashes"][0]["content"];

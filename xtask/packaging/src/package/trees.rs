@@ -75,11 +75,15 @@ fn with_library(
     target: &Target,
     folder: &Path,
 ) -> Result<PathBuf, String> {
-    let (root, built) = (builds.root, builds.folder(target, Artifact::Library)?);
+    let (root, built) = (builds.root, builds.folder(target, Artifact::AllInOne)?);
     let tree = files::fresh(folder_of(name, target, folder))?;
     quiet(cmd!("sh {root}/packaging/c/install.sh {tree} {built}"))?;
     let shared = tree.join(if target.is_windows() { "bin" } else { "lib" }).join(&target.library);
-    builds.copy_library(target, Artifact::Library, &shared)?;
+    builds.copy_libraries(target, Artifact::Library, &shared)?;
+    if !builds.is_shared_build(target) {
+        let all_in_one = tree.join("lib/all-in-one").join(&target.library);
+        builds.copy_library(target, Artifact::AllInOne, &all_in_one)?;
+    }
     let can_strip = target.is_linux() && cross::rust_tool("rust-objcopy").is_some();
     for library in files::inside(&tree.join("lib"), "kimberlite_ffi.a")? {
         if can_strip || !builds.is_local(target) {
@@ -95,7 +99,7 @@ fn with_library(
         cross::import_library(root, target, &names, &tree.join("lib/kimberlite_ffi.dll.lib"))?;
     }
     files::copy(&root.join("packaging/c/archive.cmake"), &tree.join("CMakeLists.txt"))?;
-    licences(root, Artifact::Library, target, &tree)?;
+    licences(root, Artifact::AllInOne, target, &tree)?;
     Ok(tree)
 }
 

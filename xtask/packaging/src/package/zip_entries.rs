@@ -44,7 +44,7 @@ pub fn write_at<'a>(
         for (name, bytes) in entries {
             if name.ends_with('/') {
                 archive.add_directory(name.as_str(), options)?;
-            } else if name.ends_with("_jni.so") || name.ends_with(".class") {
+            } else if name.ends_with(".so") || name.ends_with(".class") {
                 // Java reads these at every start, and inflating them would double the cold start.
                 let options = options.compression_method(zip::CompressionMethod::Stored);
                 archive.start_file(name.as_str(), options)?;

@@ -72,6 +72,7 @@ impl Packages {
 struct Findings {
     packages: Packages,
     library_bytes: u64,
+    engine_bytes: u64,
     /// Each room, and what ran there.
     ran: Vec<(RoomKind, Vec<&'static str>)>,
 }
@@ -111,7 +112,7 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
 
 fn try_platform(root: &Path, platform: Target) -> Result<Findings, String> {
     let packages = Packages::find(root, platform)?;
-    let library_bytes = inspect_packages(root, &packages)?;
+    let [library_bytes, engine_bytes] = inspect_packages(root, &packages)?;
     let mut ran = Vec::new();
     let is_its = |kind: &&RoomKind| kind.triple() == packages.target.triple;
     for kind in RoomKind::value_variants().iter().filter(is_its) {
@@ -125,11 +126,12 @@ fn try_platform(root: &Path, platform: Target) -> Result<Findings, String> {
         let folder = files::fresh(target(root).join("inspected"))?;
         package::python::test_sources(root, &sources, &folder)?;
     }
-    Ok(Findings { packages, library_bytes, ran })
+    Ok(Findings { packages, library_bytes, engine_bytes, ran })
 }
 
-/// Inspects the native files of a platform's packages; returns the size of the C library.
-fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
+/// Inspects the native files of a platform's packages; returns the sizes of the C client library
+/// and the engine library.
+fn inspect_packages(root: &Path, packages: &Packages) -> Result<[u64; 2], String> {
     let (platform, folder) = (&packages.target, files::fresh(target(root).join("inspected"))?);
     let check = |name: &str, bytes: &[u8], prefix| {
         inspect::check(name, bytes, platform, prefix).map_err(|error| format!("{name}: {error}"))
@@ -140,6 +142,8 @@ fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
     };
     let library = entry(&packages.wheel, format!("kimberlite/_lib/{}", platform.library))?;
     check(&platform.library, &library, Some("kmb_"))?;
+    let engine = entry(&packages.wheel, format!("kimberlite/_lib/{}", platform.engine()))?;
+    check(&platform.engine(), &engine, Some("kimberlite_engine_table"))?;
     let jni = platform.library_of("jni");
     check(&jni, &entry(&packages.all_jar, format!("native/{}/{jni}", platform.java))?, None)?;
     let addon = &packages.npm_addon;
@@ -150,6 +154,8 @@ fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
         check(&program.display().to_string(), &files::read_bytes(&program)?, None)?;
     }
     let tree = trees::unpack(&packages.c, &folder)?;
+    let all_in_one = files::read_bytes(&tree.join("lib/all-in-one").join(&platform.library))?;
+    check(&platform.library, &all_in_one, Some("kmb_"))?;
     quickstarts::compile_c(root, &tree, platform)?;
     quickstarts::link_c_statically(root, &tree, platform)?;
     check_wheel(root, packages)?;
@@ -158,7 +164,7 @@ fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
         let name = format!("kimberlite-image-{VERSION}-linux-{architecture}.tar");
         package::image::test(root, &[package::folder(root).join(name)], &folder)?;
     }
-    Ok(library.len() as u64)
+    Ok([library.len() as u64, engine.len() as u64])
 }
 
 /// What PyPI's own tools say of a wheel.

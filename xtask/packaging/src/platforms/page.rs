@@ -13,8 +13,8 @@ const PAGE: &str = "docs/reference/platforms.md";
 const BEGIN: &str = "<!-- tried -->\n";
 const END: &str = "<!-- /tried -->";
 const HEAD: &str = "\
-| platform | inspected | tested | library | wheel | npm addon |
-| --- | --- | --- | --- | --- | --- |
+| platform | inspected | tested | client library | engine library | wheel | npm addon |
+| --- | --- | --- | --- | --- | --- | --- |
 ";
 const GO_MODULE: &str = "The Go module with all its platforms:";
 const NO_SIZE: &str = "not measured";
@@ -39,7 +39,7 @@ fn table(targets: &[Target], lines: Vec<&str>) -> String {
         let found = lines.iter().find(|line| line.starts_with(start));
         found.map_or_else(|| format!("{start} {rest}\n"), |line| format!("{line}\n"))
     };
-    let rows = targets.iter().map(|target| line(&name(target), "not yet | not tested | | | |"));
+    let rows = targets.iter().map(|target| line(&name(target), "not yet | not tested | | | | |"));
     format!("{HEAD}{}\n{}", rows.collect::<String>(), line(GO_MODULE, &format!("{NO_SIZE}.")))
 }
 
@@ -53,10 +53,11 @@ fn row(root: &Path, found: &Findings) -> Result<String, String> {
         found.ran.iter().map(|(kind, names)| format!("{}: {}", kind.title(), names.join(", ")));
     let rooms = rooms.collect::<Vec<_>>().join("; ");
     Ok(format!(
-        "{} yes | {} | {} | {} | {} |",
+        "{} yes | {} | {} | {} | {} | {} |",
         name(target),
         if rooms.is_empty() { "not tested" } else { &rooms },
         size(root, wheel, found.library_bytes)?,
+        size(root, wheel, found.engine_bytes)?,
         size(root, wheel, files::size(wheel)?)?,
         size(root, npm_addon, files::size(npm_addon)?)?,
     ))
@@ -81,7 +82,7 @@ mod tests {
         let (new, old, kept) = (row(1, "new"), row(1, "old"), row(0, "kept"));
         let text = table(targets, vec![&new, &kept, &old]);
         let lines: Vec<&str> = text.lines().skip(2).collect();
-        assert_eq!(lines[..3], [kept, new, row(2, "not yet | not tested | | | |")]);
+        assert_eq!(lines[..3], [kept, new, row(2, "not yet | not tested | | | | |")]);
         assert_eq!(lines[4], "The Go module with all its platforms: not measured.");
     }
 }

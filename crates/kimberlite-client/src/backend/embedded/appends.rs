@@ -7,10 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use kimberlite_engine::Caller;
 use kimberlite_wire::producer::{ProducerTable, Take};
 use kimberlite_wire::{
-    AppendKey, Error, ErrorCode, OpenProducerRequest, Request, Response, Tagged,
+    Actor, AppendKey, Error, ErrorCode, OpenProducerRequest, Request, Response, Tagged,
 };
 use tokio::sync::{Mutex as FairMutex, Notify};
 
@@ -64,7 +63,7 @@ impl EmbeddedBackend {
     /// Appends with the key that the request has, or with a new number.
     pub(super) async fn append(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         request: Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
@@ -72,13 +71,13 @@ impl EmbeddedBackend {
         let _in_progress = InProgress::begin(&self.numbers.in_progress);
         if let Some(key) = request.body.append_key() {
             let acked_below = lock(&self.numbers.producers).acked_below(key);
-            return self.append_once(caller, request, key, acked_below, payload, deadline).await;
+            return self.append_once(actor, request, key, acked_below, payload, deadline).await;
         }
         loop {
             let order = self.pending.bounded(self.numbers.order.lock(), deadline).await?;
             let (key, acked_below) = self.take_number(deadline).await?;
             let append = self.append_once(
-                caller,
+                actor,
                 request.clone(),
                 key,
                 acked_below,
@@ -100,7 +99,7 @@ impl EmbeddedBackend {
 
     async fn append_once(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         mut request: Tagged<Request>,
         key: AppendKey,
         acked_below: u64,
@@ -110,15 +109,15 @@ impl EmbeddedBackend {
         let is_repeat = request.body.append_key().is_some();
         request.body.set_append_key(key, acked_below);
         let mut number = UsedNumber { numbers: &self.numbers, key, settled: false };
-        let timeout = Some(deadline.left());
-        match self.begin(caller, request, payload, timeout, deadline).await {
+        let timeout = deadline.left();
+        match self.begin(actor, request, payload, timeout, deadline).await {
             Err(mut e) if !is_certain(&e, is_repeat) => {
                 e.outcome_unknown = Some(key);
                 Err(e)
             }
             result => {
                 number.settled = true;
-                Ok(result?.0.into())
+                Ok(result?.response.into())
             }
         }
     }
@@ -144,7 +143,7 @@ impl EmbeddedBackend {
     async fn open_producer(&self, deadline: &CallDeadline<'_>) -> Result<(), Error> {
         let mut opening = ProducerOpening { numbers: &self.numbers, producer_id: None };
         let request = Request::OpenProducer(OpenProducerRequest {}).into();
-        match self.request(&self.caller, request, Bytes::new(), deadline).await?.body {
+        match self.request(None, request, Bytes::new(), deadline).await?.body {
             Response::OpenProducer(body) => opening.producer_id = Some(body.producer_id),
             other => return Err(unexpected_response(&other)),
         }

@@ -4,27 +4,22 @@
 //! It has the limits, deadlines and retries of a client of a server.
 
 mod appends;
-mod key_file;
 mod pending_calls;
-mod registry;
-mod signing;
 mod stream_names;
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{
-    Caller, CompressionSettings, Engine, KeySource, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings,
-};
+use kimberlite_local::{Call, Database, DatabaseIdentity, OpenOptions, Payload, Reply};
 use kimberlite_wire::session::{CollectedPayload, NameCache, NamedStream};
-use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role, Tagged};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Tagged};
 
 use self::appends::{AppendNumbers, release_when_queued};
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
-use self::registry::Lease;
 use self::stream_names::CreationQueue;
 use crate::address::{EmbeddedAddress, EmbeddedParameters};
 use crate::answer::Answer;
@@ -37,9 +32,6 @@ use crate::wait::block_on::in_blocking_wait;
 use crate::wait::spawn_blocking::spawn_blocking;
 use crate::wait::timer::sleep;
 
-/// The largest chunk of a response that the engine is asked for: it stays in a core's cache between
-/// the engine's copy and the reader's.
-const CHUNK_BYTES: usize = 256 << 10;
 /// The shortest pause before a request is repeated that the engine had no room for.
 const RETRY_MS: u64 = 10;
 /// A cursor may run at least as long as on a server with the default configuration.
@@ -47,16 +39,14 @@ const MIN_CURSOR_TIME: Duration = Duration::from_secs(30);
 
 /// One client of a database in this process.
 pub(crate) struct EmbeddedBackend {
-    log_id: [u8; 16],
-    caller: Arc<Caller>,
+    pub(crate) identity: DatabaseIdentity,
     max_response_bytes: u64,
     pending: Arc<PendingCalls>,
     numbers: AppendNumbers,
     creations: CreationQueue,
     names: Mutex<NameCache>,
-    is_removal_lazy: bool,
     /// `None` once the client is closed.
-    lease: Mutex<Option<Lease>>,
+    database: Mutex<Option<Arc<Database>>>,
 }
 
 impl EmbeddedBackend {
@@ -71,69 +61,25 @@ impl EmbeddedBackend {
         let timeout = Duration::from_millis(config.options.connect_timeout_ms);
         let deadline = CallDeadline::new("opening the database", timeout, None);
         let (tenant_id, max_response_bytes) = (config.tenant_id, config.options.max_response_bytes);
-        let open_until = deadline.at;
-        // A private database is always new, and has no name that could be mistyped.
-        let must_exist = options.must_exist && address != EmbeddedAddress::PrivateMemory;
-        let data_keys = options.data_keys.clone().or(parameters.key_file.map(KeySource::File));
-        let signing =
-            options.signing_keys.clone().or(parameters.signing_key_file.map(KeySource::File));
+        let (must_exist, keys) = (options.must_exist, options.keys.clone());
+        let options = OpenOptions { address, parameters, tenant_id, must_exist, timeout };
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
-            let signing_keys = signing::load_keys(&address, signing)?;
-            let directory = match &address {
-                EmbeddedAddress::Folder(directory) => Some(directory.clone()),
-                _ => None,
-            };
-            let lease = Lease::acquire(address, data_keys.as_ref(), must_exist, open_until)?;
-            let engine = lease.engine();
-            if must_exist && !engine.tenant_exists(tenant_id) {
-                let detail = format!("the database has no tenant {tenant_id}; check the tenant id");
-                return Err(Error::new(ErrorCode::TenantNotFound, detail));
-            }
-            engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
-            if let Some(keys) = signing_keys {
-                engine.set_signing_keys(keys);
-            }
-            configure_removal(engine, parameters.allow_removal && !parameters.is_removal_lazy)?;
-            if let Some(directory) = directory {
-                engine.record_embedded_options(&directory);
-                let mut compression = CompressionSettings::default();
-                compression.enabled = parameters.compression;
-                engine.configure_compression(compression)?;
-            }
-            if let Err(error) = engine.resume_maintenance() {
-                tracing::warn!(%error, "due events could not be expired after opening");
-            }
-            let caller = engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true);
-            let caller = caller.speaking(kimberlite_wire::PROTOCOL_VERSION);
+            let (database, identity) = Database::open(options, keys)?;
             Ok(Arc::new(EmbeddedBackend {
-                log_id: engine.log_id(),
-                caller: Arc::new(caller.allowing_removal(parameters.allow_removal)),
+                identity,
                 max_response_bytes,
                 pending: Arc::new(PendingCalls::new(closed)),
                 numbers: AppendNumbers::default(),
                 creations: CreationQueue::default(),
                 names: Mutex::default(),
-                is_removal_lazy: parameters.is_removal_lazy,
-                lease: Mutex::new(Some(lease)),
+                database: Mutex::new(Some(Arc::new(database))),
             }))
         })?;
-        // If the caller has given up by then, the new client is dropped, which releases its lease.
+        // If the caller has given up by then, the new client is dropped, which closes it.
         let opened = Arc::new(PendingCalls::default()).bounded(opened, &deadline).await?;
         opened.unwrap_or_else(|_| {
             Err(Error::new(ErrorCode::Panic, "opening the database panicked; see the log"))
         })
-    }
-
-    fn engine(&self) -> Result<Engine, Error> {
-        lock(&self.lease).as_ref().map(|lease| lease.engine().clone()).ok_or_else(client_closed)
-    }
-
-    fn caller_for(&self, actor: Option<Arc<Actor>>) -> Result<Arc<Caller>, Error> {
-        actor.map_or_else(|| Ok(Arc::clone(&self.caller)), |actor| self.caller.acting_for(actor))
-    }
-
-    pub(crate) fn log_id(&self) -> [u8; 16] {
-        self.log_id
     }
 
     /// Sends a request and returns the whole response.
@@ -147,16 +93,16 @@ impl EmbeddedBackend {
         stop: Option<&Stop>,
     ) -> Result<Answer, Error> {
         let deadline = CallDeadline::new(request.body.operation().name(), timeout, stop);
-        let caller = &self.caller_for(actor)?;
-        let turn = self.resolve(caller, stream, &mut request.body, &deadline).await?;
-        let sent = pin!(self.send(caller, request, payload, &deadline));
+        let actor = actor.as_ref();
+        let turn = self.resolve(actor, stream, &mut request.body, &deadline).await?;
+        let sent = pin!(self.send(actor, request, payload, &deadline));
         release_when_queued(turn, sent).await
     }
 
     /// Sends a request, again if the engine has no room for it.
     async fn send(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         request: Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
@@ -164,8 +110,8 @@ impl EmbeddedBackend {
         loop {
             let (request, payload) = (request.clone(), payload.clone());
             let result = match request.body.operation().has_events() {
-                true => self.append(caller, request, payload, deadline).await,
-                false => self.request(caller, request, payload, deadline).await,
+                true => self.append(actor, request, payload, deadline).await,
+                false => self.request(actor, request, payload, deadline).await,
             };
             match result {
                 Err(e) if e.is_retryable() => self.pause(e, deadline).await?,
@@ -186,48 +132,43 @@ impl EmbeddedBackend {
     /// Sends a request once and collects the response.
     async fn request(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         request: Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
-        let timeout = Some(deadline.left());
-        let (body, stream) = self.begin(caller, request, payload, timeout, deadline).await?;
+        let timeout = deadline.left();
+        let Reply { response, payload: stream } =
+            self.begin(actor, request, payload, timeout, deadline).await?;
         let Some(mut stream) = stream else {
-            return Ok(body.into());
+            return Ok(response.into());
         };
         let mut collected = CollectedPayload {
             max_bytes: self.max_response_bytes,
-            may_be_cut: body.body.operation().returns_blocks(),
+            may_be_cut: response.body.operation().returns_blocks(),
             ..CollectedPayload::default()
         };
         let mut cut = false;
         let collect = async {
-            while !cut && let Some(chunk) = next_chunk(&mut *stream).await {
+            while !cut && let Some(chunk) = poll_fn(|cx| stream.poll_chunk(cx)).await {
                 collected.extend([chunk?]);
                 cut = collected.is_cut()?;
             }
             Ok::<(), Error>(())
         };
         self.pending.bounded(collect, deadline).await??;
-        Ok(Answer { payload: collected.chunks, cut, ..body.into() })
+        Ok(Answer { payload: collected.chunks, cut, ..response.into() })
     }
 
     /// Waits for the body of a response. `timeout` is the engine's, for the whole response.
     async fn begin(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         request: Tagged<Request>,
         payload: Bytes,
-        timeout: Option<Duration>,
+        timeout: Duration,
         deadline: &CallDeadline<'_>,
-    ) -> Result<(Tagged<Response>, Option<Box<dyn PayloadStream>>), Error> {
-        if self.is_removal_lazy && request.body.operation().removes() {
-            let engine = &self.engine()?;
-            if !engine.is_removal_enabled() {
-                configure_removal(engine, true)?;
-            }
-        }
+    ) -> Result<Reply, Error> {
         let is_single = request.body.operation().has_events() && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
         let naming = matches!(
@@ -235,12 +176,16 @@ impl EmbeddedBackend {
             Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_)
         )
         .then(|| request.body.clone());
-        let future = self.engine()?.execute(caller, request, payload, timeout, may_block);
-        let response = self.pending.bounded(future, deadline).await??;
+        let call = Call { actor: actor.cloned(), request, timeout, may_block };
+        let database = lock(&self.database).clone().ok_or_else(client_closed)?;
+        let reply = database.handle(call, payload);
+        // A waiting call must not keep the memory of a closed database.
+        drop(database);
+        let reply = self.pending.bounded(reply, deadline).await??;
         if let Some(request) = naming {
-            lock(&self.names).learn(&request, &response.body, 0, 0);
+            lock(&self.names).learn(&request, &reply.response.body, 0, 0);
         }
-        Ok(response.split())
+        Ok(reply)
     }
 
     /// Sends a request and returns its payload as it arrives. The timeout bounds the wait for the
@@ -252,68 +197,49 @@ impl EmbeddedBackend {
         timeout: Duration,
     ) -> Result<(Tagged<Response>, EmbeddedResponseStream), Error> {
         let deadline = CallDeadline::new(request.body.operation().name(), timeout, None);
-        let caller = &self.caller_for(actor)?;
+        let actor = actor.as_ref();
         loop {
-            let timeout = Some(stream_timeout(&request.body, deadline.left()));
-            match self.begin(caller, request.clone(), Bytes::new(), timeout, &deadline).await {
+            let timeout = stream_timeout(&request.body, deadline.left());
+            match self.begin(actor, request.clone(), Bytes::new(), timeout, &deadline).await {
                 Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
                 result => {
-                    let (body, payload) = result?;
+                    let Reply { response, payload } = result?;
                     let call = PendingCall::new(Arc::clone(&self.pending));
-                    return Ok((body, EmbeddedResponseStream { payload, call }));
+                    return Ok((response, EmbeddedResponseStream { payload, call }));
                 }
             }
         }
     }
 
-    /// Ends every pending call with CLOSED, releases the lease, and waits for that. The client's
+    /// Ends every pending call with CLOSED, closes the database, and waits for that. The client's
     /// [`ClosedFlag`] must be set before.
     pub(crate) async fn close(&self, timeout: Duration) -> Result<(), Error> {
         self.pending.wake_all();
-        let Some(lease) = lock(&self.lease).take() else {
+        let Some(database) = lock(&self.database).take() else {
             return Ok(());
         };
         let deadline = CallDeadline::new("closing the database", timeout, None);
-        let released = spawn_blocking("kimberlite-close", move || drop(lease))?;
-        Arc::new(PendingCalls::default())
-            .bounded(released, &deadline)
-            .await?
-            .map_err(|_| Error::new(ErrorCode::Panic, "closing the database panicked; see the log"))
+        let released = spawn_blocking("kimberlite-close", move || database.close())?;
+        Arc::new(PendingCalls::default()).bounded(released, &deadline).await?.map_err(|_| {
+            Error::new(ErrorCode::Panic, "closing the database panicked; see the log")
+        })?
     }
 }
 
 impl Drop for EmbeddedBackend {
     fn drop(&mut self) {
-        let lease = lock(&self.lease).take();
+        let database = lock(&self.database).take();
         if process::is_forked() {
             // The engine's threads and files belong to the parent process.
-            return std::mem::forget(lease);
+            return std::mem::forget(database);
         }
-        if let Some(lease) = lease {
-            // If the thread cannot be started, the lease is released on this one.
-            if let Err(e) = spawn_blocking("kimberlite-close", move || drop(lease)) {
+        if let Some(database) = database {
+            // If the thread cannot be started, the database is closed on this one.
+            if let Err(e) = spawn_blocking("kimberlite-close", move || drop(database)) {
                 tracing::debug!(error = %e, "an embedded database was closed without a thread");
             }
         }
     }
-}
-
-/// Removal stays enabled until the database closes. A compaction that a crash has interrupted
-/// continues even without `allow_removal`.
-fn configure_removal(engine: &Engine, allow_removal: bool) -> Result<(), Error> {
-    // Otherwise, a client that connects concurrently could undo this one's setting.
-    static CONFIGURING: Mutex<()> = Mutex::new(());
-    let _configuring = lock(&CONFIGURING);
-    let enabled = allow_removal || engine.is_removal_enabled();
-    if !enabled && engine.compacted_through() >= engine.last_removal() {
-        return Ok(());
-    }
-    engine.configure_removal(RemovalSettings {
-        enabled,
-        within: Duration::ZERO,
-        compacts_in_call: true,
-        ..RemovalSettings::default()
-    })
 }
 
 /// The engine's timeout for a streamed response. A cursor's timeout applies to each batch, so a
@@ -322,28 +248,9 @@ fn stream_timeout(request: &Request, left: Duration) -> Duration {
     if matches!(request, Request::Query(_)) { left.max(MIN_CURSOR_TIME) } else { left }
 }
 
-/// To create a tenant with the id of a deleted one is an invalid argument. To a client that
-/// connects, that tenant does not exist, as a server says too. (Id 0 was refused before.)
-fn as_missing_tenant(tenant_id: u64, error: Error) -> Error {
-    match error.code {
-        ErrorCode::InvalidArgument => Error::new(ErrorCode::TenantNotFound, error.detail),
-        ErrorCode::PermissionDenied => {
-            let detail = format!(
-                "the database has no tenant {tenant_id}, and is read-only; use an existing one"
-            );
-            Error::new(ErrorCode::TenantNotFound, detail)
-        }
-        _ => error,
-    }
-}
-
-async fn next_chunk(stream: &mut dyn PayloadStream) -> Option<Result<Bytes, Error>> {
-    std::future::poll_fn(|context| stream.poll_chunk(context, CHUNK_BYTES)).await
-}
-
 /// The payload of a response as the engine produces it.
 pub(crate) struct EmbeddedResponseStream {
-    payload: Option<Box<dyn PayloadStream>>,
+    payload: Option<Payload>,
     call: PendingCall,
 }
 
@@ -357,7 +264,7 @@ impl EmbeddedResponseStream {
             return Poll::Ready(Some(Err(e)));
         }
         match &mut self.payload {
-            Some(payload) => payload.poll_chunk(context, CHUNK_BYTES),
+            Some(payload) => payload.poll_chunk(context),
             None => Poll::Ready(None),
         }
     }
@@ -365,26 +272,7 @@ impl EmbeddedResponseStream {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use super::*;
-
-    /// No kind of embedded database caps queries below the longest timeout that a call can have.
-    #[test]
-    fn embedded_queries_may_run_for_a_day() {
-        let directory = tempfile::tempdir().unwrap();
-        for address in [
-            EmbeddedAddress::PrivateMemory,
-            EmbeddedAddress::SharedMemory("long-queries".to_string()),
-            EmbeddedAddress::Folder(directory.path().join("db")),
-            EmbeddedAddress::ReadOnlyFolder(directory.path().join("db")),
-        ] {
-            let lease = Lease::acquire(address, None, false, Instant::now()).unwrap();
-            // Only the debug output shows the limit without waiting for it.
-            let engine = format!("{:?}", lease.engine());
-            assert!(engine.contains("QueryLimits { timeout_ms: 86400000,"), "{engine}");
-        }
-    }
 
     /// A long timeout extends a cursor's run time, and a short one does not reduce it.
     #[test]

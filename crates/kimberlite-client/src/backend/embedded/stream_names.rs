@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use kimberlite_engine::Caller;
 use kimberlite_wire::session::NamedStream;
-use kimberlite_wire::{Error, ErrorCode, Request, Response};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response};
 use tokio::sync::{Mutex as FairMutex, MutexGuard};
 
 use super::EmbeddedBackend;
@@ -31,7 +30,7 @@ impl EmbeddedBackend {
     /// Sets the request's stream id, if it uses a name.
     pub(super) async fn resolve(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         stream: Option<&NamedStream>,
         request: &mut Request,
         deadline: &CallDeadline<'_>,
@@ -42,15 +41,15 @@ impl EmbeddedBackend {
         }
         let Some(stream) = stream else { return Ok(turn) };
         lock(&self.names).pin(stream, request);
-        let stream_id = match self.find(caller, stream, deadline).await? {
+        let stream_id = match self.find(actor, stream, deadline).await? {
             Some(stream_id) => stream_id,
             None => {
                 if turn.is_none() {
                     turn = Some(self.take_turn(deadline).await?);
                 }
-                let creation = stream.creation().map_or_else(|| stream.lookup(), Ok)?;
+                let creation = stream.creation().map_or_else(|| stream.lookup(), Ok)?.into();
                 // Boxed, because it is large and rarely needed.
-                match Box::pin(self.send(caller, creation, Bytes::new(), deadline)).await?.body {
+                match Box::pin(self.send(actor, creation, Bytes::new(), deadline)).await?.body {
                     Response::CreateStream(created) => created.stream_id,
                     other => return Err(unexpected_response(&other)),
                 }
@@ -64,17 +63,21 @@ impl EmbeddedBackend {
     /// `None` if the stream must be created, or if a creation has to report its other data class.
     async fn find(
         &self,
-        caller: &Arc<Caller>,
+        actor: Option<&Arc<Actor>>,
         stream: &NamedStream,
         deadline: &CallDeadline<'_>,
     ) -> Result<Option<u64>, Error> {
-        let (lookup, timeout) = (stream.lookup()?, Some(deadline.left()));
-        match self.begin(caller, lookup, Bytes::new(), timeout, deadline).await {
-            Ok((Response::StreamInfo(found), _)) => {
+        let (lookup, timeout) = (stream.lookup()?.into(), deadline.left());
+        match self
+            .begin(actor, lookup, Bytes::new(), timeout, deadline)
+            .await
+            .map(|reply| reply.response.body)
+        {
+            Ok(Response::StreamInfo(found)) => {
                 let has_class = stream.create.is_none_or(|c| c.number() == found.stream.data_class);
                 Ok(has_class.then_some(found.stream.stream_id))
             }
-            Ok((other, _)) => Err(unexpected_response(&other)),
+            Ok(other) => Err(unexpected_response(&other)),
             Err(e) if e.code == ErrorCode::StreamNotFound => {
                 lock(&self.names).remove(stream);
                 if stream.create.is_some() { Ok(None) } else { Err(e) }

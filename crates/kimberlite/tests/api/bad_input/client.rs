@@ -76,6 +76,7 @@ fn client() {
         ("StreamId", "names a stream; the call judges it"),
         ("*::skip_expired", "takes both values"),
         ("*::removal_notices", "takes both values"),
+        ("is_embedded_address", "answers for every text"),
         ("block_on", "runs every future"),
         ("block_on_for", "accepts every future and duration"),
         ("Poller::for_event_loop", "returns None for an invalid descriptor"),

@@ -34,6 +34,9 @@ final class Connecting implements Operation<KimberliteClient> {
                 local &= address.startsWith("memory:") || address.startsWith("embedded:");
                 byte[] text = Text.utf8(address, "addresses[" + i + "]");
                 Failure.check(Native.optionsAddAddress(options, text));
+                if (Native.engineIsNeeded(text)) {
+                    NativeLibrary.loadEngine(text);
+                }
             }
             if (tenantId != null) {
                 Failure.check(Native.optionsSetTenant(options, tenantId));
@@ -46,7 +49,7 @@ final class Connecting implements Operation<KimberliteClient> {
             for (Map.Entry<String, Object> option : chosen.entrySet()) {
                 set(option.getKey(), option.getValue());
             }
-        } catch (RuntimeException e) {
+        } catch (RuntimeException | UnsatisfiedLinkError e) {
             Native.optionsFree(options);
             throw e;
         }

@@ -17,6 +17,11 @@ final class Native {
 
     static native byte[] version();
 
+    /** Whether connecting to the address would search for the engine library. */
+    static native boolean engineIsNeeded(byte[] address);
+
+    static native long engineLoad(byte[] path);
+
     /** Sends log messages to the method {@code line} of the class. */
     static native long log(Class<?> log, int maxLevel);
 

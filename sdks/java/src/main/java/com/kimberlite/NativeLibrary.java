@@ -24,17 +24,18 @@ import java.util.zip.CRC32;
 import java.util.zip.ZipFile;
 
 /**
- * Finds and loads the native library.
+ * Finds and loads the native library, and the engine library that embedded databases need.
  *
- * <p>It is a resource of this package. Each class loader copies it to its own private folder,
- * because the virtual machine loads a file for only one class loader. The file is deleted once it
- * is loaded, if the system allows that.
+ * <p>Both are resources of this package. Each class loader copies them to its own private folder,
+ * because the virtual machine loads a file for only one class loader. A file is deleted once it is
+ * loaded, if the system allows that.
  */
 final class NativeLibrary {
     /** The property with the path of a library, or of the folder to copy it to. */
     static final String PATH_PROPERTY = "kimberlite.native.path";
 
     private static final String NAME = System.mapLibraryName("kimberlite_jni");
+    private static final String ENGINE = System.mapLibraryName("kimberlite_embedded");
     private static final int BUFFER_BYTES = 64 * 1024;
     private static final int ATTEMPTS = 100;
     private static boolean loaded;
@@ -57,7 +58,7 @@ final class NativeLibrary {
             path = Path.of(chosen).toAbsolutePath().toString();
             System.load(path);
         } else {
-            path = extract(chosen);
+            path = extract(NAME, chosen);
         }
         int version = Native.abiVersion();
         if (version != Abi.VERSION) {
@@ -69,6 +70,24 @@ final class NativeLibrary {
                             path, version, Abi.VERSION, PATH_PROPERTY));
         }
         loaded = true;
+    }
+
+    /**
+     * Loads the engine library for an address, unless another thread has done so.
+     *
+     * @throws UnsatisfiedLinkError with each path that was tried
+     */
+    static synchronized void loadEngine(byte[] address) {
+        if (!Native.engineIsNeeded(address)) {
+            return;
+        }
+        String chosen = System.getProperty(PATH_PROPERTY);
+        if (chosen == null || Files.isDirectory(Path.of(chosen))) {
+            extract(ENGINE, chosen);
+        } else if (!Files.exists(Path.of(chosen).resolveSibling(ENGINE))) {
+            // Otherwise, the native library finds the engine library in its own directory.
+            extract(ENGINE, null);
+        }
     }
 
     /**
@@ -130,8 +149,8 @@ final class NativeLibrary {
         }
     }
 
-    private static String extract(String chosen) {
-        String resource = "/native/" + platform() + "/" + NAME;
+    private static String extract(String name, String chosen) {
+        String resource = "/native/" + platform() + "/" + name;
         try (ZipFile jar = jarWith(resource)) {
             return extract(jar, resource, chosen);
         } catch (IOException e) {
@@ -186,7 +205,7 @@ final class NativeLibrary {
             Path folder = folders.get(i);
             try {
                 return copyAndLoad(jar, resource, folder);
-            } catch (IOException | UnsatisfiedLinkError e) {
+            } catch (IOException | UnsatisfiedLinkError | KimberliteException e) {
                 tried.append("\n  ").append(folder).append(": ").append(e);
             }
             // Reading the environment takes milliseconds, so it waits until it is needed.
@@ -205,7 +224,8 @@ final class NativeLibrary {
     private static String copyAndLoad(ZipFile jar, String resource, Path folder)
             throws IOException {
         Path own = privateFolder(folder);
-        Path file = own.resolve(NAME);
+        boolean isEngine = resource.endsWith(ENGINE);
+        Path file = own.resolve(isEngine ? ENGINE : NAME);
         try {
             long written;
             try (InputStream from = open(jar, resource);
@@ -216,8 +236,13 @@ final class NativeLibrary {
             if (jar != null && written != jar.getEntry(resource.substring(1)).getCrc()) {
                 throw new IOException(resource + " in " + jar.getName() + " is damaged");
             }
-            System.load(file.toAbsolutePath().toString());
-            return file.toString();
+            String path = file.toAbsolutePath().toString();
+            if (isEngine) {
+                Failure.check(Native.engineLoad(path.getBytes(StandardCharsets.UTF_8)));
+            } else {
+                System.load(path);
+            }
+            return path;
         } finally {
             remove(file);
             remove(own);

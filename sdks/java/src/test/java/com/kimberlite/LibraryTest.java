@@ -122,6 +122,15 @@ class LibraryTest {
         assertTrue(error.contains(missing), error);
     }
 
+    /** A library that the property names gets the jar's engine library if it has none. */
+    @Test
+    void aLoneLibraryGetsTheEngine(@TempDir Path folder) throws Exception {
+        String name = System.mapLibraryName("kimberlite_jni");
+        Path built = Path.of(System.getProperty("kimberlite.server")).resolveSibling(name);
+        Path copy = Files.copy(built, folder.resolve(name));
+        assertEquals("works 1\n", run(folder, "-Dkimberlite.native.path=" + copy));
+    }
+
     /** A library that does not match its checksum in the jar is not loaded. */
     @Test
     void aDamagedJarIsRejected(@TempDir Path folder) throws Exception {

@@ -4,7 +4,7 @@ use kimberlite_engine::KeySource;
 use kimberlite_proof::Signer;
 use kimberlite_wire::Error;
 
-use crate::address::EmbeddedAddress;
+use crate::options::EmbeddedAddress;
 
 /// Reads the keys before the database is opened, so that a mistake creates nothing. `None` leaves
 /// the keys of a database that is already open unchanged.

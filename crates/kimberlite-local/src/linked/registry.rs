@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use kimberlite_engine::{Engine, EngineOptions, KeySource, has_database_files, make_folder};
@@ -11,8 +11,7 @@ use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::key_file::{KeyFile, check_agreement};
-use crate::address::EmbeddedAddress;
-use crate::sync::lock;
+use crate::options::EmbeddedAddress;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum DatabaseKey {
@@ -53,6 +52,10 @@ static DATABASES: LazyLock<Mutex<HashMap<DatabaseKey, DatabaseStatus>>> =
     LazyLock::new(Mutex::default);
 /// A database was opened or closed.
 static CHANGED: Condvar = Condvar::new();
+
+fn lock_databases() -> MutexGuard<'static, HashMap<DatabaseKey, DatabaseStatus>> {
+    DATABASES.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// One client's share of an open database. Dropping the last one closes the database, which blocks.
 pub(super) struct Lease {
@@ -124,7 +127,7 @@ impl Drop for Lease {
             return self.engine.close();
         };
         {
-            let mut databases = lock(&DATABASES);
+            let mut databases = lock_databases();
             match databases.get_mut(&key) {
                 Some(DatabaseStatus::Open { clients, .. }) if *clients > 1 => {
                     *clients -= 1;
@@ -159,7 +162,7 @@ fn open_engine(options: EngineOptions) -> Result<Engine, Error> {
 /// busy then, and the caller must open it.
 fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<(Lease, Option<PathBuf>)>, Error> {
     let found = key.directory();
-    let mut databases = lock(&DATABASES);
+    let mut databases = lock_databases();
     loop {
         match databases.get_mut(key) {
             None => {
@@ -199,7 +202,7 @@ struct BusyDatabase<'a> {
 impl Drop for BusyDatabase<'_> {
     fn drop(&mut self) {
         let directory = self.key.directory();
-        let mut databases = lock(&DATABASES);
+        let mut databases = lock_databases();
         let before = match self.opened.take() {
             Some((engine, key_file)) => {
                 let open = DatabaseStatus::Open { engine, key_file, directory, clients: 1 };

@@ -1,0 +1,164 @@
+//! The engine library: the engine's side of [`kimberlite_local::abi`]. The C library, the Node
+//! addon and the JNI library load it when they first open an embedded database.
+
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Wake, Waker};
+
+use kimberlite_local::abi::encoding::Message;
+use kimberlite_local::abi::{
+    Buffer, EngineTable, LogSink, Outcome, Owner, Status, Versions, WakeHandle, contain_panic,
+};
+use kimberlite_local::{
+    Call, Database, KeySources, LogSubscriber, OpenOptions, Payload, PendingReply,
+};
+use kimberlite_wire::{Error, ErrorCode};
+
+static TABLE: EngineTable =
+    EngineTable { versions: Versions::OWN, set_log, open, handle, poll, close, held_lock };
+
+/// Returns the library's functions.
+#[unsafe(no_mangle)]
+pub extern "C" fn kimberlite_engine_table() -> *const EngineTable {
+    &TABLE
+}
+
+fn empty(status: Status) -> Outcome {
+    Outcome { status, bytes: Buffer::EMPTY }
+}
+
+fn encoded(status: Status, message: &impl Message) -> Outcome {
+    Outcome { status, bytes: message.to_bytes().into() }
+}
+
+/// The panic's message is not passed on, because it may contain a user's data.
+fn panicked() -> Error {
+    Error::new(ErrorCode::Panic, "the engine library panicked; see standard error")
+}
+
+/// Runs the body of a function; an error or a panic becomes [`Status::Failed`].
+fn boundary(body: impl FnOnce() -> Result<Outcome, Error>) -> Outcome {
+    let result = contain_panic(body).unwrap_or_else(|| Err(panicked()));
+    result.unwrap_or_else(|error| encoded(Status::Failed, &error))
+}
+
+extern "C" fn set_log(sink: LogSink) {
+    static SINK: OnceLock<LogSink> = OnceLock::new();
+    const SUBSCRIBER: LogSubscriber = LogSubscriber {
+        max_level: || SINK.get().map_or(0, |sink| (sink.max_level)()),
+        write: |level, target, text| {
+            if let Some(sink) = SINK.get() {
+                (sink.write)(level.number(), Vec::from(target).into(), text.into_bytes().into());
+            }
+        },
+    };
+    contain_panic(|| {
+        SINK.set(sink).is_ok() && tracing::subscriber::set_global_default(SUBSCRIBER).is_ok()
+    });
+}
+
+extern "C" fn open(options: Buffer, database: &mut Owner) -> Outcome {
+    boundary(|| {
+        let options = OpenOptions::from_bytes(options)?;
+        let (opened, identity) = Database::open_linked(options, KeySources::default())?;
+        *database = Owner::new(opened);
+        Ok(encoded(Status::Body, &identity))
+    })
+}
+
+unsafe extern "C" fn close(database: &Owner) -> Outcome {
+    boundary(|| {
+        // SAFETY: the client passes what `open` created.
+        unsafe { database.get() }.map_or(Ok(()), Database::close)?;
+        Ok(empty(Status::End))
+    })
+}
+
+struct ClientWaker(WakeHandle);
+
+impl Wake for ClientWaker {
+    fn wake(self: Arc<ClientWaker>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<ClientWaker>) {
+        // SAFETY: the client made the function for this argument.
+        unsafe { (self.0.wake)(&self.0.task) }
+    }
+}
+
+struct RunningCall {
+    stage: Stage,
+    waker: Waker,
+}
+
+enum Stage {
+    Rejected(Error),
+    Body(PendingReply),
+    Payload(Payload),
+    Ended,
+}
+
+impl RunningCall {
+    fn poll(&mut self) -> Result<Outcome, Error> {
+        let context = &mut Context::from_waker(&self.waker);
+        // An error or a panic leaves the call ended.
+        let (next, outcome) = match std::mem::replace(&mut self.stage, Stage::Ended) {
+            Stage::Rejected(error) => return Err(error),
+            Stage::Body(mut pending) => match Pin::new(&mut pending).poll(context)? {
+                Poll::Pending => (Stage::Body(pending), empty(Status::Pending)),
+                Poll::Ready(reply) => match reply.payload {
+                    None => (Stage::Ended, encoded(Status::Body, &reply.response)),
+                    Some(payload) => {
+                        (Stage::Payload(payload), encoded(Status::BodyWithPayload, &reply.response))
+                    }
+                },
+            },
+            Stage::Payload(mut payload) => match payload.poll_chunk(context)? {
+                Poll::Pending => (Stage::Payload(payload), empty(Status::Pending)),
+                Poll::Ready(None) => (Stage::Ended, empty(Status::End)),
+                Poll::Ready(Some(chunk)) => (
+                    Stage::Payload(payload),
+                    Outcome { status: Status::Chunk, bytes: chunk.into() },
+                ),
+            },
+            Stage::Ended => (Stage::Ended, empty(Status::End)),
+        };
+        self.stage = next;
+        Ok(outcome)
+    }
+}
+
+/// Returns [`Owner::NONE`] after a panic, which `poll` then reports.
+unsafe extern "C" fn handle(
+    database: &Owner,
+    call: Buffer,
+    payload: Buffer,
+    waker: WakeHandle,
+) -> Owner {
+    let started = contain_panic(|| {
+        // SAFETY: the client passes what `open` created.
+        let database = unsafe { database.get::<Database>() }?;
+        let stage = match Call::from_bytes(call) {
+            Ok(call) => Stage::Body(database.handle(call, payload.into_bytes())),
+            Err(error) => Stage::Rejected(error),
+        };
+        Some(Owner::new(RunningCall { stage, waker: Arc::new(ClientWaker(waker)).into() }))
+    });
+    started.flatten().unwrap_or(Owner::NONE)
+}
+
+unsafe extern "C" fn poll(call: &mut Owner) -> Outcome {
+    // SAFETY: the client passes what `handle` created.
+    boundary(|| unsafe { call.get_mut::<RunningCall>() }.ok_or_else(panicked)?.poll())
+}
+
+#[cfg(unix)]
+extern "C" fn held_lock(index: usize) -> i32 {
+    contain_panic(|| kimberlite_local::held_locks().nth(index)).flatten().unwrap_or(-1)
+}
+
+#[cfg(not(unix))]
+extern "C" fn held_lock(_index: usize) -> i32 {
+    -1
+}

@@ -1,0 +1,116 @@
+//! The client's side of the engine library's interface.
+
+pub(crate) mod library;
+mod own_file;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+use kimberlite_wire::{Error, ErrorCode, Response, Tagged};
+
+use crate::abi::encoding::Message;
+use crate::abi::{EngineTable, Outcome, Owner, Status, WakeHandle, contain_panic};
+use crate::options::{Call, DatabaseIdentity, OpenOptions};
+
+pub(crate) struct LoadedDatabase {
+    engine: &'static EngineTable,
+    database: Owner,
+}
+
+impl LoadedDatabase {
+    pub(crate) fn open(options: &OpenOptions) -> Result<(LoadedDatabase, DatabaseIdentity), Error> {
+        let engine = library::engine()?;
+        let mut database = Owner::NONE;
+        match (engine.open)(options.to_bytes().into(), &mut database) {
+            Outcome { status: Status::Body, bytes } => {
+                Ok((LoadedDatabase { engine, database }, DatabaseIdentity::from_bytes(bytes)?))
+            }
+            other => Err(failure(other)),
+        }
+    }
+
+    pub(crate) fn handle(&self, call: &Call, payload: Bytes) -> LoadedCall {
+        let task = Arc::new(WaitingTask::default());
+        let waker = WakeHandle { task: Owner::new(Arc::clone(&task)), wake };
+        let (call, payload) = (call.to_bytes().into(), payload.into());
+        // SAFETY: the database is from this engine's `open`.
+        let call = unsafe { (self.engine.handle)(&self.database, call, payload, waker) };
+        LoadedCall { engine: self.engine, call, task }
+    }
+
+    pub(crate) fn close(&self) -> Result<(), Error> {
+        // SAFETY: the database is from this engine's `open`.
+        let outcome = unsafe { (self.engine.close)(&self.database) };
+        if outcome.status == Status::End { Ok(()) } else { Err(failure(outcome)) }
+    }
+}
+
+/// The waker of a call's latest poll. The engine keeps one handle to this for the whole call.
+#[derive(Default)]
+struct WaitingTask(Mutex<Option<Waker>>);
+
+impl WaitingTask {
+    fn waker(&self) -> MutexGuard<'_, Option<Waker>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+unsafe extern "C" fn wake(task: &Owner) {
+    contain_panic(|| {
+        // SAFETY: `handle` created the owner with this type.
+        let task = unsafe { task.get::<Arc<WaitingTask>>() };
+        // The lock is released first, because a waker may poll the call.
+        let waker = task.and_then(|task| task.waker().take());
+        waker.map(Waker::wake)
+    });
+}
+
+/// A request in progress, and then its payload.
+pub(crate) struct LoadedCall {
+    engine: &'static EngineTable,
+    call: Owner,
+    task: Arc<WaitingTask>,
+}
+
+impl LoadedCall {
+    fn poll(&mut self, context: &Context<'_>) -> Poll<Outcome> {
+        // The waker is stored before the poll, so that a concurrent wake-up finds it.
+        let previous = self.task.waker().replace(context.waker().clone());
+        drop(previous);
+        // SAFETY: the call is from this engine's `handle`.
+        let outcome = unsafe { (self.engine.poll)(&mut self.call) };
+        if outcome.status == Status::Pending { Poll::Pending } else { Poll::Ready(outcome) }
+    }
+
+    /// Returns the response's body, and whether a payload follows.
+    pub(crate) fn poll_body(
+        &mut self,
+        context: &Context<'_>,
+    ) -> Poll<Result<(Tagged<Response>, bool), Error>> {
+        self.poll(context).map(|outcome| match outcome.status {
+            Status::Body => Ok((Tagged::from_bytes(outcome.bytes)?, false)),
+            Status::BodyWithPayload => Ok((Tagged::from_bytes(outcome.bytes)?, true)),
+            _ => Err(failure(outcome)),
+        })
+    }
+
+    pub(crate) fn poll_chunk(
+        &mut self,
+        context: &Context<'_>,
+    ) -> Poll<Option<Result<Bytes, Error>>> {
+        self.poll(context).map(|outcome| match outcome.status {
+            Status::Chunk => Some(Ok(outcome.bytes.into_bytes())),
+            Status::End => None,
+            _ => Some(Err(failure(outcome))),
+        })
+    }
+}
+
+/// Returns the error in an outcome that is not the expected one.
+fn failure(Outcome { status, bytes }: Outcome) -> Error {
+    match status {
+        Status::Failed => Error::from_bytes(bytes).unwrap_or_else(|undecodable| undecodable),
+        _ => Error::new(ErrorCode::Internal, format!("the engine library returned {status:?}")),
+    }
+}
