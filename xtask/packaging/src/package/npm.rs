@@ -63,12 +63,15 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     }
 
     // They are only types, which must not stop an installation without a registry.
-    let mut optional = manifest.remove("dependencies").unwrap_or_default();
-    // `npm ci` refuses a lock file that lacks one of these, so only those that exist are named.
+    let types = manifest.remove("dependencies").unwrap_or_default();
+    manifest.insert("optionalDependencies".into(), types);
+    // Yarn and pnpm look for a dependency in the registry even if it is installed from a file, but
+    // not for an optional peer. A release turns these into optional dependencies.
     for target in &builds.targets {
-        optional[addon_package(&target.node)] = manifest["version"].clone();
+        let name = addon_package(&target.node);
+        manifest["peerDependencies"][&name] = manifest["version"].clone();
+        manifest["peerDependenciesMeta"][&name] = json!({ "optional": true });
     }
-    manifest.insert("optionalDependencies".into(), optional);
     files::write(&main.join("package.json"), &format!("{:#}\n", Json::from(manifest)))?;
     made.push(PackageFile::new(pack_one(&main, folder)?, []));
     Ok(made)

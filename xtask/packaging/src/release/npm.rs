@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use serde_json::Value as Json;
 use xtask::files;
 use xtask::process::{quiet, words};
 use xtask::typescript::npm;
@@ -16,10 +17,13 @@ pub fn steps(release: &Release) -> Result<Vec<Step<'_>>, String> {
     for package in inventory::npm_packages(&packages.targets) {
         let built = inventory::npm_tarball(&package);
         let path = staging.join("npm").join(names.of(&built));
+        let mut entries = archive::read(&packages.path(&built))?;
+        for entry in entries.iter_mut().filter(|entry| entry.path == "package/package.json") {
+            entry.bytes = with_addons_as_dependencies(&entry.bytes, &old)?.into();
+        }
         // The loader and its messages name the platforms' packages, too.
-        archive::copy_renamed(&packages.path(&built), &path, |entries| {
-            entries.iter_mut().for_each(|entry| entry.replace(&old, &scope, usize::MAX));
-        })?;
+        entries.iter_mut().for_each(|entry| entry.replace(&old, &scope, usize::MAX));
+        archive::write(&path, &entries)?;
         let (name, checksum) = (format!("{scope}{package}"), inventory::sha1(&path)?);
         let what = format!("npm: {name}@{VERSION}");
         let (checked, sent) = (name.clone(), name.clone());
@@ -28,6 +32,20 @@ pub fn steps(release: &Release) -> Result<Vec<Step<'_>>, String> {
         steps.push(Step::new(what, find, check, move || send(release, &sent, &path)));
     }
     Ok(steps)
+}
+
+/// A built package names the platforms' packages as optional peers, which users install from files.
+/// From a registry, the package manager installs the matching one if they are optional dependencies.
+fn with_addons_as_dependencies(manifest: &[u8], scope: &str) -> Result<String, String> {
+    let mut manifest: Json = serde_json::from_slice(manifest).map_err(|e| e.to_string())?;
+    let peers = manifest["peerDependencies"].as_object().cloned().unwrap_or_default();
+    for (name, version) in peers.into_iter().filter(|(name, _)| name.starts_with(scope)) {
+        for table in ["peerDependencies", "peerDependenciesMeta"] {
+            manifest[table].as_object_mut().and_then(|table| table.remove(&name));
+        }
+        manifest["optionalDependencies"][&name] = version;
+    }
+    Ok(format!("{manifest:#}\n"))
 }
 
 fn find(release: &Release, name: &str, checksum: &str) -> Result<Found, String> {
@@ -66,4 +84,28 @@ fn send(release: &Release, name: &str, path: &Path) -> Result<(), String> {
     // With these, a recent npm adds a provenance attestation.
     publish.envs([trusted::REQUEST_URL, trusted::REQUEST_TOKEN].map(|v| (v, release.secret(v))));
     quiet(publish.env("NPM_TOKEN", token(release, name)?)).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Only the platforms' packages become dependencies.
+    #[test]
+    fn the_registry_installs_the_addon() {
+        let built = json!({
+            "optionalDependencies": { "@types/node": ">=18" },
+            "peerDependencies": { "@own/client-linux": "1.0.0", "@other/api": "^1" },
+            "peerDependenciesMeta": { "@own/client-linux": {}, "@other/api": {} },
+        });
+        let published = json!({
+            "optionalDependencies": { "@types/node": ">=18", "@own/client-linux": "1.0.0" },
+            "peerDependencies": { "@other/api": "^1" },
+            "peerDependenciesMeta": { "@other/api": {} },
+        });
+        let text = with_addons_as_dependencies(built.to_string().as_bytes(), "@own/").unwrap();
+        assert_eq!(serde_json::from_str::<Json>(&text).unwrap(), published);
+    }
 }
