@@ -33,6 +33,7 @@ enum Command {
 enum Part {
     Package,
     SourceInstalls,
+    Installers,
     Release,
     Arm64,
     Platforms,
@@ -47,6 +48,7 @@ fn main() -> ExitCode {
         Command::Release(options) => release::run(root, &options),
         Command::Test { part: Part::Package } => package::test(root),
         Command::Test { part: Part::SourceInstalls } => package::test_source_installs(root),
+        Command::Test { part: Part::Installers } => package::test_installers(root),
         Command::Test { part: Part::Release } => release::test(root),
         Command::Test { part: Part::Arm64 } => package::test_emulated(root),
         Command::Test { part: Part::Platforms } => platforms::test(root),

@@ -140,6 +140,10 @@ pub static PARTS: &[Part] = {
             packaging(root, "source-installs")
         })
         .needing(&[CPP, CMAKE, PYTHON]),
+        part(Long, "installers", "uv, pex, PyInstaller, pnpm, Yarn and Bun", |root| {
+            packaging(root, "installers")
+        })
+        .needing(&[PYTHON, NODE]),
         part(Long, "prove", "real servers under faults", prove::test).needing(&[PYTHON, GO, NODE]),
         part(Long, "fuzz", "coverage-guided fuzzing on nightly Rust", fuzz::test).needing(&[CPP]),
         part(Long, "witnesses", "cosigning with local litewitnesses", proofs::witnesses)

@@ -11,6 +11,7 @@ mod cpp;
 pub mod csharp;
 pub mod go;
 pub mod image;
+mod installers;
 mod java;
 mod linked;
 mod notices;
@@ -259,6 +260,15 @@ pub fn test_source_installs(root: &Path) -> Result<(), String> {
     let folder = files::fresh(target(root).join("source-installs"))?;
     python::test_repository(root, &folder)?;
     cpp::test_sources(root, &folder.join("fetch"))
+}
+
+/// Uses the wheel and the npm packages with other installers and bundlers, which it downloads.
+pub fn test_installers(root: &Path) -> Result<(), String> {
+    let builds = Builds::new(root, native::PROFILE, &[])?;
+    let made = make(&builds, &[Package::Python, Package::Typescript])?;
+    let folder = files::fresh(target(root).join("installers"))?;
+    installers::test_python(root, &made[0][0], &folder.join("python"))?;
+    installers::test_node(&made[1], &folder.join("node"))
 }
 
 /// Tries the library for another platform with an emulator: in the module of Go, and in a device's

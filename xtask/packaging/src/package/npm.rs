@@ -146,7 +146,7 @@ pub fn test_wasm(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(),
 }
 
 /// A program without modules, for which bundlers and tracers have to find the addon.
-const COMMONJS: &str = "
+pub const COMMONJS: &str = "
 const { Client, DataClass } = require('@kimberlite/client');
 Client.connect({ addresses: ['memory:'], tenantId: 1 }).then(async (client) => {
   const visits = await client.createStream('visits', DataClass.PHI);
