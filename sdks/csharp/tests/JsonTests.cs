@@ -24,6 +24,23 @@ namespace Kimberlite.Client.Tests
         private static void KeepsItsProperties<T>(T value) => Check.Equal(
             JsonSerializer.Serialize(value), JsonSerializer.Serialize(Stored(value, Web)));
 
+        /// <summary>Equality ignores whether a result is a repeat, but JSON keeps it.</summary>
+        [Test]
+        public async Task RepeatedSurvives()
+        {
+            (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+            await using var _ = client;
+            NewEvent[] events = { new NewEvent(new byte[] { 1 }, "paid", "s", "payment-1") };
+            var options = new AppendOptions { Idempotent = true };
+            foreach (bool? expected in new[] { false, true })
+            {
+                AppendResult result = await client.AppendWithAsync(stream, events, options);
+                Check.Equal(expected, Stored(result).Repeated);
+            }
+
+            Check.Equal(true, Stored(new TransactResult { Repeated = true }).Repeated);
+        }
+
         /// <summary>Ids, keys, places and results are unchanged after a round trip, and the JSON of
         /// earlier releases is readable.</summary>
         [Test]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 import datetime
 import decimal
 import enum
@@ -15,8 +17,9 @@ import numpy as np
 import pandas as pd
 import pytest
 from fastapi.encoders import jsonable_encoder
+from pydantic import TypeAdapter
 
-from kimberlite import Client, InvalidArgumentError, Params, StreamId
+from kimberlite import AppendResult, Client, InvalidArgumentError, NewEvent, Params, StreamId
 
 UTC = datetime.timezone.utc
 
@@ -182,3 +185,37 @@ def test_a_repeated_column_name(client: Client) -> None:
         (row,) = cursor
     with pytest.raises(KeyError, match="AS"):
         row["id"]
+
+
+@pytest.mark.parametrize("transaction", [False, True])
+def test_copies_keep_repeated(client: Client, stream: StreamId, transaction: bool) -> None:
+    """Every kind of copy reports a repeat as the result does, and still equals the first result."""
+    events = [NewEvent(b"{}", event_id="payment-1")]
+    first, again = (
+        client.transact([(stream, events)], idempotent=True)
+        if transaction
+        else client.append_result(stream, events, idempotent=True)
+        for _ in range(2)
+    )
+    unknown = dataclasses.replace(again, repeated=None)
+    adapter: TypeAdapter[Any] = TypeAdapter(type(first))
+    for result, repeated in [(first, False), (again, True), (unknown, None)]:
+        for copied in (
+            copy.copy(result),
+            copy.deepcopy(result),
+            dataclasses.replace(result),
+            pickle.loads(pickle.dumps(result)),
+            type(result)(**dataclasses.asdict(result)),
+            adapter.validate_json(adapter.dump_json(result)),
+        ):
+            assert copied.repeated is repeated
+            assert (copied, hash(copied)) == (first, hash(first))
+        assert jsonable_encoder(result)["repeated"] is repeated
+
+
+@pytest.mark.parametrize(("number", "repeated"), [(1, True), (2, None)])
+def test_a_released_pickle_keeps_repeated(number: int, repeated: bool | None) -> None:
+    """Commit c4f462cc pickled the library's number in the attribute `_repeat`."""
+    released = AppendResult.__new__(AppendResult)
+    vars(released).update(first_offset=0, count=1, timestamp_ns=2, position=3, _repeat=number)
+    assert pickle.loads(pickle.dumps(released)).repeated is repeated

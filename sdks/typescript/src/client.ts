@@ -279,8 +279,9 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
+    checkKnown(options, 'options', OPTIONS.append);
     const list = listOf(events);
-    return await this.#append(stream, list, options, appendedOf(list.length));
+    return await this.#append(stream, list, options, appendedOf(list.length, options));
   }
 
   #append<T>(
@@ -347,7 +348,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
         const batch = [packed.data, packed.lengths, packed.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
-      transactedOf,
+      transactedOf(options),
       options,
     );
   }

@@ -13,7 +13,7 @@ type Names<Options> = readonly (keyof Options)[];
 const call = ['timeoutMs', 'signal'] as const;
 const consistency = [...call, 'minPosition', 'stale'] as const;
 const filter = ['types', 'subjects'] as const;
-const write = [...call, 'key', 'conditions'] as const;
+const write = [...call, 'key', 'conditions', 'reportRepeat'] as const;
 const range = [
   ...consistency,
   ...filter,

@@ -2,9 +2,9 @@
 
 import { REPEAT_UNKNOWN, REPEAT_YES } from './generated-abi.js';
 import { type Packed, listOf, pack } from './append.js';
-import { expectedOffsetOf, keyOf, list, text, u64 } from './arguments.js';
+import { expectedOffsetOf, flag, keyOf, list, text, u64 } from './arguments.js';
 import { hasAppendOptions, packAppend } from './generated-options.js';
-import { withJson } from './json.js';
+import { withJson, withJsonOf } from './json.js';
 import type { NativeCondition, NativePart, NativeWrite, U64 } from './native.js';
 import { checkKnown } from './options.js';
 import { type Answer, counted } from './queue.js';
@@ -81,17 +81,39 @@ export function packTransaction(
   return { ...pack(events), parts: [...written, ...conditions], appendCount: written.length };
 }
 
-/** `repeated` is not enumerable, so that a repeat is deeply equal to the original. */
-function writeResult<T extends object>(answer: Answer, fields: T): T {
+/** Where `repeated` appears, in addition to the property itself. */
+type RepeatReport = 'enumerable' | 'json' | 'nowhere';
+
+function reportOf(options: WriteOptions): RepeatReport {
+  if (flag(options.reportRepeat, 'reportRepeat')) {
+    return 'enumerable';
+  }
+  return options.idempotent === true ? 'json' : 'nowhere';
+}
+
+/**
+ * Deep equality compares the same properties that a spread copies. A repeat must equal the
+ * original, so `repeated` is only enumerable on request.
+ */
+function writeResult<T extends Record<string, unknown>>(
+  answer: Answer,
+  report: RepeatReport,
+  fields: T,
+): T {
   const repeat = answer.number(3);
-  const value = repeat === REPEAT_UNKNOWN ? undefined : repeat === REPEAT_YES;
-  return Object.defineProperty(withJson(fields), 'repeated', { value });
+  const repeated = repeat === REPEAT_UNKNOWN ? undefined : repeat === REPEAT_YES;
+  if (report === 'enumerable') {
+    return withJson({ ...fields, repeated });
+  }
+  Object.defineProperty(fields, 'repeated', { value: repeated });
+  return report === 'json' ? withJsonOf(fields, { ...fields, repeated }) : withJson(fields);
 }
 
 /** Returns the decoder for an append of this many events. @internal */
-export function appendedOf(count: number): (answer: Answer) => AppendResult {
+export function appendedOf(count: number, options: WriteOptions): (answer: Answer) => AppendResult {
+  const report = reportOf(options);
   return (answer) =>
-    writeResult(answer, {
+    writeResult(answer, report, {
       firstOffset: answer.number(0),
       count,
       timestampNs: answer.big(2),
@@ -99,11 +121,13 @@ export function appendedOf(count: number): (answer: Answer) => AppendResult {
     });
 }
 
-/** Creates the result of a transaction from a response. @internal */
-export function transactedOf(answer: Answer): TransactResult {
-  return writeResult(answer, {
-    firstOffsets: (answer.payload as U64[]).map(counted),
-    timestampNs: answer.big(1),
-    position: answer.number(0),
-  });
+/** Returns the decoder for a transaction. @internal */
+export function transactedOf(options: WriteOptions): (answer: Answer) => TransactResult {
+  const report = reportOf(options);
+  return (answer) =>
+    writeResult(answer, report, {
+      firstOffsets: (answer.payload as U64[]).map(counted),
+      timestampNs: answer.big(1),
+      position: answer.number(0),
+    });
 }

@@ -126,6 +126,11 @@ export interface WriteOptions extends CallOptions {
   // /generated
   /** Throws {@link OffsetMismatchError} unless all of these hold. */
   conditions?: readonly SubjectCondition[] | undefined;
+  /**
+   * Makes the result's `repeated` an enumerable property, which spreading, `structuredClone` and
+   * `postMessage` keep. A repeat then no longer deeply equals the original.
+   */
+  reportRepeat?: boolean | undefined;
 }
 
 /** The options of {@link Client.append}. */
@@ -381,7 +386,7 @@ export interface AppendResult {
   readonly position: Position;
   /**
    * Whether an idempotent append found its events already stored; undefined if the server is
-   * too old to report it. It is not enumerable, so a repeat is deeply equal to the original.
+   * too old to report it. JSON has it too, but a copy needs {@link WriteOptions.reportRepeat}.
    */
   readonly repeated?: boolean | undefined;
 }
@@ -396,7 +401,7 @@ export interface TransactResult {
   readonly position: Position;
   /**
    * Whether an idempotent transaction found its events already stored; undefined if the server is
-   * too old to report it. It is not enumerable, so a repeat is deeply equal to the original.
+   * too old to report it. JSON has it too, but a copy needs {@link WriteOptions.reportRepeat}.
    */
   readonly repeated?: boolean | undefined;
 }

@@ -3,7 +3,15 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import './addon.mjs';
-import { type Client, DataClass, type Param, type StreamId } from '@kimberlite/client';
+import {
+  type AppendResult,
+  type Client,
+  DataClass,
+  type Param,
+  type StreamId,
+  type TransactResult,
+  type WriteOptions,
+} from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
 import { test } from '../test/harness.mjs';
 
@@ -151,4 +159,28 @@ withStream('an object binds parameters by name', async (client) => {
   await assert.rejects(client.query(sql, { a: null }), /"@b" has no value/);
   await assert.rejects(client.query(sql, { a: ['b'] } as never), /params\.a is a list/);
   await assert.rejects(client.query(sql, new Map() as never), /plain object/);
+});
+
+withStream('`repeated` survives JSON, and with reportRepeat every copy', async (client, stream) => {
+  type Write = (eventId: string, options: WriteOptions) => Promise<AppendResult | TransactResult>;
+  const writes: Write[] = [
+    (eventId, options) => client.appendResult(stream, [{ data: '', eventId }], options),
+    (eventId, options) =>
+      client.transact([{ streamId: stream, events: [{ data: '', eventId }] }], options),
+  ];
+  const inJson = (result: object): unknown => Reflect.get(parsed(result) as object, 'repeated');
+  for (const [index, write] of writes.entries()) {
+    const first = await write(`plain-${index}`, { idempotent: true });
+    const repeat = await write(`plain-${index}`, { idempotent: true });
+    assert.deepEqual([inJson(first), inJson(repeat)], [false, true]);
+    assert.deepEqual(repeat, first);
+    // A copy that cannot have the flag reports it as unknown, and never as false.
+    assert.equal(structuredClone(repeat).repeated, undefined);
+    for (const expected of [false, true]) {
+      const result = await write(`reported-${index}`, { idempotent: true, reportRepeat: true });
+      const copies = [{ ...result }.repeated, structuredClone(result).repeated, inJson(result)];
+      assert.deepEqual(copies, [expected, expected, expected]);
+    }
+    await assert.rejects(write('wrong', { reportRepeat: 1 as never }), /must be a boolean/);
+  }
 });

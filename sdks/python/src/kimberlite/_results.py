@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kimberlite._attributes import utc
 from kimberlite._events import Offset, Place, Position, StreamId
@@ -17,8 +17,16 @@ if TYPE_CHECKING:
 _REPEATED = {REPEAT_NO: False, REPEAT_YES: True}
 
 
+class _WriteResult:
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        # Earlier versions pickled the library's number.
+        if "_repeat" in state:
+            vars(self)["repeated"] = _REPEATED.get(vars(self).pop("_repeat"))
+
+
 @dataclasses.dataclass(frozen=True)
-class AppendResult:
+class AppendResult(_WriteResult):
     """The result of an append."""
 
     first_offset: Offset
@@ -29,18 +37,15 @@ class AppendResult:
     """When they were committed, in nanoseconds since the Unix epoch."""
     position: Position
     """The position of the append."""
+    repeated: bool | None = dataclasses.field(default=False, compare=False)
+    """Whether an idempotent append found its events already stored.
 
-    @property
-    def repeated(self) -> bool | None:
-        """Whether an idempotent append found its events already stored.
-
-        It is None if the server is too old to report it. A repeat equals the original.
-        """
-        return _REPEATED.get(vars(self).get("_repeat", REPEAT_NO))
+    It is None if the server is too old to report it. A repeat equals the original.
+    """
 
 
 @dataclasses.dataclass(frozen=True)
-class TransactResult:
+class TransactResult(_WriteResult):
     """The result of a transaction."""
 
     first_offsets: tuple[Offset, ...]
@@ -49,32 +54,24 @@ class TransactResult:
     """When it was committed, in nanoseconds since the Unix epoch."""
     position: Position
     """Its position, which no other events have."""
+    repeated: bool | None = dataclasses.field(default=False, compare=False)
+    """Whether an idempotent transaction found its events already stored.
 
-    @property
-    def repeated(self) -> bool | None:
-        """Whether an idempotent transaction found its events already stored.
-
-        It is None if the server is too old to report it. A repeat equals the original.
-        """
-        return _REPEATED.get(vars(self).get("_repeat", REPEAT_NO))
+    It is None if the server is too old to report it. A repeat equals the original.
+    """
 
 
-_Result = TypeVar("_Result", AppendResult, TransactResult)
-
-
-def _with_repeat(result: _Result, rest: tuple[int, ...]) -> _Result:
-    # It is not a field, so that astuple is unchanged. Pickled keys of earlier versions lack it.
-    if any(rest):
-        vars(result)["_repeat"] = rest[0]
-    return result
+def _repeated(rest: tuple[int, ...]) -> bool | None:
+    # The result in a pickled key of an earlier version lacks the number.
+    return _REPEATED.get(rest[0] if rest else REPEAT_NO)
 
 
 def append_result(fields: tuple[Any, ...]) -> AppendResult:
-    return _with_repeat(AppendResult(*fields[:4]), fields[4:])
+    return AppendResult(fields[0], fields[1], fields[2], fields[3], _repeated(fields[4:]))
 
 
 def transact_result(fields: tuple[Any, ...]) -> TransactResult:
-    return _with_repeat(TransactResult(*fields[:3]), fields[3:])
+    return TransactResult(fields[0], fields[1], fields[2], _repeated(fields[3:]))
 
 
 @dataclasses.dataclass(frozen=True)
