@@ -147,8 +147,15 @@ function deliver(count: number, payloads: readonly unknown[], more: boolean, isL
   }
 }
 
-/** The completion queue of this thread. @internal */
-export const queue: NativeQueue = new addon.Queue(records, deliver, hasLibuv);
+/**
+ * The completion queue of this evaluation of the package. The addon refers to its arguments weakly,
+ * and closes the queue when it is collected.
+ *
+ * @internal
+ */
+export const queue: NativeQueue = Object.assign(new addon.Queue(records, deliver, hasLibuv), {
+  keptAlive: [records, deliver],
+});
 
 function resume(): void {
   queue.resume();

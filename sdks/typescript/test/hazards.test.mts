@@ -179,6 +179,14 @@ test('objects without references are collected', async () => {
   await client.disconnect();
 });
 
+test('an unused evaluation of the package releases its memory, descriptors and clients', () => {
+  for (const wakeup of IS_BUN ? [] : ['descriptor', 'function']) {
+    const command = ['--expose-gc', program('reload'), wakeup];
+    const result = spawnSync(process.execPath, command, { encoding: 'utf8' });
+    assert.deepEqual([result.status, result.stdout.trim()], [0, 'released'], result.stderr);
+  }
+});
+
 /** Creates a stream of 1 MB, which is large enough to be read without copying. */
 async function largeStream(client: Client, name: string): Promise<StreamId> {
   const stream = await client.createStream(name, DataClass.NonPHI);

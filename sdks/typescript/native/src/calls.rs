@@ -4,26 +4,31 @@
 use std::rc::Rc;
 
 use kimberlite_ffi::{
-    KMB_CALL_STALE, KMB_CREATE_EXACT_NAME, KMB_OK, KmbCallOptions, KmbClient, KmbCompletion,
-    KmbOptions, kmb_cancel, kmb_client_acting_for, kmb_client_close, kmb_completion_free,
-    kmb_options_add_address, kmb_options_free, kmb_options_new, kmb_options_set_auth_token,
-    kmb_options_set_string, kmb_options_set_tenant, kmb_options_set_u64, kmb_submit_close,
-    kmb_submit_connect, kmb_submit_stream_by_name, kmb_submit_stream_create,
-    kmb_submit_stream_info,
+    KMB_CALL_STALE, KMB_CREATE_EXACT_NAME, KmbCallOptions, KmbClient, KmbOptions, kmb_cancel,
+    kmb_client_acting_for, kmb_client_close, kmb_options_add_address, kmb_options_free,
+    kmb_options_new, kmb_options_set_auth_token, kmb_options_set_string, kmb_options_set_tenant,
+    kmb_options_set_u64, kmb_submit_close, kmb_submit_connect, kmb_submit_stream_by_name,
+    kmb_submit_stream_create, kmb_submit_stream_info,
 };
 use napi::bindgen_prelude::{Either, Function, Object};
 use napi::{Env, Result};
 use napi_derive::napi;
 
 use crate::failure::{Failure, call};
-use crate::js_thread::{JsThread, Started};
+use crate::js_thread::{JsThread, Started, discard};
 use crate::numbers::U64;
 use crate::stream::Stream;
 
-/// The queue of one JavaScript thread.
+/// The queue of one evaluation of the package, which must keep the constructor's arguments alive.
 #[napi]
 pub struct Queue {
     pub(crate) thread: Rc<JsThread>,
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        self.thread.abandon();
+    }
 }
 
 /// Options of a call that has only a deadline; 0 for the client's.
@@ -170,16 +175,7 @@ impl Queue {
     pub fn discard(&self, client: U64) {
         let client = handle::<KmbClient>(client);
         self.thread.release(client);
-        let mut completion = KmbCompletion {
-            operation: 0,
-            tag: 0,
-            error: KMB_OK,
-            kind: kimberlite_ffi::KMB_COMPLETION_CONNECT,
-            result: client.cast(),
-            detail: std::ptr::null_mut(),
-            values: [0; 3],
-        };
-        unsafe { kmb_completion_free(&mut completion) };
+        discard(client);
     }
 
     /// Makes a handle that acts for a person.

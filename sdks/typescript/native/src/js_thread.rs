@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
+use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::ptr::null_mut;
 use std::rc::{Rc, Weak};
@@ -32,7 +33,10 @@ const IMMEDIATE_TIME_A_TURN: Duration = Duration::from_millis(1);
 /// The id of an operation that was started, or why it was not.
 pub type Started = Either<f64, Failure>;
 
-/// The state of one JavaScript thread. Only that thread touches it.
+/// The state of one evaluation of the package in a JavaScript thread. Only that thread touches it.
+///
+/// Jest evaluates the package for each test file. The references to it are therefore weak unless
+/// operations are pending, so that an evaluation that is no longer used can be collected.
 pub struct JsThread {
     env: sys::napi_env,
     pub queue: *mut KmbQueue,
@@ -50,6 +54,7 @@ pub struct JsThread {
     immediate_time: Cell<Duration>,
     /// Clients that are open.
     clients: RefCell<HashSet<*mut KmbClient>>,
+    has_ended: Cell<bool>,
 }
 
 impl JsThread {
@@ -64,8 +69,8 @@ impl JsThread {
         // SAFETY: the environment and both values are live.
         unsafe {
             let (records, deliver) = (records.raw(), deliver.raw());
-            check_status!(sys::napi_create_reference(env, records, 1, &mut kept_records))?;
-            check_status!(sys::napi_create_reference(env, deliver, 1, &mut kept_deliver))?;
+            check_status!(sys::napi_create_reference(env, records, 0, &mut kept_records))?;
+            check_status!(sys::napi_create_reference(env, deliver, 0, &mut kept_deliver))?;
         }
         let owner = Rc::new(RefCell::new(Weak::<JsThread>::new()));
         let woken = Rc::clone(&owner);
@@ -85,17 +90,40 @@ impl JsThread {
             kept_alive: Cell::new(false),
             immediate_time: Cell::new(Duration::ZERO),
             clients: RefCell::default(),
+            has_ended: Cell::new(false),
         });
         owner.replace(Rc::downgrade(&thread));
         // Hooks run in reverse order, so this one runs before the wakeup is released.
-        Env::from_raw(env).add_env_cleanup_hook(Rc::clone(&thread), |thread| thread.end())?;
+        let hook_data = Rc::as_ptr(&thread).cast_mut().cast();
+        // SAFETY: the environment is live, and `abandon` removes the hook before the state is freed.
+        check_status!(unsafe { sys::napi_add_env_cleanup_hook(env, Some(ending), hook_data) })?;
         Ok(thread)
+    }
+
+    /// Releases everything, because JavaScript has no reference to the queue any more.
+    pub fn abandon(&self) {
+        if self.has_ended.get() {
+            return;
+        }
+        self.wakeup.close();
+        self.wakeup.release();
+        for client in self.clients.take() {
+            discard(client);
+        }
+        let hook_data = std::ptr::from_ref(self).cast_mut().cast();
+        // SAFETY: the environment has not ended, and no delivery follows the queue's closing.
+        unsafe {
+            sys::napi_remove_env_cleanup_hook(self.env, Some(ending), hook_data);
+            sys::napi_delete_reference(self.env, self.records);
+            sys::napi_delete_reference(self.env, self.deliver);
+        }
     }
 
     /// Ends with the JavaScript thread: no callback runs afterwards, and its clients are closed.
     /// They share one timeout, so that the process ends in time however many there are.
     fn end(&self) {
         let began = Instant::now();
+        self.has_ended.set(true);
         self.wakeup.close();
         // SAFETY: closing a handle is harmless at any time.
         unsafe {
@@ -175,11 +203,14 @@ impl JsThread {
         }
     }
 
-    /// Tells the event loop whether operations are pending.
+    /// Tells the event loop and the garbage collector whether operations are pending.
     fn keep_alive(&self) {
         let wanted = self.pending.get() > 0;
         if self.kept_alive.replace(wanted) != wanted {
             self.wakeup.keep_alive(wanted);
+            let count = if wanted { sys::napi_reference_ref } else { sys::napi_reference_unref };
+            // SAFETY: the reference is this thread's, and the calls alternate.
+            unsafe { count(self.env, self.deliver, &mut 0) };
         }
     }
 
@@ -244,4 +275,24 @@ impl JsThread {
         unsafe { kmb_completion_free(completion) };
         payload
     }
+}
+
+unsafe extern "C" fn ending(thread: *mut c_void) {
+    // SAFETY: the hook is removed before the state is freed.
+    unsafe { &*thread.cast::<JsThread>() }.end();
+}
+
+/// Closes a client in the background, as the library does for a result that nobody has taken.
+pub fn discard(client: *mut KmbClient) {
+    let mut completion = KmbCompletion {
+        operation: 0,
+        tag: 0,
+        error: KMB_OK,
+        kind: KMB_COMPLETION_CONNECT,
+        result: client.cast(),
+        detail: null_mut(),
+        values: [0; 3],
+    };
+    // SAFETY: handles are looked up and never followed.
+    unsafe { kmb_completion_free(&mut completion) };
 }

@@ -69,6 +69,12 @@ impl Wakeup for FunctionWakeup {
         // SAFETY: closing a handle is harmless at any time.
         unsafe { kmb_queue_close(self.queue, null_mut()) };
     }
+
+    fn release(&self) {
+        let mode = sys::ThreadsafeFunctionReleaseMode::release;
+        // SAFETY: the queue is closed, so nothing uses the function afterwards.
+        unsafe { sys::napi_release_threadsafe_function(self.function, mode) };
+    }
 }
 
 /// Runs on a thread of the library.

@@ -14,7 +14,8 @@ use crate::failure::call;
 /// Polls the queue on the JavaScript thread.
 pub type OnWake = Box<dyn Fn()>;
 
-/// A queue's connection to the event loop. It lasts until the environment ends.
+/// A queue's connection to the event loop. It lasts until the environment ends, or until it is
+/// closed and released.
 pub trait Wakeup {
     /// Sets whether the event loop must stay alive, which it initially need not.
     fn keep_alive(&self, wanted: bool);
@@ -27,6 +28,9 @@ pub trait Wakeup {
 
     /// Closes the queue; no wakeup follows.
     fn close(&self);
+
+    /// After `close`, frees what would otherwise last until the environment ends.
+    fn release(&self) {}
 }
 
 /// Creates a queue that calls `on_wake`. `has_libuv` allows the use of libuv's functions.
