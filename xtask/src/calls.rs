@@ -40,6 +40,8 @@ pub struct Call {
     pub arguments: Vec<CallField>,
     #[serde(default)]
     pub options: Vec<CallField>,
+    /// The number of options, if they were released as a C++ aggregate.
+    pub positional: Option<usize>,
     pub returns: String,
     #[serde(default)]
     pub returns_list: bool,
@@ -64,6 +66,8 @@ pub struct Observation {
 #[serde(deny_unknown_fields)]
 pub struct CallResult {
     pub name: String,
+    /// The number of fields, if it was released as a Java record and a C++ aggregate.
+    pub positional: Option<usize>,
     pub doc: String,
     pub fields: Vec<CallField>,
 }
@@ -146,21 +150,38 @@ impl Call {
         if self.offline && !(self.options.is_empty() && self.operations.is_empty()) {
             return Err("an offline call has neither options nor operations".into());
         }
-        Ok(())
+        self.positional.map_or(Ok(()), |count| self.check_released_options(count))
+    }
+
+    fn check_released_options(&self, count: usize) -> Result<(), String> {
+        let (released, later) = (self.options.split_at_checked(count))
+            .ok_or(format!("it was released with {count} options, which cannot be removed"))?;
+        let is_slice = |field: &&CallField| field.is_list && !field.scope;
+        match later.iter().find(is_slice) {
+            Some(list) if !released.iter().any(|field| is_slice(&field)) => Err(format!(
+                "the list {} would break Go programs that compare these options with ==; add a \
+                 new [[call]] that takes it",
+                list.name
+            )),
+            _ => Ok(()),
+        }
     }
 }
 
 impl CallResult {
     /// Rejects what the templates cannot generate. C++ needs a type's definition before its use.
     pub fn check(&self, earlier: &[CallResult]) -> Result<(), String> {
-        let mut trailing = self.fields.iter().skip_while(|field| !field.added);
-        if let Some(field) =
-            trailing.find(|field| !field.added || (field.kind != "u64" && !field.is_list))
-        {
+        if let Some(count) = self.positional.filter(|count| *count != self.fields.len()) {
             return Err(format!(
-                "{}: added fields must come last, and be u64 or lists",
-                field.name
+                "it was released with {count} fields, and another number breaks Java record \
+                 patterns and C++ structured bindings. Add a [[call]] that returns a new \
+                 [[result]], which can contain this one and can gain fields later"
             ));
+        }
+        let has_default = |f: &CallField| f.is_list || FIELD_TYPES.contains(&f.kind.as_str());
+        let mut trailing = self.fields.iter().skip_while(|field| !field.added);
+        if let Some(CallField { name, .. }) = trailing.find(|f| !f.added || !has_default(f)) {
+            return Err(format!("{name}: added fields come last, and cannot be a single result"));
         }
         for CallField { name, item, is_list, .. } in &self.fields {
             if !FIELD_TYPES.contains(&item.as_str()) && !earlier.iter().any(|r| r.name == *item) {

@@ -66,6 +66,107 @@ fn java_classes(Contract { calls, results, .. }: &Contract) -> Vec<(&str, String
         let class = call.name.to_upper_camel_case() + "Options";
         classes.push(("options", class, Value::from_serialize(call)));
     }
-    classes.extend(results.iter().map(|r| ("result", r.name.clone(), Value::from_serialize(r))));
+    for result in results {
+        let template = if result.positional.is_some() { "record" } else { "result" };
+        classes.push((template, result.name.clone(), Value::from_serialize(result)));
+    }
     classes
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    const NEW_CALL: &str = r#"
+[[call]]
+name = "count_zebras"
+number = 9000
+module = "retention"
+doc = "Counts zebras."
+options = [{ name = "herd", type = "string", doc = "The herd." }]
+returns = "ZebraCount"
+
+[[result]]
+name = "ZebraCount"
+doc = "The result of counting."
+fields = [
+  { name = "zebras", type = "u64", doc = "The number of zebras." },
+  { name = "ranger", type = "string", added = true, doc = "The person who counted." },
+]
+"#;
+
+    fn root() -> &'static Path {
+        Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
+    }
+
+    fn spec() -> String {
+        xtask::files::read(&root().join("spec/api.toml")).unwrap()
+    }
+
+    /// The contract with another option or field at the end of the named table's list.
+    fn with_field(table: &str, field: &str) -> String {
+        let mut spec = spec();
+        let start = spec.find(&format!("]]\nname = \"{table}\"\n")).unwrap();
+        let start = start + spec[start..].find("\npositional = ").unwrap();
+        let end = start + spec[start..].find("\n]\n").unwrap();
+        spec.insert_str(end, &format!("\n{{ {field}, doc = 'Counts stripes.' }},"));
+        spec
+    }
+
+    /// Asserts that each file contains its code, ignoring comment lines and indentation.
+    fn assert_generates(spec: &str, expected: &[(&str, &str)]) {
+        let contract = Contract::parse(spec).unwrap();
+        let files = outputs(&contract, &Templates::new(root(), &contract).unwrap(), "").unwrap();
+        for (name, code) in expected {
+            let (_, text) = files.iter().find(|(path, _)| path.ends_with(name)).unwrap();
+            let lines = text.lines().map(str::trim).filter(|line| !line.starts_with("//"));
+            assert!(Vec::from_iter(lines).join(" ").contains(code), "{name} lacks {code}");
+        }
+    }
+
+    /// Programs cannot depend on the number or order of a new type's fields, or omit an added one.
+    #[test]
+    fn new_types_can_grow() {
+        let expected = [
+            ("generated_types.rs", "#[non_exhaustive] pub struct ZebraCount {"),
+            ("generated_types.rs", "#[non_exhaustive] pub struct CountZebrasOptions {"),
+            ("go/generated_admin.go", "type ZebraCount struct { _ keyed _ [0]func()"),
+            ("go/generated_admin.go", "type CountZebrasOptions struct { _ keyed _ [0]func()"),
+            ("/ZebraCount.java", "public final class ZebraCount {"),
+            ("/ZebraCount.java", "private ZebraCount(Builder builder) {"),
+            ("/ZebraCount.java", "private String ranger = \"\";"),
+            ("/CountZebrasOptions.java", "private CountZebrasOptions("),
+            ("kimberlite/admin.hpp", "struct ZebraCount : private internal::Extensible {"),
+            ("kimberlite/admin.hpp", "struct CountZebrasOptions : private internal::Extensible {"),
+            ("Generated/Admin.cs", "public string Ranger { get; init; } = \"\";"),
+            ("kimberlite/admin.py", "self, *, zebras: int, ranger: str = \"\", ) -> None:"),
+            ("src/generated-admin.ts", "readonly ranger?: string;"),
+        ];
+        assert_generates(&(spec() + NEW_CALL), &expected);
+    }
+
+    /// In C++, a new option follows the timeout, and structured bindings omit it.
+    #[test]
+    fn a_released_call_gains_an_option() {
+        let expected = [
+            "Timeout timeout = std::nullopt; bool zebra = false; };",
+            "KIMBERLITE_BINDINGS(PlaceHoldOptions, 3, value.stream, value.subject, value.timeout);",
+        ];
+        let spec = with_field("place_hold", "name = 'zebra', type = 'bool'");
+        assert_generates(&spec, &expected.map(|code| ("kimberlite/admin.hpp", code)));
+    }
+
+    /// An addition that would break released programs is rejected with an alternative.
+    #[test]
+    fn incompatible_additions_are_rejected() {
+        for (table, field, reason) in [
+            ("ExpireResult", "name = 'zebras', type = 'u64', added = true", "record patterns"),
+            ("place_hold", "name = 'zebras', type = 'list<offset>'", "Go programs"),
+        ] {
+            let error = Contract::parse(&with_field(table, field)).err().unwrap();
+            assert!([table, reason, "[[call]]"].iter().all(|part| error.contains(part)), "{error}");
+        }
+    }
 }

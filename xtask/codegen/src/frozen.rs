@@ -44,6 +44,16 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
             fact(format!("field {name} {}", i + 1), format!("{} {}", f.name, f.kind));
         }
     }
+    for r in &contract.results {
+        let required = r.fields.iter().filter(|field| !field.added).count();
+        let form = r.positional.map_or("extensible".into(), |count| format!("{count} positional"));
+        fact(format!("shape {}", r.name), format!("{form}, {required} without `added = true`"));
+    }
+    for c in &contract.calls {
+        if let Some(count) = c.positional {
+            fact(format!("shape {}.options", c.name), format!("{count} positional"));
+        }
+    }
     for e in &contract.enums {
         for v in &e.values {
             fact(format!("enum {} {}", e.name, v.number), v.name.clone());
@@ -272,6 +282,20 @@ mod tests {
         assert_eq!(retryable.len(), 1, "{retryable:?}");
         let option = broken_by(|c| c.options[0].name = "other".into());
         assert_eq!(option.len(), 1, "{option:?}");
+    }
+
+    /// A released type keeps its form, and its constructors cannot require another field.
+    #[test]
+    fn changed_shapes_are_refused() {
+        let result = broken_by(|c| c.results[0].positional = None);
+        let options = broken_by(|c| c.calls[0].positional = Some(11));
+        let required = broken_by(|c| {
+            let fields = c.results.iter_mut().flat_map(|result| &mut result.fields);
+            fields.filter(|field| field.added).take(1).for_each(|field| field.added = false);
+        });
+        for broken in [result, options, required] {
+            assert!(broken.len() == 1 && broken[0].starts_with("shape "), "{broken:?}");
+        }
     }
 
     /// A C function that was released keeps its name, its arguments and its result, a struct its

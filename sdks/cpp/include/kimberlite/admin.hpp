@@ -12,6 +12,7 @@
 
 #include "record.hpp"
 #include "results.hpp"
+#include "shapes.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {

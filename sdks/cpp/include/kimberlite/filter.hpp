@@ -16,6 +16,7 @@
 
 #include "attribute_columns.hpp"
 #include "error.hpp"
+#include "shapes.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -171,3 +172,11 @@ class PackedFilter {
 
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite
+
+/// @cond
+// Structured bindings omit the options of later versions.
+KIMBERLITE_BINDINGS(FollowOptions, 13, value.from, value.prefix, value.data_classes, value.types,
+                    value.subjects, value.timeout, value.on_state, value.skip_expired,
+                    value.last_timestamp, value.from_now, value.until_now, value.until_position,
+                    value.removal_notices);
+/// @endcond

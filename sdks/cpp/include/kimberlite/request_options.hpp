@@ -7,6 +7,7 @@
 
 #include "error.hpp"
 #include "filter.hpp"
+#include "shapes.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -143,3 +144,18 @@ struct WorkerOptions {
 
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite
+
+/// @cond
+// Structured bindings omit the options of later versions.
+KIMBERLITE_BINDINGS(WriteOptions, 8, value.expected_offset, value.key, value.idempotent,
+                    value.conditions, value.timeout, value.create_stream, value.traceparent,
+                    value.read_position);
+KIMBERLITE_BINDINGS(PageOptions, 10, value.from_offset, value.max_events, value.max_bytes,
+                    value.filter, value.backwards, value.before_offset, value.min_position,
+                    value.stale, value.timeout, value.skip_expired);
+KIMBERLITE_BINDINGS(SubscribeOptions, 10, value.from_offset, value.filter, value.on_state,
+                    value.timeout, value.skip_expired, value.last_timestamp, value.from_now,
+                    value.until_now, value.until_position, value.removal_notices);
+KIMBERLITE_BINDINGS(WorkerOptions, 4, value.partitions, value.max_attempts, value.backoff_ms,
+                    value.max_backoff_ms);
+/// @endcond

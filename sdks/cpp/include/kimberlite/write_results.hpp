@@ -4,10 +4,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <tuple>
-#include <type_traits>
 #include <vector>
 
+#include "shapes.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -49,36 +48,11 @@ struct TransactResult {
   Repeat repeated = Repeat::No;
 };
 
-/// @cond
-// Structured bindings keep the number of names that they had before `repeated` was added.
-template <std::size_t Index, typename Written,
-          std::enable_if_t<std::is_same_v<std::decay_t<Written>, AppendResult>, int> = 0>
-auto &get(Written &&done) noexcept {
-  return std::get<Index>(std::tie(done.first_offset, done.count, done.timestamp, done.position));
-}
-
-template <std::size_t Index, typename Written,
-          std::enable_if_t<std::is_same_v<std::decay_t<Written>, TransactResult>, int> = 0>
-auto &get(Written &&done) noexcept {
-  return std::get<Index>(std::tie(done.first_offsets, done.timestamp, done.position));
-}
-/// @endcond
-
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite
 
 /// @cond
-template <>
-struct std::tuple_size<kimberlite::AppendResult> : std::integral_constant<std::size_t, 4> {};
-
-template <std::size_t Index>
-struct std::tuple_element<Index, kimberlite::AppendResult>
-    : std::decay<decltype(kimberlite::get<Index>(kimberlite::AppendResult{}))> {};
-
-template <>
-struct std::tuple_size<kimberlite::TransactResult> : std::integral_constant<std::size_t, 3> {};
-
-template <std::size_t Index>
-struct std::tuple_element<Index, kimberlite::TransactResult>
-    : std::decay<decltype(kimberlite::get<Index>(kimberlite::TransactResult{}))> {};
+KIMBERLITE_BINDINGS(AppendResult, 4, value.first_offset, value.count, value.timestamp,
+                    value.position);
+KIMBERLITE_BINDINGS(TransactResult, 3, value.first_offsets, value.timestamp, value.position);
 /// @endcond

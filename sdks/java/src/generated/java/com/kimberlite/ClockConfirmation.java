@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * What a confirmation of the clock has changed. Later versions may add components.
+ * What a confirmation of the clock has changed.
  *
  * @param acceptedJump Whether a jump of the clock had stopped writes.
  * @param resumed Whether the call ended a suspension of expiry.

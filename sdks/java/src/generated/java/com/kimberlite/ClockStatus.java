@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * How the database's clock compares with its log. Later versions may add components.
+ * How the database's clock compares with its log.
  *
  * @param clockNs The time of the database's clock. In nanoseconds since the Unix epoch.
  * @param logNs The time of the newest log entry. In nanoseconds since the Unix epoch.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of saving a view. Later versions may add components.
+ * The result of saving a view.
  *
  * @param changed Whether this call created or replaced the view.
  * @param position The position that the result reflects.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of deleting a stream. Later versions may add components.
+ * The result of deleting a stream.
  *
  * @param deleted False if the stream was already deleted.
  * @param position The position that the result reflects.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of dropping a view. Later versions may add components.
+ * The result of dropping a view.
  *
  * @param dropped Whether this call dropped the view.
  * @param position The position that the result reflects.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The named readers and worker groups that an erasure waits for. Later versions may add components.
+ * The named readers and worker groups that an erasure waits for.
  *
  * @param readers Their names, in order.
  */

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of an erasure. Check whether any events were kept. Later versions may add components.
+ * The result of an erasure. Check whether any events were kept.
  *
  * @param erased The number of events erased under this reference, including by earlier calls.
  * @param erasedEarlier How many of those were erased by earlier calls, whose selection may have

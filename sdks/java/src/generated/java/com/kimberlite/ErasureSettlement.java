@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of settling an erasure request. Later versions may add components.
+ * The result of settling an erasure request.
  *
  * @param calls The number of calls that were settled.
  * @param kept The number of the request's events that are known to be still readable.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * Consecutive events of one stream. Later versions may add components.
+ * Consecutive events of one stream.
  *
  * @param streamId The stream.
  * @param firstOffset The first event's offset.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of an expiry. Later versions may add components.
+ * The result of an expiry.
  *
  * @param expired The number of events that expired.
  * @param bytes The size of their data and attributes.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The state of a worker group or named reader. Later versions may add components.
+ * The state of a worker group or named reader.
  *
  * @param name The name.
  * @param principal The principal that it belongs to.

@@ -3,8 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of verifying a tenant's history. Check that no events are unverifiable. Later versions
- * may add components.
+ * The result of verifying a tenant's history. Check that no events are unverifiable.
  *
  * @param origin The signed checkpoint's origin.
  * @param checkpointSize The number of ledger records that the signed checkpoint covers.

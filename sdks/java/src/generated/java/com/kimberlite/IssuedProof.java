@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * A proof, and what it discloses in addition to its event. Later versions may add components.
+ * A proof, and what it discloses in addition to its event.
  *
  * @param proof The text of the proof.
  * @param otherEvents The number of other events that can be read from the proof.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The compaction status of one member. Later versions may add components.
+ * The compaction status of one member.
  *
  * @param name The member's cluster address; empty for a single node.
  * @param isRemoved Whether its files no longer contain the removed events.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * A reference to an event that a worker group failed to handle. Later versions may add components.
+ * A reference to an event that a worker group failed to handle.
  *
  * @param stream The event's stream.
  * @param offset The event's offset.

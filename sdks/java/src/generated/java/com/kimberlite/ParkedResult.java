@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of replaying or discarding parked events. Later versions may add components.
+ * The result of replaying or discarding parked events.
  *
  * @param events The number of parked events that matched.
  * @param position The position that the result reflects.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The state of one partition of a worker group. Later versions may add components.
+ * The state of one partition of a worker group.
  *
  * @param partition Its number, starting at 0.
  * @param worker Its owner's random id; empty if it has no live owner.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of placing a legal hold. Later versions may add components.
+ * The result of placing a legal hold.
  *
  * @param created Whether this call created the hold.
  * @param position The position that the result reflects.

@@ -3,8 +3,7 @@
 package com.kimberlite;
 
 /**
- * The event in a valid proof. The signature covers every field. Absent strings are empty. Later
- * versions may add components.
+ * The event in a valid proof. The signature covers every field. Absent strings are empty.
  *
  * @param tenantId The event's tenant.
  * @param streamId The event's stream.

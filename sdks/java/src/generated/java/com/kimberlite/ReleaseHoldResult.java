@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of releasing a legal hold. Later versions may add components.
+ * The result of releasing a legal hold.
  *
  * @param released Whether this call released the hold.
  * @param position The position that the result reflects.

@@ -3,8 +3,7 @@
 package com.kimberlite;
 
 /**
- * Tells a subscriber to delete its copies of some events of one stream. Later versions may add
- * components.
+ * Tells a subscriber to delete its copies of some events of one stream.
  *
  * @param kind Why the events were removed: erased or expired.
  * @param reference The erasure's reference; empty for an expiry, or if the database has only its

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * Whether every member has deleted removed events from disk. Later versions may add components.
+ * Whether every member has deleted removed events from disk.
  *
  * @param isRemoved Whether no member's files contain the removed events. Kept events remain.
  * @param members The state of each member.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of rewinding a named reader or worker group. Later versions may add components.
+ * The result of rewinding a named reader or worker group.
  *
  * @param position The position at which the change took effect.
  */

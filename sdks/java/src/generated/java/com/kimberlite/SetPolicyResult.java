@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of setting a retention policy. Later versions may add components.
+ * The result of setting a retention policy.
  *
  * @param streams The number of existing streams that the policy applies to.
  * @param position The position that the result reflects.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * A tenant's storage usage and quota. Later versions may add components.
+ * A tenant's storage usage and quota.
  *
  * @param usedBytes The stored size of its retained events, before compression.
  * @param quotaBytes Its quota; 0 for none.

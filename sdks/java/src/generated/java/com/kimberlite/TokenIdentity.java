@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The holder of a token. Later versions may add components.
+ * The holder of a token.
  *
  * @param principal The holder's name in the audit trail.
  * @param role The role on the client's tenant: Reader, Writer, Auditor or Admin.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The contents of a valid signed checkpoint. Later versions may add components.
+ * The contents of a valid signed checkpoint.
  *
  * @param origin The database and tenant.
  * @param size The number of ledger records that it covers.

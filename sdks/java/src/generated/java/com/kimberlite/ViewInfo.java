@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * A saved view. Later versions may add components.
+ * A saved view.
  *
  * @param name Its name.
  * @param sql Its query.

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * A tenant's views. Later versions may add components.
+ * A tenant's views.
  *
  * @param views The views, ordered by name.
  */
