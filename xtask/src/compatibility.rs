@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 
 use crate::native::{self, PROFILE};
 use crate::process::{captured, cmd, path_with, quiet, run, run_within, target, words};
-use crate::{csharp, files, go, python, typescript};
+use crate::{csharp, files, go, java, python, typescript};
 
 /// What is taken from a released commit, as Git pathspecs.
 const RELEASED_FILES: &[&str] = &[
@@ -112,7 +112,34 @@ pub fn test(root: &Path) -> Result<(), String> {
             failures.extend(check(&tree).err().map(|error| format!("{commit} {name}: {error}")));
         }
     }
+    for (name, _) in &checks {
+        failures.extend(shapes(root, name).err().map(|error| format!("shapes {name}: {error}")));
+    }
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
+}
+
+/// Runs a program that depends on the number and order of fields, in the languages that allow it.
+fn shapes(root: &Path, language: &str) -> Result<(), String> {
+    let folder = root.join("test-fixtures/shapes");
+    match language {
+        "go" => run(go::plain(&root.join("sdks/go"), words!("run {folder}/shapes.go"))),
+        "cpp" => {
+            let headers = format!("-I{}/sdks/cpp/include", root.display());
+            let (source, flags) = (folder.join("shapes.cpp"), ["-std=c++20", "-pthread", &headers]);
+            run(Command::new(native::compile(root, "c++", &[source], "shapes", &flags)?))
+        }
+        "java" => match java::at_least(21) {
+            Some(java) => {
+                let classes = java::classes(root)?;
+                run(cmd!("{java} -XX:TieredStopAtLevel=1 -cp {classes} {folder}/Shapes.java"))
+            }
+            None => {
+                println!("skipped the record patterns, which need Java 21");
+                Ok(())
+            }
+        },
+        _ => Ok(()),
+    }
 }
 
 fn assemble(root: &Path, commit: &str) -> Result<PathBuf, String> {
@@ -278,7 +305,7 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
     let mut tests = format!("-Dtest={}Test", suite.files.join("Test,"));
     tests.extend(suite.excluded.iter().map(|test| format!(",!{test}")));
     let native = native::built(tree.root);
-    let mut maven = crate::java::maven(tree.root, PROFILE)?;
+    let mut maven = java::maven(tree.root, PROFILE)?;
     maven.args(words!("test {tests} -Dnative.folder={native}"));
     // Each example starts a JVM, which exits before the optimizing compiler pays off.
     let options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();

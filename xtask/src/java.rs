@@ -118,9 +118,19 @@ pub fn versions(root: &Path) -> Result<(), String> {
 
 /// A program of examples/java, which Java starts from its source.
 pub fn example(root: &Path, name: &str) -> Result<Command, String> {
+    let (java, classes) = (java(), classes(root)?);
+    Ok(cmd!("{java} -cp {classes} {root}/examples/java/{name}.java"))
+}
+
+/// Compiles the SDK; returns the directory of its classes.
+pub fn classes(root: &Path) -> Result<PathBuf, String> {
     once("java-classes", || run(maven(root, PROFILE)?.args(["--quiet", "compile"])))?;
-    let java = java();
-    Ok(cmd!("{java} -cp {root}/sdks/java/target/classes {root}/examples/java/{name}.java"))
+    Ok(package(root).join("target/classes"))
+}
+
+/// The newest installed `java`, if it has at least this version.
+pub fn at_least(version: u32) -> Option<PathBuf> {
+    installed().pop().filter(|(newest, _)| *newest >= version).map(|(_, java)| java)
 }
 
 /// The newest installed virtual machine.

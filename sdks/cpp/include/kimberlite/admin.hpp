@@ -38,10 +38,11 @@ struct SetPolicyOptions {
   bool pack_blocks = false;
   /// Clears the settings that this call omits. Without any setting, removes the policy.
   bool replace = false;
-  /// Deletes a stream once all of its events have expired. Requires an expiry period.
-  bool delete_empty = false;
+  /// Deletes a stream once all of its events have expired. Requires an expiry period. It is used
+  /// like a `bool`.
+  internal::FlagOrTimeout delete_empty = false;
   /// The call's deadline.
-  Timeout timeout = std::nullopt;
+  Timeout timeout = delete_empty.timeout();
 };
 
 /// The options of `place_hold`. Set them by name, because later versions may add more.
