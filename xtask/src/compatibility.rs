@@ -56,6 +56,9 @@ struct Suite {
     /// In Python, imports of private names that only excluded tests use.
     #[serde(default)]
     private_imports: Vec<String>,
+    /// In Go, files that are needed for their functions, and whose tests another commit runs.
+    #[serde(default)]
+    helpers: Vec<String>,
 }
 
 /// The repository, and the directory with one commit's programs.
@@ -65,8 +68,8 @@ struct Tree<'a> {
     folder: PathBuf,
     library: &'a Path,
     suites: Suites,
-    /// The code of the C and C++ examples that have been built, for any commit.
-    compiled: &'a RefCell<BTreeSet<String>>,
+    /// The code of the examples that have been run, for any commit.
+    seen: &'a RefCell<BTreeSet<String>>,
 }
 
 type Check = fn(&Tree<'_>) -> Result<(), String>;
@@ -97,16 +100,10 @@ pub fn test(root: &Path) -> Result<(), String> {
     let library = &native::build_all(root)?.join(native::library_name());
     let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
         .map_err(|e| format!("{DIFFERENCES}: {e}"))?;
-    let (compiled, mut failures) = (&RefCell::default(), Vec::new());
+    let (seen, mut failures) = (&RefCell::default(), Vec::new());
     for (commit, suites) in commits {
-        let tree = Tree {
-            root,
-            commit: &commit,
-            folder: assemble(root, &commit)?,
-            library,
-            suites,
-            compiled,
-        };
+        let tree =
+            Tree { root, commit: &commit, folder: assemble(root, &commit)?, library, suites, seen };
         for (name, check) in &checks {
             println!("--- programs of {commit}: {name}");
             failures.extend(check(&tree).err().map(|error| format!("{commit} {name}: {error}")));
@@ -142,34 +139,46 @@ fn shapes(root: &Path, language: &str) -> Result<(), String> {
     }
 }
 
-fn assemble(root: &Path, commit: &str) -> Result<PathBuf, String> {
-    let folder = files::fresh(target(root).join("compatibility").join(commit))?;
-    let mut archive =
-        cmd!("git archive --output {folder}/released.tar {commit} {RELEASED_FILES...}");
+/// Writes these paths of a released commit into a directory.
+pub fn extract(root: &Path, commit: &str, paths: &[&str], folder: &Path) -> Result<(), String> {
+    let mut archive = cmd!("git archive --output {folder}/released.tar {commit} {paths...}");
     quiet(archive.current_dir(root))
         .map_err(|e| format!("{e}This part needs commit {commit}; run git fetch --unshallow"))?;
-    quiet(cmd!("tar -xf {folder}/released.tar -C {folder}"))?;
+    quiet(cmd!("tar -xf {folder}/released.tar -C {folder}")).map(drop)
+}
+
+fn assemble(root: &Path, commit: &str) -> Result<PathBuf, String> {
+    let folder = files::fresh(target(root).join("compatibility").join(commit))?;
+    extract(root, commit, RELEASED_FILES, &folder)?;
     let replaced = Vec::from_iter(RELEASED_FILES.iter().map(|path| format!(":!{path}")));
     let current = CURRENT_FILES.into_iter().chain(replaced.iter().map(String::as_str));
     files::copy_tracked(root, &Vec::from_iter(current), &folder)?;
     Ok(folder)
 }
 
-/// The examples of C or C++, except those that differ only in comments from another commit's.
-fn distinct_examples(tree: &Tree<'_>, language: &str) -> Result<Vec<PathBuf>, String> {
-    let all = files::inside(&tree.folder.join("examples").join(language), "")?;
-    let (sources, headers): (Vec<_>, Vec<_>) =
-        all.into_iter().partition(|path| path.extension().is_some_and(|end| end == language));
+/// A language's examples, divided by whether another commit has already run the same code.
+struct Examples {
+    distinct: Vec<PathBuf>,
+    /// The file names without their extension.
+    duplicates: Vec<String>,
+}
+
+fn examples(tree: &Tree<'_>, language: &str, extension: &str) -> Result<Examples, String> {
+    let folder = tree.folder.join("examples").join(language);
+    let headers = [files::inside(&folder, ".h")?, files::inside(&folder, ".hpp")?].concat();
     let headers: String = headers.iter().map(|path| files::read(path)).collect::<Result<_, _>>()?;
-    let mut distinct = Vec::new();
-    for source in sources {
+    let comment = if matches!(extension, ".py" | ".sh") { "#" } else { "//" };
+    let mut examples = Examples { distinct: Vec::new(), duplicates: Vec::new() };
+    for source in files::inside(&folder, extension)? {
         let text = files::read(&source)? + &headers;
-        let code = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-        if tree.compiled.borrow_mut().insert(code) {
-            distinct.push(source);
+        let code = text.lines().filter(|line| !line.trim_start().starts_with(comment)).collect();
+        if tree.seen.borrow_mut().insert(code) {
+            examples.distinct.push(source);
+        } else {
+            examples.duplicates.push(source.file_stem().unwrap_or_default().display().to_string());
         }
     }
-    Ok(distinct)
+    Ok(examples)
 }
 
 /// Runs a program in a new directory; it must succeed and print something.
@@ -187,9 +196,8 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
 }
 
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
-    let Tree { root, folder, .. } = tree;
-    let path = path_with(&[native::built(root)], &[])?;
-    let scripts = files::inside(&folder.join("examples/cli"), ".sh")?;
+    let path = path_with(&[native::built(tree.root)], &[])?;
+    let scripts = examples(tree, "cli", ".sh")?.distinct;
     // That one needs a Vault server.
     for script in scripts.iter().filter(|script| !script.ends_with("vault.sh")) {
         run_example(tree, cmd!("sh -e {script}").env("PATH", &path))?;
@@ -198,7 +206,7 @@ fn cli(tree: &Tree<'_>) -> Result<(), String> {
 }
 
 fn c(tree: &Tree<'_>) -> Result<(), String> {
-    for source in distinct_examples(tree, "c")? {
+    for source in examples(tree, "c", ".c")?.distinct {
         let name = format!("{}-{}", tree.commit, source.file_stem().unwrap_or_default().display());
         let program = native::compile_c(tree.root, &[source], &name, &["-pthread"])?;
         run_example(tree, Command::new(program).arg("memory:examples"))?;
@@ -213,7 +221,7 @@ fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     files::write(Path::new(precompiled), "#include <kimberlite/kimberlite.hpp>\n")?;
     let ffi = tree.root.join("crates/kimberlite-ffi");
     run(cmd!("c++ {flags...} -I {ffi} -x c++-header {precompiled} -o {precompiled}.gch"))?;
-    for source in distinct_examples(tree, "cpp")? {
+    for source in examples(tree, "cpp", ".cpp")?.distinct {
         let name =
             format!("{}-cpp-{}", tree.commit, source.file_stem().unwrap_or_default().display());
         let own = match source.ends_with("infusion_pump.cpp") {
@@ -244,14 +252,24 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
     tests.args(["-m", "pytest", "--quiet"]).current_dir(tree.folder.join("sdks/python"));
     tests.args(suite.files.iter().map(|name| format!("tests/test_{name}.py")));
     tests.args(suite.excluded.iter().map(|test| format!("--deselect=tests/{test}")));
+    for name in examples(tree, "python", ".py")?.duplicates {
+        tests.arg(format!("--deselect=tests/test_examples.py::test_example[{name}.py"));
+    }
     run_within(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"), LIMIT)
 }
 
 fn go(tree: &Tree<'_>) -> Result<(), String> {
     let (suite, package) = (&tree.suites.go, tree.folder.join("sdks/go"));
-    let skipped = format!("-skip=^({})$", suite.excluded.join("|"));
+    let mut excluded = suite.excluded.clone();
+    for name in &suite.helpers {
+        let text = files::read(&package.join(format!("{name}_test.go")))?;
+        let functions = text.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
+        excluded.extend(functions.map(|(function, _)| function.to_string()));
+    }
+    let (excluded, duplicates) = (excluded.join("|"), examples(tree, "go", ".go")?.duplicates);
+    let skipped = format!("-skip=^({excluded})$|^TestExamples$/^({})$", duplicates.join("|"));
     let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
-    tests.args(suite.files.iter().map(|name| format!("{name}_test.go")));
+    tests.args(suite.files.iter().chain(&suite.helpers).map(|name| format!("{name}_test.go")));
     run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)
 }
 
@@ -274,7 +292,7 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
         node.env("KIMBERLITE_NODE_ADDON", &addon).current_dir(folder);
         node
     };
-    let examples = files::inside(&folder.join("examples/typescript"), ".ts")?;
+    let examples = examples(tree, "typescript", ".ts")?.distinct;
     let tests = folder.join("sdks/typescript/test");
     let named = |end| Vec::from_iter(suite.files.iter().map(|n| tests.join(format!("{n}{end}"))));
     let mut tsc = node(words!("{sdk}/node_modules/typescript/bin/tsc --strict --skipLibCheck"));
@@ -304,6 +322,17 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
     let suite = &tree.suites.java;
     let mut tests = format!("-Dtest={}Test", suite.files.join("Test,"));
     tests.extend(suite.excluded.iter().map(|test| format!(",!{test}")));
+    // Surefire cannot exclude the rows of a parameterized test.
+    let table = tree.folder.join("sdks/java/src/test/java/com/kimberlite/ExamplesTest.java");
+    let (text, duplicates) = (files::read(&table)?, examples(tree, "java", ".java")?.duplicates);
+    let is_duplicate = |row: &str| match row.trim().trim_start_matches('"').split_once(" | ") {
+        Some((name, rest)) => !rest.contains('|') && duplicates.iter().any(|known| known == name),
+        None => false,
+    };
+    files::write(
+        &table,
+        &String::from_iter(text.split_inclusive('\n').filter(|r| !is_duplicate(r))),
+    )?;
     let native = native::built(tree.root);
     let mut maven = java::maven(tree.root, PROFILE)?;
     maven.args(words!("test {tests} -Dnative.folder={native}"));
@@ -314,13 +343,14 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
 }
 
 fn csharp(tree: &Tree<'_>) -> Result<(), String> {
+    let sources = examples(tree, "csharp", ".cs")?.distinct;
     let (examples, built) = (tree.folder.join("examples/csharp"), tree.folder.join("target"));
     // The released project files target .NET Core 3.1, which is not installed.
     files::copy_tracked(&tree.root.join("examples/csharp"), &["*.csproj", "*.props"], &examples)?;
     let build = words!("build --nologo --verbosity quiet {examples} --output {built}/examples");
     // The current projects have the same names, and their builds must not be overwritten.
     run(csharp::dotnet(tree.root, build)?.env("CARGO_TARGET_DIR", &built))?;
-    for source in files::inside(&examples, ".cs")? {
+    for source in sources {
         let name = source.file_stem().unwrap_or_default();
         if name != "Examples" {
             let mut example =
@@ -332,7 +362,7 @@ fn csharp(tree: &Tree<'_>) -> Result<(), String> {
 }
 
 /// The crates that the released Rust programs use.
-const RUST_CRATES: [&str; 11] = [
+const RUST_CRATES: [&str; 12] = [
     "bytes",
     "kimberlite",
     "kimberlite_client",
@@ -341,6 +371,7 @@ const RUST_CRATES: [&str; 11] = [
     "kimberlite_server",
     "kimberlite_testbed",
     "kimberlite_wire",
+    "serde",
     "serde_json",
     "tempfile",
     "tracing_subscriber",
@@ -355,6 +386,7 @@ fn rust(tree: &Tree<'_>) -> Result<(), String> {
     files::write(&tests.join("all.rs"), &modules)?;
     let built = native::built(tree.root);
     let mut rustc = cmd!("rustc --test --edition 2024 --cap-lints allow -Cstrip=debuginfo");
+    rustc.args(["--cfg", "feature=\"embedded\""]);
     rustc.args(words!("-L dependency={built}/deps {tests}/all.rs -o {tests}/all"));
     let messages = quiet(native::build(tree.root).args(["--lib", "--message-format=json"]))?;
     for message in messages.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()) {
