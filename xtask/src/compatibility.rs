@@ -86,17 +86,21 @@ const CHECKS: [(&str, Check); 9] = [
     ("cpp", cpp),
 ];
 
-/// Runs every language's programs, also after a failure. KIMBERLITE_COMPATIBILITY selects languages,
-/// as in `go,java`.
-pub fn test(root: &Path) -> Result<(), String> {
+/// The checks of all languages, or of those that KIMBERLITE_COMPATIBILITY lists, as in `go,java`.
+pub fn selected<T: Copy>(checks: &[(&'static str, T)]) -> Result<Vec<(&'static str, T)>, String> {
     let named = |name: &str| {
-        let found = CHECKS.into_iter().find(|(known, _)| *known == name);
+        let found = checks.iter().copied().find(|(known, _)| *known == name);
         found.ok_or(format!("KIMBERLITE_COMPATIBILITY names an unknown language: {name:?}"))
     };
-    let checks = match std::env::var("KIMBERLITE_COMPATIBILITY") {
-        Ok(names) => names.split(',').map(named).collect::<Result<_, _>>()?,
-        Err(_) => CHECKS.to_vec(),
-    };
+    match std::env::var("KIMBERLITE_COMPATIBILITY") {
+        Ok(names) => names.split(',').map(named).collect(),
+        Err(_) => Ok(checks.to_vec()),
+    }
+}
+
+/// Runs every language's programs, also after a failure.
+pub fn test(root: &Path) -> Result<(), String> {
+    let checks = selected(&CHECKS)?;
     let library = &native::build_all(root)?.join(native::library_name());
     let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
         .map_err(|e| format!("{DIFFERENCES}: {e}"))?;

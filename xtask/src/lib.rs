@@ -4,6 +4,7 @@
 // The items are public only for those two crates.
 #![allow(missing_docs)]
 
+pub mod api;
 pub mod bench;
 pub mod calls;
 pub mod cluster;

@@ -7,6 +7,13 @@ use crate::files;
 use crate::once::once;
 use crate::process::{cargo, cmd, command, exists, quiet, run, target, words};
 
+/// The settings of a build without optimization, for tools that run only briefly.
+pub const QUICKLY_BUILT: [(&str, &str); 3] = [
+    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
+    ("CARGO_PROFILE_RELEASE_LTO", "off"),
+    ("CARGO_PROFILE_RELEASE_DEBUG", "false"),
+];
+
 /// The program of exactly this version, installed where it is not there; `settings` are the
 /// environment that it is built with.
 pub fn installed(

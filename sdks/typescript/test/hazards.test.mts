@@ -180,7 +180,7 @@ test('objects without references are collected', async () => {
 });
 
 test('an unused evaluation of the package releases its memory, descriptors and clients', () => {
-  for (const wakeup of IS_BUN ? [] : ['descriptor', 'function']) {
+  for (const wakeup of ['descriptor', 'function']) {
     const command = ['--expose-gc', program('reload'), wakeup];
     const result = spawnSync(process.execPath, command, { encoding: 'utf8' });
     assert.deepEqual([result.status, result.stdout.trim()], [0, 'released'], result.stderr);

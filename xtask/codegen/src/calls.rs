@@ -108,7 +108,8 @@ fields = [
     /// The contract with another option or field at the end of the named table's list.
     fn with_field(table: &str, field: &str) -> String {
         let mut spec = spec();
-        let start = spec.find(&format!("]]\nname = \"{table}\"\n")).unwrap();
+        // Operations, which have the same names, come before the calls.
+        let start = spec.rfind(&format!("]]\nname = \"{table}\"\n")).unwrap();
         let start = start + spec[start..].find("\npositional = ").unwrap();
         let end = start + spec[start..].find("\n]\n").unwrap();
         spec.insert_str(end, &format!("\n{{ {field}, doc = 'Counts stripes.' }},"));

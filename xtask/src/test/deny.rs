@@ -10,19 +10,12 @@ use crate::tools;
 
 const CARGO_DENY: &str = "0.19.0";
 
-/// Built without optimisation: that takes 80 s of one core's time, and a check still only one.
-const QUICKLY_BUILT: [(&str, &str); 3] = [
-    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
-    ("CARGO_PROFILE_RELEASE_LTO", "off"),
-    ("CARGO_PROFILE_RELEASE_DEBUG", "false"),
-];
-
 /// Checks the lock file, with conda-forge's build of the tool where micromamba is installed.
 pub fn check(root: &Path) -> Result<(), String> {
     let tool = if exists("micromamba") {
         tools::from_conda(root, &[&format!("cargo-deny={CARGO_DENY}")])?.join("bin/cargo-deny")
     } else {
-        tools::installed(root, "cargo-deny", CARGO_DENY, &QUICKLY_BUILT)?
+        tools::installed(root, "cargo-deny", CARGO_DENY, &tools::QUICKLY_BUILT)?
     };
     // The many warnings, such as those about two versions of one crate, do not affect the result.
     let mut deny = cmd!("{tool} --locked --all-features --log-level error");

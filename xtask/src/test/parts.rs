@@ -14,8 +14,8 @@ use crate::needs::{
 use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::Selection;
 use crate::scenario::run::ScenarioOptions;
-use crate::{compatibility, console, cpp, csharp, fuzz, go, java, native, once, prove, python};
-use crate::{quickstart, rust, scenario, site, typescript, wasm, wine};
+use crate::{api, compatibility, console, cpp, csharp, fuzz, go, java, native, once, prove};
+use crate::{python, quickstart, rust, scenario, site, typescript, wasm, wine};
 
 /// When a part runs without being named.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,6 +119,8 @@ pub static PARTS: &[Part] = {
             CPP_LINTERS,
         ]),
         part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
+        part(Check, "api", "the SDKs' APIs compared with the last release", api::test)
+            .needing(&[PYTHON, GO, NODE, JAVA, DOTNET]),
         part(Check, "go-lint", "style, vet and Staticcheck", go::lint).needing(&[GO]),
         part(Check, "csharp-lint", "style, analyzers, netstandard2.1", csharp::lint)
             .needing(&[DOTNET]),
@@ -151,6 +153,8 @@ pub static PARTS: &[Part] = {
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
+        part(Long, "rust-api", "the crates' APIs compared with the last release", api::test_rust)
+            .needing(&[CARGO]),
         part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),
         part(Long, "console-long", "the console on large data", |root| console::test(root, true))
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
