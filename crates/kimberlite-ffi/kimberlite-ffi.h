@@ -554,6 +554,36 @@ struct ArrowArrayStream {
 #define KMB_MAX_TIMEOUT_MS 86400000
 
 /**
+ * KmbAggregate flag: erased and expired events are skipped instead of causing REMOVED.
+ */
+#define KMB_AGGREGATE_SKIP_REMOVED 1
+
+/**
+ * KmbAggregate flag: the library has validated the progress. Only a step sets it.
+ */
+#define KMB_AGGREGATE_STARTED 2
+
+/**
+ * KmbAggregate flag: replace the state with the initial one before applying the page.
+ */
+#define KMB_AGGREGATE_RESET 4
+
+/**
+ * KmbAggregate flag: after the page, the state is current, and the next step may append.
+ */
+#define KMB_AGGREGATE_DECIDE 8
+
+/**
+ * KmbAggregate flag: the events have committed, and the progress includes them.
+ */
+#define KMB_AGGREGATE_COMMITTED 16
+
+/**
+ * How often an aggregate's command may decide by default.
+ */
+#define KMB_AGGREGATE_MAX_ATTEMPTS 100
+
+/**
  * The default number of events per read in the SDKs.
  */
 #define KMB_READ_EVENTS 1000

@@ -50,7 +50,6 @@ impl Stop {
 }
 
 /// CANCELLED. The session reports it for calls to a server.
-#[cfg(feature = "local")]
 pub(crate) fn cancelled() -> Error {
     Error::new(ErrorCode::Cancelled, "the call was cancelled")
 }

@@ -9,6 +9,8 @@
 
 mod address;
 mod admin;
+#[doc(hidden)]
+pub mod aggregate;
 mod answer;
 mod append_options;
 mod appends;

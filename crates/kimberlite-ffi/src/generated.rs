@@ -424,6 +424,24 @@ pub const KMB_CLOSE_TIMEOUT_MS: u64 = 5000;
 /// The maximum timeout of a call, in milliseconds: one day.
 pub const KMB_MAX_TIMEOUT_MS: u64 = 86400000;
 
+/// KmbAggregate flag: erased and expired events are skipped instead of causing REMOVED.
+pub const KMB_AGGREGATE_SKIP_REMOVED: u32 = 1;
+
+/// KmbAggregate flag: the library has validated the progress. Only a step sets it.
+pub const KMB_AGGREGATE_STARTED: u32 = 2;
+
+/// KmbAggregate flag: replace the state with the initial one before applying the page.
+pub const KMB_AGGREGATE_RESET: u32 = 4;
+
+/// KmbAggregate flag: after the page, the state is current, and the next step may append.
+pub const KMB_AGGREGATE_DECIDE: u32 = 8;
+
+/// KmbAggregate flag: the events have committed, and the progress includes them.
+pub const KMB_AGGREGATE_COMMITTED: u32 = 16;
+
+/// How often an aggregate's command may decide by default.
+pub const KMB_AGGREGATE_MAX_ATTEMPTS: u32 = 100;
+
 /// The default number of events per read in the SDKs.
 pub const KMB_READ_EVENTS: u64 = 1000;
 

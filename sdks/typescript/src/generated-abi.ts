@@ -127,6 +127,24 @@ export const CLOSE_TIMEOUT_MS = 5000;
 /** The maximum timeout of a call, in milliseconds: one day. */
 export const MAX_TIMEOUT_MS = 86400000;
 
+/** KmbAggregate flag: erased and expired events are skipped instead of causing REMOVED. */
+export const AGGREGATE_SKIP_REMOVED = 1;
+
+/** KmbAggregate flag: the library has validated the progress. Only a step sets it. */
+export const AGGREGATE_STARTED = 2;
+
+/** KmbAggregate flag: replace the state with the initial one before applying the page. */
+export const AGGREGATE_RESET = 4;
+
+/** KmbAggregate flag: after the page, the state is current, and the next step may append. */
+export const AGGREGATE_DECIDE = 8;
+
+/** KmbAggregate flag: the events have committed, and the progress includes them. */
+export const AGGREGATE_COMMITTED = 16;
+
+/** How often an aggregate's command may decide by default. */
+export const AGGREGATE_MAX_ATTEMPTS = 100;
+
 /** The default number of events per read in the SDKs. */
 export const READ_EVENTS = 1000;
 

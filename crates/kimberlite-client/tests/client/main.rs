@@ -1,5 +1,6 @@
 //! Tests the client against embedded databases, real servers and faulty networks.
 
+mod aggregate;
 mod backwards;
 mod cluster;
 mod cluster_audit;

@@ -20,7 +20,7 @@ fn server_in(directory: &Path) -> Server {
         .unwrap()
 }
 
-fn copy_directory(from: &Path, to: &Path) {
+pub fn copy_directory(from: &Path, to: &Path) {
     for file in from.read_dir().unwrap().map(Result::unwrap) {
         std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
     }

@@ -171,6 +171,6 @@ fn split(value: &impl Serialize) -> Option<(String, String)> {
     Some((name, data.get().to_owned()))
 }
 
-pub(super) fn is_erased(event_type: Option<&str>) -> bool {
+fn is_erased(event_type: Option<&str>) -> bool {
     matches!(event_type, Some(system_event_type::ERASED | system_event_type::PLACEHOLDER))
 }

@@ -2,7 +2,6 @@
 
 mod aggregate;
 mod codec;
-mod generated;
 mod snapshot;
 mod tagged;
 mod variants;

@@ -116,6 +116,29 @@ namespace Kimberlite.Client
         /// <summary>The maximum timeout of a call, in milliseconds: one day.</summary>
         internal const ulong MaxTimeoutMs = 86400000;
 
+        /// <summary>KmbAggregate flag: erased and expired events are skipped instead of causing
+        /// REMOVED.</summary>
+        internal const uint AggregateSkipRemoved = 1;
+
+        /// <summary>KmbAggregate flag: the library has validated the progress. Only a step sets
+        /// it.</summary>
+        internal const uint AggregateStarted = 2;
+
+        /// <summary>KmbAggregate flag: replace the state with the initial one before applying the
+        /// page.</summary>
+        internal const uint AggregateReset = 4;
+
+        /// <summary>KmbAggregate flag: after the page, the state is current, and the next step may
+        /// append.</summary>
+        internal const uint AggregateDecide = 8;
+
+        /// <summary>KmbAggregate flag: the events have committed, and the progress includes
+        /// them.</summary>
+        internal const uint AggregateCommitted = 16;
+
+        /// <summary>How often an aggregate's command may decide by default.</summary>
+        internal const uint AggregateMaxAttempts = 100;
+
         /// <summary>The default number of events per read in the SDKs.</summary>
         internal const ulong ReadEvents = 1000;
 

@@ -69,6 +69,18 @@ const (
 	CloseTimeoutMS = 0x1388
 	// The maximum timeout of a call, in milliseconds: one day.
 	MaxTimeoutMS = 0x5265c00
+	// KmbAggregate flag: erased and expired events are skipped instead of causing REMOVED.
+	AggregateSkipRemoved = 0x1
+	// KmbAggregate flag: the library has validated the progress. Only a step sets it.
+	AggregateStarted = 0x2
+	// KmbAggregate flag: replace the state with the initial one before applying the page.
+	AggregateReset = 0x4
+	// KmbAggregate flag: after the page, the state is current, and the next step may append.
+	AggregateDecide = 0x8
+	// KmbAggregate flag: the events have committed, and the progress includes them.
+	AggregateCommitted = 0x10
+	// How often an aggregate's command may decide by default.
+	AggregateMaxAttempts = 0x64
 	// The default number of events per read in the SDKs.
 	ReadEvents = 0x3e8
 	// The default number of events per page in SDK iterators.

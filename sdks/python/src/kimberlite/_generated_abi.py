@@ -66,6 +66,18 @@ CLOSE_TIMEOUT_MS: Final = 5000
 """The default timeout for closing a client, also used by kmb_client_disconnect."""
 MAX_TIMEOUT_MS: Final = 86400000
 """The maximum timeout of a call, in milliseconds: one day."""
+AGGREGATE_SKIP_REMOVED: Final = 1
+"""KmbAggregate flag: erased and expired events are skipped instead of causing REMOVED."""
+AGGREGATE_STARTED: Final = 2
+"""KmbAggregate flag: the library has validated the progress. Only a step sets it."""
+AGGREGATE_RESET: Final = 4
+"""KmbAggregate flag: replace the state with the initial one before applying the page."""
+AGGREGATE_DECIDE: Final = 8
+"""KmbAggregate flag: after the page, the state is current, and the next step may append."""
+AGGREGATE_COMMITTED: Final = 16
+"""KmbAggregate flag: the events have committed, and the progress includes them."""
+AGGREGATE_MAX_ATTEMPTS: Final = 100
+"""How often an aggregate's command may decide by default."""
 READ_EVENTS: Final = 1000
 """The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000

@@ -41,6 +41,7 @@ fn client() {
         let stream = stream.expect("a stream");
         streams_and_tenants(&mut table, &clients);
         appends(&mut table, &clients, stream);
+        super::typed::of_client(&mut table, &client, stream);
         reads(&mut table, &clients, stream);
         queries(&mut table, &clients);
         results(&mut table, &client);

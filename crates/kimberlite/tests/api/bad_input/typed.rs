@@ -1,6 +1,7 @@
 //! kimberlite: typed events and aggregates.
 
-use kimberlite::core::block_on;
+use kimberlite::core::aggregate::{Progress, Scope, step};
+use kimberlite::core::{self, block_on};
 use kimberlite::typed::{Aggregate, EventCodec};
 use kimberlite::{Consumer, Error, ErrorCode, Event, SubscribeOptions, blocking};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,24 @@ use super::table::Table;
 #[derive(Serialize, Deserialize)]
 enum Reading {
     Measured { value: f64 },
+}
+
+pub fn of_client(table: &mut Table, client: &core::Client, stream: core::StreamId) {
+    let (plain, ready) = (core::AppendOptions::default, core::constant::AGGREGATE_DECIDE);
+    let (stream, stop, call) = (&stream.into(), core::Stop::default(), Default::default());
+    for (word, subject, append, flags) in [
+        ("non-empty", "", plain(), ready),
+        ("options", "a", plain().idempotent(), ready),
+        ("AGGREGATE_DECIDE", "a", plain(), 0),
+        ("metadata", "a", plain(), ready),
+    ] {
+        let scope = Scope { stream, subject: Some(subject), append: &append };
+        let progress = Progress { flags, ..Progress::default() };
+        let events = core::EventBatch::from_events([core::NewEvent::new("").subject("b")]).ok();
+        table.refused("aggregate::step", word, ErrorCode::InvalidArgument, &[word], || {
+            block_on(step(client, &stop, scope, progress, events, &call))
+        });
+    }
 }
 
 pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {

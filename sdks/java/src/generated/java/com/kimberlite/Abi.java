@@ -165,6 +165,36 @@ final class Abi {
     static final long MAX_TIMEOUT_MS = 86400000L;
 
     /**
+     * KmbAggregate flag: erased and expired events are skipped instead of causing REMOVED.
+     */
+    static final int AGGREGATE_SKIP_REMOVED = 1;
+
+    /**
+     * KmbAggregate flag: the library has validated the progress. Only a step sets it.
+     */
+    static final int AGGREGATE_STARTED = 2;
+
+    /**
+     * KmbAggregate flag: replace the state with the initial one before applying the page.
+     */
+    static final int AGGREGATE_RESET = 4;
+
+    /**
+     * KmbAggregate flag: after the page, the state is current, and the next step may append.
+     */
+    static final int AGGREGATE_DECIDE = 8;
+
+    /**
+     * KmbAggregate flag: the events have committed, and the progress includes them.
+     */
+    static final int AGGREGATE_COMMITTED = 16;
+
+    /**
+     * How often an aggregate's command may decide by default.
+     */
+    static final int AGGREGATE_MAX_ATTEMPTS = 100;
+
+    /**
      * The default number of events per read in the SDKs.
      */
     static final long READ_EVENTS = 1000L;

@@ -1,0 +1,333 @@
+//! The rules of aggregates: whether a state is still valid, and when a command decides again.
+//!
+//! An SDK calls [`step`] in a loop, and passes back the [`Progress`] that the last step returned.
+//! The SDK only keeps the state, converts events, and calls `evolve` and `decide`.
+
+use std::pin::pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use kimberlite_wire::constant::{
+    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_RESET,
+    AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED,
+};
+use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
+use kimberlite_wire::{
+    Attribute, Error, ErrorCode, EventBatch, EventFilter, SubjectCondition, Value,
+};
+
+use crate::append_options::AppendOptions;
+use crate::cancellation::{Stop, cancelled};
+use crate::client::Client;
+use crate::cloud_events::members::members_of;
+use crate::config::{At, CallOptions};
+use crate::read::options::ReadOptions;
+use crate::read::page::Page;
+use crate::types::StreamRef;
+use crate::wait::background::random;
+use crate::wait::timer::sleep;
+
+/// The longest pause after the first conflict, the second and so on; the last value repeats. The
+/// actual pause is uniformly random, so that competing commands stop colliding.
+const BACKOFF_MS: [u64; 6] = [0, 2, 4, 8, 16, 32];
+
+/// The metadata field with the number of a subject's earlier events. It reveals erased events,
+/// which a subject filter does not return.
+const SEQUENCE_FIELD: &str = "subjectsequence";
+
+/// Finds a removal that affects a snapshot. It also compares times, because positions can repeat
+/// after a restore.
+const REMOVALS_QUERY: &str = "SELECT 1 FROM _removals WHERE (position > ? OR timestamp_ns >= ?) \
+    AND first_offset < ? AND (stream_id = ? OR stream = ? COLLATE NOCASE) LIMIT 1";
+
+/// The events that a state is derived from.
+#[derive(Clone, Copy)]
+pub struct Scope<'a> {
+    /// The stream of the events.
+    pub stream: &'a StreamRef,
+    /// Their subject, or `None` for the whole stream.
+    pub subject: Option<&'a str>,
+    /// The options of the append. Only `create_stream` and `traceparent` may be set.
+    pub append: &'a AppendOptions,
+}
+
+/// How far a command has come. The last five fields are those of a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// A combination of the `AGGREGATE_*` flags.
+    pub flags: u32,
+    /// How often the command may decide; 0 for the default.
+    pub max_attempts: u64,
+    /// The number of appends that have conflicted.
+    pub conflicts: u64,
+    /// The offset at which the next read continues.
+    pub resume_offset: u64,
+    /// The position up to which the state reflects removals.
+    pub position: u64,
+    /// The number of events that the state reflects, including ignored ones.
+    pub event_count: u64,
+    /// The offset of the last of those events, or 0.
+    pub last_offset: u64,
+    /// The commit time of that event, which identifies it after a restore.
+    pub last_timestamp_ns: u64,
+}
+
+/// Bindings pass the fields as numbers, in their order.
+impl From<[u64; 8]> for Progress {
+    fn from(numbers: [u64; 8]) -> Progress {
+        Progress {
+            flags: numbers[0] as u32,
+            max_attempts: numbers[1],
+            conflicts: numbers[2],
+            resume_offset: numbers[3],
+            position: numbers[4],
+            event_count: numbers[5],
+            last_offset: numbers[6],
+            last_timestamp_ns: numbers[7],
+        }
+    }
+}
+
+impl From<Progress> for [u64; 8] {
+    fn from(progress: Progress) -> [u64; 8] {
+        let Progress { flags, max_attempts, conflicts, resume_offset, position, .. } = progress;
+        let Progress { event_count, last_offset, last_timestamp_ns: time, .. } = progress;
+        let flags = flags.into();
+        [flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, time]
+    }
+}
+
+impl Progress {
+    fn has(self, flag: u32) -> bool {
+        self.flags & flag != 0
+    }
+
+    /// Returns the progress of the same command before its first read.
+    fn restarted(self) -> Progress {
+        let Progress { flags, max_attempts, conflicts, .. } = self;
+        let flags = flags & AGGREGATE_SKIP_REMOVED;
+        Progress { flags, max_attempts, conflicts, ..Progress::default() }
+    }
+}
+
+/// Reads the next page of a command or, with `events`, appends its decision and returns an empty
+/// page. The flags of the new progress tell the caller what to do, in this order:
+///
+/// 1. With `AGGREGATE_RESET`, replace the state with the initial one.
+/// 2. Apply the page to the state.
+/// 3. With `AGGREGATE_COMMITTED`, apply the appended events; the command is complete. With
+///    `AGGREGATE_DECIDE`, decide, and pass any events to the next step. Otherwise, take the next
+///    step without events.
+pub async fn step(
+    client: &Client,
+    stop: &Stop,
+    scope: Scope<'_>,
+    mut progress: Progress,
+    events: Option<EventBatch>,
+    options: &CallOptions,
+) -> Result<(Page, Progress), Error> {
+    if scope.subject == Some("") {
+        return Err(Error::invalid("subject must be non-empty; omit it to load the whole stream"));
+    }
+    let AppendOptions { expected_offset, key, idempotent, read_position, .. } = *scope.append;
+    if (expected_offset, key, idempotent, read_position) != (None, None, false, 0)
+        || !scope.append.conditions.is_empty()
+    {
+        return Err(Error::invalid("an aggregate's options are create_stream and traceparent"));
+    }
+    if events.is_some() && !progress.has(AGGREGATE_DECIDE) {
+        return Err(Error::invalid("events require an aggregate with the flag AGGREGATE_DECIDE"));
+    }
+    progress.flags &= AGGREGATE_SKIP_REMOVED | AGGREGATE_STARTED;
+    let command = Command { client, scope, options };
+    match events {
+        Some(events) => {
+            let progress = command.append(stop, progress, events).await?;
+            Ok((Page::of_batch(None)?, progress))
+        }
+        None => unless_stopped(stop, command.load(progress)).await,
+    }
+}
+
+async fn unless_stopped<T>(
+    stop: &Stop,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let mut work = pin!(work);
+    std::future::poll_fn(|context| match stop.poll(context) {
+        Poll::Ready(()) => Poll::Ready(Err(cancelled())),
+        Poll::Pending => work.as_mut().poll(context),
+    })
+    .await
+}
+
+struct Command<'a> {
+    client: &'a Client,
+    scope: Scope<'a>,
+    options: &'a CallOptions,
+}
+
+impl Command<'_> {
+    fn creates_stream(&self) -> bool {
+        self.scope.append.create_stream.is_some() && matches!(self.scope.stream, StreamRef::Name(_))
+    }
+
+    async fn read(&self, progress: Progress, range: ReadOptions) -> Result<Page, Error> {
+        let mut read = range.skip_expired(progress.has(AGGREGATE_SKIP_REMOVED));
+        read.filter = self.scope.subject.map(|subject| EventFilter::default().subject(subject));
+        match self.scope.stream {
+            StreamRef::Id(id) => self.client.read_with(*id, &read, self.options).await,
+            StreamRef::Name(name) => self.client.read_named(name, &read, self.options).await,
+        }
+    }
+
+    /// Returns the progress after a snapshot, unless a removal or a restore may have affected it.
+    async fn resume(&self, saved: Progress) -> Result<Option<Progress>, Error> {
+        let (offset, time) = (saved.last_offset, saved.last_timestamp_ns);
+        if time == 0 {
+            // Without a last event, nothing identifies the history.
+            return Ok(None);
+        }
+        let (id, name) = match self.scope.stream {
+            StreamRef::Id(id) => (id.0, String::new()),
+            StreamRef::Name(name) => (0, name.clone()),
+        };
+        let numbers = [saved.position, time, saved.resume_offset, id];
+        let mut params = Vec::from(numbers.map(|number| Value::Int64(number as i64)));
+        params.push(Value::String(name));
+        let removals = self.client.query(REMOVALS_QUERY, &params, At::Now, self.options).await?;
+        let is_valid = removals.row_count() == 0
+            && match self.read(saved, ReadOptions::from_offset(offset).max_events(1)).await {
+                Ok(page) => page.events().any(|e| e.offset == offset && e.timestamp_ns == time),
+                Err(error) if error.code == ErrorCode::OffsetOutOfRange => false,
+                Err(error) if error.code == ErrorCode::StreamNotFound => false,
+                Err(error) => return Err(error),
+            };
+        // Only the history up to the last event is known to be unchanged.
+        let position = removals.position();
+        Ok(is_valid.then(|| Progress { position, resume_offset: offset + 1, ..saved }))
+    }
+
+    async fn load(&self, mut progress: Progress) -> Result<(Page, Progress), Error> {
+        if !progress.has(AGGREGATE_STARTED) {
+            let resumed = self.resume(progress).await?;
+            progress = resumed.unwrap_or(progress.restarted());
+            progress.flags |= AGGREGATE_STARTED | resumed.map_or(AGGREGATE_RESET, |_| 0);
+        }
+        let is_first = progress.resume_offset == 0;
+        let may_be_missing = is_first && self.creates_stream();
+        let page = match self.read(progress, ReadOptions::from_offset(progress.resume_offset)).await
+        {
+            Err(e) if may_be_missing && e.code == ErrorCode::StreamNotFound => Page::of_batch(None),
+            page => page,
+        }?;
+        if !progress.has(AGGREGATE_SKIP_REMOVED) {
+            self.reject_erasures(&page, progress.event_count)?;
+        }
+        // A later page's position would hide an erasure of events that are already applied.
+        if is_first {
+            progress.position = page.position();
+        }
+        if let Some(last) = page.events().last() {
+            (progress.last_offset, progress.last_timestamp_ns) = (last.offset, last.timestamp_ns);
+        }
+        progress.resume_offset = page.resume_offset();
+        progress.event_count = progress.event_count.saturating_add(page.count() as u64);
+        if page.resume_offset() >= page.stream_end_offset() {
+            progress.flags |= AGGREGATE_DECIDE;
+        }
+        Ok((page, progress))
+    }
+
+    fn reject_erasures(&self, page: &Page, earlier: u64) -> Result<(), Error> {
+        let mut events = page.events_with_attributes();
+        let erased =
+            match events.find(|(_, of)| matches!(of.event_type, Some(ERASED | PLACEHOLDER))) {
+                Some((event, _)) => format!("the event at offset {}", event.offset),
+                None if self.scope.subject.is_some() && has_gap(page, earlier) => {
+                    format!("an event of the subject before offset {}", page.resume_offset())
+                }
+                None => return Ok(()),
+            };
+        let detail = format!(
+            "{erased} of stream {} was erased. Set skip_removed to use the remaining events.",
+            self.scope.stream
+        );
+        Err(Error::new(ErrorCode::Removed, detail))
+    }
+
+    async fn append(
+        &self,
+        stop: &Stop,
+        mut progress: Progress,
+        mut events: EventBatch,
+    ) -> Result<Progress, Error> {
+        let mut append = self.scope.append.clone().read_position(progress.position);
+        append.create_stream = append.create_stream.filter(|_| self.creates_stream());
+        if let Some(subject) = self.scope.subject {
+            events = numbered(&events, subject, progress.event_count)?;
+            append.conditions.push(SubjectCondition::new(subject, progress.resume_offset));
+        } else {
+            append.expected_offset = Some(progress.resume_offset);
+        }
+        let stream = self.scope.stream;
+        let appended =
+            match self.client.append_result(stop, stream, events, &append, self.options).await {
+                Ok(result) => result.appended,
+                Err(error) => return prepare_retry(stop, progress, error).await,
+            };
+        progress.flags |= AGGREGATE_COMMITTED;
+        progress.resume_offset = appended.first_offset.saturating_add(appended.count.into());
+        progress.event_count = progress.event_count.saturating_add(appended.count.into());
+        progress.last_offset = progress.resume_offset.saturating_sub(1);
+        progress.last_timestamp_ns = appended.timestamp_ns;
+        Ok(progress)
+    }
+}
+
+/// Pauses after a conflict. Any other error ends the command, because its events may have
+/// committed.
+async fn prepare_retry(
+    stop: &Stop,
+    mut progress: Progress,
+    error: Error,
+) -> Result<Progress, Error> {
+    let longest_ms = BACKOFF_MS[progress.conflicts.min(BACKOFF_MS.len() as u64 - 1) as usize];
+    progress.conflicts = progress.conflicts.saturating_add(1);
+    let max_attempts = match progress.max_attempts {
+        0 => AGGREGATE_MAX_ATTEMPTS.into(),
+        given => given,
+    };
+    let is_conflict = matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Removed);
+    if !is_conflict || progress.conflicts >= max_attempts {
+        return Err(error);
+    }
+    unless_stopped(stop, sleep(Duration::from_millis(random() % (longest_ms + 1)))).await?;
+    // After REMOVED, the state may include erased events.
+    Ok(if error.code == ErrorCode::Removed { progress.restarted() } else { progress })
+}
+
+/// Gives each event the subject, and the number of the subject's earlier events.
+fn numbered(events: &EventBatch, subject: &str, earlier: u64) -> Result<EventBatch, Error> {
+    let [types, subjects, ids, times, metadata]: [Vec<&[u8]>; 5] = Attribute::ALL
+        .map(|attribute| events.attributes().column(attribute).into_iter().flatten().collect());
+    if subjects.iter().chain(&metadata).any(|value| !value.is_empty()) {
+        return Err(Error::invalid("an aggregate sets the subject and metadata of its events"));
+    }
+    let data: Vec<&[u8]> = events.iter().collect();
+    let json = |index| format!(r#"{{"{SEQUENCE_FIELD}":{}}}"#, earlier.saturating_add(index));
+    let numbers: Vec<String> = (0..data.len() as u64).map(json).collect();
+    let metadata: Vec<&[u8]> = numbers.iter().map(String::as_bytes).collect();
+    let subjects = vec![subject.as_bytes(); data.len()];
+    EventBatch::from_slices(&data, [&types, &subjects, &ids, &times, &metadata])
+}
+
+/// Whether the page's last numbered event was decided on more events than precede it now.
+fn has_gap(page: &Page, earlier: u64) -> bool {
+    let compare = |index: usize| {
+        let json = page.attributes(index)?.metadata.filter(|json| json.contains(SEQUENCE_FIELD))?;
+        let sequence: u64 = members_of(json)?.get(SEQUENCE_FIELD)?.get().parse().ok()?;
+        Some(sequence > earlier.saturating_add(index as u64))
+    };
+    (0..page.count()).rev().find_map(compare).unwrap_or(false)
+}

@@ -1,0 +1,186 @@
+//! The rules of aggregates, which all SDKs share.
+
+use std::time::Duration;
+
+use kimberlite_client::aggregate::{Progress, Scope, step};
+use kimberlite_client::blocking::Client;
+use kimberlite_client::constant::*;
+use kimberlite_client::*;
+use kimberlite_testbed::wait_until;
+
+use crate::common::NONE;
+use crate::rollback::copy_directory;
+
+const STRICT: u32 = 0;
+const LENIENT: u32 = AGGREGATE_SKIP_REMOVED;
+
+/// An aggregate on the stream `S`, which it creates.
+struct Account {
+    client: Client,
+    subject: Option<&'static str>,
+}
+
+fn accounts() -> [Account; 2] {
+    [None, Some("a")].map(|subject| Account { client: connect("memory:"), subject })
+}
+
+fn connect(address: &str) -> Client {
+    Client::connect(Config::new([format!("{address}?allow_removal=true")])).unwrap()
+}
+
+/// Returns the progress with which a new command starts from a snapshot.
+fn saved(progress: Progress, flags: u32) -> Progress {
+    Progress { flags, conflicts: 0, ..progress }
+}
+
+impl Account {
+    /// Takes a step with an event for each letter.
+    fn step(&self, stop: &Stop, from: Progress, letters: &str) -> Result<(Page, Progress), Error> {
+        let append = AppendOptions::default().create_stream(DataClass::NonPhi);
+        let scope = Scope { stream: &"S".into(), subject: self.subject, append: &append };
+        let events = EventBatch::from_events(letters.as_bytes().chunks(1)).ok();
+        block_on(step(&self.client.to_async(), stop, scope, from, events, &NONE))
+    }
+
+    /// Loads until the state is current. Returns the letters read, after a `!` for each reset.
+    fn load(&self, mut progress: Progress) -> Result<(String, Progress), Error> {
+        let mut letters = String::new();
+        loop {
+            let page;
+            (page, progress) = self.step(&Stop::default(), progress, "")?;
+            letters += if progress.flags & AGGREGATE_RESET == 0 { "" } else { "!" };
+            letters += std::str::from_utf8(page.data()).unwrap();
+            if progress.flags & AGGREGATE_DECIDE != 0 {
+                return Ok((letters, progress));
+            }
+        }
+    }
+
+    fn read(&self, progress: Progress) -> Result<String, ErrorCode> {
+        self.load(progress).map(|(letters, _)| letters).map_err(|error| error.code)
+    }
+
+    fn append(&self, loaded: Progress, letters: &str) -> Result<Progress, ErrorCode> {
+        self.step(&Stop::default(), loaded, letters).map(|(_, next)| next).map_err(|e| e.code)
+    }
+
+    fn execute(&self, letters: &str) -> Progress {
+        let (_, loaded) = self.load(saved(Progress::default(), LENIENT)).unwrap();
+        let committed = self.append(loaded, letters).unwrap();
+        assert_ne!(committed.flags & AGGREGATE_COMMITTED, 0);
+        committed
+    }
+
+    fn id(&self) -> StreamId {
+        StreamId(self.client.stream_by_name("s", &NONE).unwrap().stream_id)
+    }
+
+    fn erase(&self, offset: u64) {
+        let options = EraseOptions::default().stream(self.id()).offsets([offset]);
+        self.client.erase("request", &options, &NONE).unwrap();
+    }
+}
+
+/// A snapshot reads only later events. An erasure between two pages invalidates it.
+#[test]
+fn a_snapshot_continues_until_an_erasure() {
+    for account in accounts() {
+        let first = account.execute("ab");
+        account.execute(&"c".repeat(1_000));
+        assert_eq!(account.read(saved(first, STRICT)), Ok("c".repeat(1_000)));
+        let (_, half) = account.step(&Stop::default(), Progress::default(), "").unwrap();
+        account.erase(0);
+        let (rest, whole) = account.load(half).unwrap();
+        assert_eq!((&*rest, whole.event_count, whole.last_offset), ("cc", 1_002, 1_001));
+        // The erasure is older than the last event, so only its position reveals it.
+        let late = Progress { position: whole.position, ..account.execute("d") };
+        for snapshot in [first, whole, late] {
+            assert_eq!(account.read(saved(snapshot, STRICT)), Err(ErrorCode::Removed));
+            assert!(account.read(saved(snapshot, LENIENT)).unwrap().starts_with("!bc"));
+        }
+    }
+}
+
+/// Only a number at the top level of the metadata counts, and the newest such number decides.
+#[test]
+fn foreign_metadata_neither_hides_nor_invents_a_gap() {
+    let [_, account] = accounts();
+    account.execute("ab");
+    let foreign = [r#"{"inner":{"subjectsequence":0}}"#, r#"{"subjectsequence":"9"}"#]
+        .map(|json| NewEvent::new("x").subject("a").metadata(json));
+    let batch = EventBatch::from_events(foreign).unwrap();
+    account.client.append(account.id(), ExpectedOffset::Any, batch, &NONE).unwrap();
+    assert_eq!(account.read(Progress::default()).unwrap(), "!abxx");
+    account.erase(0);
+    assert_eq!(account.read(Progress::default()), Err(ErrorCode::Removed));
+}
+
+/// A conflict reads only the new events, and an erasure restarts. Both count as attempts.
+#[test]
+fn conflicts_are_retried_until_no_attempt_remains() {
+    for account in accounts() {
+        let start = Progress { flags: LENIENT, max_attempts: 3, ..Progress::default() };
+        let (_, missing) = account.load(start).unwrap();
+        account.execute("ab");
+        let (letters, second) = account.load(account.append(missing, "x").unwrap()).unwrap();
+        assert_eq!(letters, "ab");
+        account.erase(0);
+        let (letters, third) = account.load(account.append(second, "x").unwrap()).unwrap();
+        assert_eq!((&*letters, third.conflicts), ("!b", 2));
+        account.execute("c");
+        assert_eq!(account.append(third, "x"), Err(ErrorCode::OffsetMismatch));
+        let stop = Stop::default();
+        stop.request();
+        for letters in ["", "x"] {
+            let stopped = account.step(&stop, second, letters);
+            assert_eq!(stopped.unwrap_err().code, ErrorCode::Cancelled);
+        }
+        block_on(account.client.to_async().close(60_000)).unwrap();
+        assert_eq!(account.append(second, "x"), Err(ErrorCode::Closed));
+    }
+}
+
+/// Expiry invalidates a snapshot, and so does a new stream with the name of a deleted one.
+#[test]
+fn a_snapshot_does_not_survive_expiry_or_its_stream() {
+    for account in accounts() {
+        let snapshot = account.execute("ab");
+        let policy = SetPolicyOptions::default().expire_after(Duration::from_millis(1));
+        account.client.set_policy(&policy.stream(account.id()), &NONE).unwrap();
+        wait_until("the events have expired", || {
+            account.client.expire(&ExpireOptions::default(), &NONE).unwrap();
+            account.read(Progress::default()).is_err()
+        });
+        assert_eq!(account.read(saved(snapshot, STRICT)), Err(ErrorCode::Removed));
+        assert_eq!(account.read(saved(snapshot, LENIENT)).unwrap(), "!");
+        account.client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();
+        assert_eq!(account.read(saved(snapshot, STRICT)).unwrap(), "!");
+        account.execute("cde");
+        assert_eq!(account.read(saved(snapshot, STRICT)).unwrap(), "!cde");
+    }
+}
+
+/// After a restore, only a snapshot of the surviving history is used, however far the copy grows.
+#[test]
+fn a_snapshot_does_not_hide_a_restore() {
+    for subject in [None, Some("a")] {
+        let (original, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let open = |directory: &tempfile::TempDir| Account {
+            client: connect(&format!("embedded:{}", directory.path().display())),
+            subject,
+        };
+        let account = open(&original);
+        let kept = saved(account.execute("ab"), LENIENT);
+        block_on(account.client.to_async().close(60_000)).unwrap();
+        copy_directory(original.path(), copy.path());
+        let lost = saved(open(&original).execute("xy"), LENIENT);
+        let restored = open(&copy);
+        assert_eq!(restored.read(lost).unwrap(), "!ab");
+        restored.execute("cde");
+        assert_eq!(restored.read(lost).unwrap(), "!abcde");
+        assert_eq!(restored.read(kept).unwrap(), "cde");
+        // Positions repeat after a restore, so only its time reveals this erasure.
+        restored.erase(0);
+        assert_eq!(restored.read(Progress { position: 1 << 40, ..kept }).unwrap(), "!bcde");
+    }
+}
