@@ -306,7 +306,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_APPEND 3
 
 /**
- * kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
+ * kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
  */
 #define KMB_COMPLETION_READ_PAGE 4
 
@@ -1149,6 +1149,145 @@ typedef struct KmbSubscription KmbSubscription;
 typedef uint32_t KmbError;
 
 /**
+ * Requires that a stream has no event with a subject at or after an offset.
+ */
+typedef struct {
+  /**
+   * The stream. In an append, 0 means the stream that is appended to.
+   */
+  uint64_t stream_id;
+  /**
+   * The next_offset of the last page that was read forwards; 0 if the subject must be new.
+   */
+  uint64_t since_offset;
+  /**
+   * The subject, in UTF-8.
+   */
+  const char *subject;
+  /**
+   * The length of the subject in bytes.
+   */
+  size_t subject_len;
+} KmbSubjectCondition;
+
+/**
+ * Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the
+ * struct. Functions copy it, and all that it points to, before they return.
+ */
+typedef struct {
+  /**
+   * sizeof(KmbAppendOptions).
+   */
+  uint32_t size;
+  /**
+   * `KMB_APPEND_*`, or-ed together.
+   */
+  uint32_t flags;
+  /**
+   * With KMB_APPEND_EXPECT_OFFSET, the offset that the first event must get; otherwise 0. Not
+   * for transactions.
+   */
+  uint64_t expected_offset;
+  /**
+   * With KMB_APPEND_WITH_KEY, the producer from a KmbDetail or kmb_open_producer; otherwise 0.
+   */
+  uint64_t key_producer_id;
+  /**
+   * With KMB_APPEND_WITH_KEY, the key's sequence number; otherwise 0.
+   */
+  uint64_t key_sequence;
+  /**
+   * Conditions that must all hold; otherwise the error is OFFSET_MISMATCH.
+   */
+  const KmbSubjectCondition *conditions;
+  /**
+   * The number of conditions.
+   */
+  size_t condition_count;
+  /**
+   * The attributes that have a column in data and lens, each as the bit 1 << KMB_ATTRIBUTE_….
+   */
+  uint32_t attributes;
+  /**
+   * 0.
+   */
+  uint32_t reserved;
+  /**
+   * The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0. Not
+   * for transactions.
+   */
+  const char *stream_name;
+  /**
+   * The length of stream_name in bytes.
+   */
+  size_t stream_name_len;
+  /**
+   * Creates the stream with this data class if it does not exist, and fails with
+   * KMB_ERR_STREAM_EXISTS if it has another class. Only for appends by stream name. Requires
+   * KMB_APPEND_CREATE_STREAM.
+   */
+  uint64_t create_stream;
+  /**
+   * Adds this W3C trace context to the metadata of each event that has none.
+   * UTF-8, or NULL.
+   */
+  const char *traceparent;
+  /**
+   * The length of traceparent in bytes.
+   */
+  size_t traceparent_len;
+  /**
+   * Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
+   * position. Pass that of the first page from which the new events are derived. Servers before
+   * protocol version 4 do not check it.
+   */
+  uint64_t read_position;
+} KmbAppendOptions;
+
+/**
+ * The progress of an aggregate's command. For the first step, zero the struct and set size. To
+ * continue from a saved state, also set the last five fields to those of that state.
+ */
+typedef struct {
+  /**
+   * sizeof(KmbAggregate).
+   */
+  uint32_t size;
+  /**
+   * `KMB_AGGREGATE_*` flags. For the first step, only KMB_AGGREGATE_SKIP_REMOVED may be set.
+   */
+  uint32_t flags;
+  /**
+   * How often the command may decide; 0 for KMB_AGGREGATE_MAX_ATTEMPTS.
+   */
+  uint64_t max_attempts;
+  /**
+   * The number of appends that have conflicted.
+   */
+  uint64_t conflicts;
+  /**
+   * The offset at which the next read continues.
+   */
+  uint64_t resume_offset;
+  /**
+   * The position up to which the state reflects removals.
+   */
+  uint64_t position;
+  /**
+   * The number of events that the state reflects.
+   */
+  uint64_t event_count;
+  /**
+   * The offset of the last of those events, or 0.
+   */
+  uint64_t last_offset;
+  /**
+   * The commit time of that event in nanoseconds since the Unix epoch, or 0.
+   */
+  uint64_t last_timestamp_ns;
+} KmbAggregate;
+
+/**
  * Options of one call. Functions read them before they return; a NULL pointer is equivalent to a
  * zeroed struct.
  */
@@ -1176,30 +1315,56 @@ typedef struct {
 } KmbCallOptions;
 
 /**
- * The result of an append.
+ * A packed page of events. The data of event i are the `lens[i]` bytes that end before
+ * `data[ends[i]]`. It is at offset first_offset + i, unless the page is filtered, backward or from
+ * all streams; use kmb_page_origins for those.
+ *
+ * Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
+ * changes, so any thread may read it.
  */
 typedef struct {
   /**
-   * The offset of the first event; the others follow without gaps.
+   * The number of events.
+   */
+  size_t count;
+  /**
+   * The offset of the first event.
    */
   uint64_t first_offset;
   /**
-   * The position of the append.
+   * The data of all events, concatenated; not NULL, even if it is empty.
+   */
+  const uint8_t *data;
+  /**
+   * Bytes of data.
+   */
+  size_t data_len;
+  /**
+   * For each event, where it ends in data.
+   */
+  const uint32_t *ends;
+  /**
+   * For each event, how many bytes it has.
+   */
+  const uint32_t *lens;
+  /**
+   * For each event, when it was committed, in nanoseconds since the Unix epoch.
+   */
+  const uint64_t *timestamps;
+  /**
+   * The resume offset: the next read's from_offset, or before_offset when reading backwards.
+   */
+  uint64_t next_offset;
+  /**
+   * The stream end offset: the offset after the stream's last event when the page was read.
+   */
+  uint64_t end_offset;
+  /**
+   * The position that the page reflects. For a subscription, this is the position of the last
+   * event, or 0 if the page has no origins.
    */
   uint64_t position;
-  /**
-   * The commit time, in nanoseconds since the Unix epoch.
-   */
-  uint64_t timestamp_ns;
-  /**
-   * How many events were appended.
-   */
-  uint32_t count;
-  /**
-   * With KMB_APPEND_REPORT_REPEAT, one of `KMB_REPEAT_*`; otherwise 0.
-   */
-  uint32_t reserved;
-} KmbAppended;
+} KmbPage;
 
 /**
  * The details of an error.
@@ -1249,6 +1414,32 @@ typedef struct {
    */
   size_t message_len;
 } KmbDetail;
+
+/**
+ * The result of an append.
+ */
+typedef struct {
+  /**
+   * The offset of the first event; the others follow without gaps.
+   */
+  uint64_t first_offset;
+  /**
+   * The position of the append.
+   */
+  uint64_t position;
+  /**
+   * The commit time, in nanoseconds since the Unix epoch.
+   */
+  uint64_t timestamp_ns;
+  /**
+   * How many events were appended.
+   */
+  uint32_t count;
+  /**
+   * With KMB_APPEND_REPORT_REPEAT, one of `KMB_REPEAT_*`; otherwise 0.
+   */
+  uint32_t reserved;
+} KmbAppended;
 
 /**
  * Whole raw blocks of one stream, in order. docs/PROTOCOL.md describes their format.
@@ -1485,58 +1676,6 @@ typedef struct {
    */
   uint32_t data_classes;
 } KmbFilter;
-
-/**
- * A packed page of events. The data of event i are the `lens[i]` bytes that end before
- * `data[ends[i]]`. It is at offset first_offset + i, unless the page is filtered, backward or from
- * all streams; use kmb_page_origins for those.
- *
- * Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
- * changes, so any thread may read it.
- */
-typedef struct {
-  /**
-   * The number of events.
-   */
-  size_t count;
-  /**
-   * The offset of the first event.
-   */
-  uint64_t first_offset;
-  /**
-   * The data of all events, concatenated; not NULL, even if it is empty.
-   */
-  const uint8_t *data;
-  /**
-   * Bytes of data.
-   */
-  size_t data_len;
-  /**
-   * For each event, where it ends in data.
-   */
-  const uint32_t *ends;
-  /**
-   * For each event, how many bytes it has.
-   */
-  const uint32_t *lens;
-  /**
-   * For each event, when it was committed, in nanoseconds since the Unix epoch.
-   */
-  const uint64_t *timestamps;
-  /**
-   * The resume offset: the next read's from_offset, or before_offset when reading backwards.
-   */
-  uint64_t next_offset;
-  /**
-   * The stream end offset: the offset after the stream's last event when the page was read.
-   */
-  uint64_t end_offset;
-  /**
-   * The position that the page reflects. For a subscription, this is the position of the last
-   * event, or 0 if the page has no origins.
-   */
-  uint64_t position;
-} KmbPage;
 
 /**
  * The encoded arguments or result of an administrative call.
@@ -1929,102 +2068,6 @@ typedef struct {
    */
   uint64_t number;
 } KmbField;
-
-/**
- * Requires that a stream has no event with a subject at or after an offset.
- */
-typedef struct {
-  /**
-   * The stream. In an append, 0 means the stream that is appended to.
-   */
-  uint64_t stream_id;
-  /**
-   * The next_offset of the last page that was read forwards; 0 if the subject must be new.
-   */
-  uint64_t since_offset;
-  /**
-   * The subject, in UTF-8.
-   */
-  const char *subject;
-  /**
-   * The length of the subject in bytes.
-   */
-  size_t subject_len;
-} KmbSubjectCondition;
-
-/**
- * Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the
- * struct. Functions copy it, and all that it points to, before they return.
- */
-typedef struct {
-  /**
-   * sizeof(KmbAppendOptions).
-   */
-  uint32_t size;
-  /**
-   * `KMB_APPEND_*`, or-ed together.
-   */
-  uint32_t flags;
-  /**
-   * With KMB_APPEND_EXPECT_OFFSET, the offset that the first event must get; otherwise 0. Not
-   * for transactions.
-   */
-  uint64_t expected_offset;
-  /**
-   * With KMB_APPEND_WITH_KEY, the producer from a KmbDetail or kmb_open_producer; otherwise 0.
-   */
-  uint64_t key_producer_id;
-  /**
-   * With KMB_APPEND_WITH_KEY, the key's sequence number; otherwise 0.
-   */
-  uint64_t key_sequence;
-  /**
-   * Conditions that must all hold; otherwise the error is OFFSET_MISMATCH.
-   */
-  const KmbSubjectCondition *conditions;
-  /**
-   * The number of conditions.
-   */
-  size_t condition_count;
-  /**
-   * The attributes that have a column in data and lens, each as the bit 1 << KMB_ATTRIBUTE_….
-   */
-  uint32_t attributes;
-  /**
-   * 0.
-   */
-  uint32_t reserved;
-  /**
-   * The UTF-8 name of the stream, or NULL. With a name, the argument stream_id must be 0. Not
-   * for transactions.
-   */
-  const char *stream_name;
-  /**
-   * The length of stream_name in bytes.
-   */
-  size_t stream_name_len;
-  /**
-   * Creates the stream with this data class if it does not exist, and fails with
-   * KMB_ERR_STREAM_EXISTS if it has another class. Only for appends by stream name. Requires
-   * KMB_APPEND_CREATE_STREAM.
-   */
-  uint64_t create_stream;
-  /**
-   * Adds this W3C trace context to the metadata of each event that has none.
-   * UTF-8, or NULL.
-   */
-  const char *traceparent;
-  /**
-   * The length of traceparent in bytes.
-   */
-  size_t traceparent_len;
-  /**
-   * Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
-   * position. Pass that of the first page from which the new events are derived. Servers before
-   * protocol version 4 do not check it.
-   */
-  uint64_t read_position;
-} KmbAppendOptions;
 
 /**
  * Called when a queue becomes non-empty; NULL for none. It runs on a thread of the library, one
@@ -2459,6 +2502,36 @@ extern "C" {
  * and rejects any other.
  */
 uint32_t kmb_abi_version(void);
+
+/**
+ * Takes one step of a command that loads a state, decides and appends. Without events, it reads
+ * the next page; the first step also validates a saved state. With events, it appends them unless
+ * the aggregate has changed, and returns an empty page. After a conflict it pauses and succeeds,
+ * or fails with OFFSET_MISMATCH or REMOVED if no attempt remains.
+ *
+ * After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
+ * With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
+ * decide, and pass the events to the next step. Otherwise take the next step without events.
+ *
+ * subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
+ * kmb_stream_append, or count is 0; with a subject, the library sets the subject and metadata.
+ * options: may be NULL; the key, the expected offset, conditions, read_position and idempotency
+ * must be unset. aggregate: the progress, which is updated on success. page_out: receives the
+ * page; the caller frees it with kmb_page_free.
+ */
+KmbError kmb_aggregate_step(KmbClient *client,
+                            uint64_t stream_id,
+                            const char *subject,
+                            size_t subject_len,
+                            const uint8_t *data,
+                            size_t data_len,
+                            const uint32_t *lens,
+                            size_t count,
+                            const KmbAppendOptions *options,
+                            KmbAggregate *aggregate,
+                            const KmbCallOptions *call,
+                            KmbPage **page_out,
+                            KmbDetail **detail_out);
 
 /**
  * Appends packed events atomically, and returns when they are durable.
@@ -3665,6 +3738,27 @@ KmbError kmb_stream_read(KmbClient *client,
                          const KmbCallOptions *call,
                          KmbPage **page_out,
                          KmbDetail **detail_out);
+
+/**
+ * Submits kmb_aggregate_step, which does not change aggregate. The completion's result: the
+ * KmbPage. Its first value: the address of the new KmbAggregate, which is valid as long as the
+ * page.
+ */
+KmbError kmb_submit_aggregate_step(KmbClient *client,
+                                   KmbQueue *queue,
+                                   uint64_t stream_id,
+                                   const char *subject,
+                                   size_t subject_len,
+                                   const uint8_t *data,
+                                   size_t data_len,
+                                   const uint32_t *lens,
+                                   size_t count,
+                                   const KmbAppendOptions *options,
+                                   const KmbAggregate *aggregate,
+                                   const KmbCallOptions *call,
+                                   uint64_t tag,
+                                   uint64_t *operation_out,
+                                   KmbDetail **detail_out);
 
 /**
  * Submits kmb_append. The data is copied before this returns, and one thread's appends to a stream

@@ -264,7 +264,7 @@ pub const KMB_COMPLETION_CREATE_STREAM: u32 = 2;
 /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 pub const KMB_COMPLETION_APPEND: u32 = 3;
 
-/// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
+/// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
 pub const KMB_COMPLETION_READ_PAGE: u32 = 4;
 
 /// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and

@@ -1012,7 +1012,7 @@ pub enum CompletionKind {
     CreateStream = 2,
     /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
     Append = 3,
-    /// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
+    /// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
     ReadPage = 4,
     /// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription.
     Subscribe = 5,

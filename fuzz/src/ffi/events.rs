@@ -113,6 +113,36 @@ impl World {
         Some((options, conditions))
     }
 
+    pub(super) fn aggregate_step(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, stream) = (self.handle(&self.clients, input), stream_id(input));
+        let (subject, size) = self.arena.text(input, &["a", ""]);
+        let (call, count) = (self.arena.call(input), input.below(3));
+        let Packed { data, data_len: len, lens, count, attributes } =
+            Packed::new(&mut self.arena, count, input);
+        let options = &KmbAppendOptions { attributes, ..KmbAppendOptions::from_packed(0, []) };
+        let mut numbers = [0; 8].map(|_| input.number());
+        numbers[0] %= 40;
+        let mut progress = KmbAggregate::from(numbers);
+        let progress = &raw mut progress;
+        let page = self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                kmb_aggregate_step(
+                    client, stream, subject, size, data, len, lens, count, options, progress, call,
+                    out, detail,
+                )
+            },
+            |queue, id, detail| unsafe {
+                kmb_submit_aggregate_step(
+                    client, queue, stream, subject, size, data, len, lens, count, options,
+                    progress, call, 0, id, detail,
+                )
+            },
+        );
+        self.pages.extend(page);
+    }
+
     pub(super) fn append_events(&mut self, submit: bool, input: &mut Input<'_>) {
         let (client, with_key) = (self.handle(&self.clients, input), input.flag());
         let (stream, at, call) = (stream_id(input), expected(input), self.arena.call(input));

@@ -2,7 +2,7 @@
 
 use std::ffi::c_char;
 
-use kimberlite_client::StreamId;
+use kimberlite_client::{StreamId, StreamRef};
 use kimberlite_wire::{Error, limit};
 
 use super::arguments::{bounded, text};
@@ -15,6 +15,15 @@ pub(crate) enum StreamArgument {
 impl From<u64> for StreamArgument {
     fn from(stream_id: u64) -> StreamArgument {
         StreamArgument::Id(StreamId(stream_id))
+    }
+}
+
+impl From<StreamArgument> for StreamRef {
+    fn from(stream: StreamArgument) -> StreamRef {
+        match stream {
+            StreamArgument::Id(id) => StreamRef::Id(id),
+            StreamArgument::Name(name) => StreamRef::Name(name),
+        }
     }
 }
 

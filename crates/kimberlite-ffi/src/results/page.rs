@@ -2,6 +2,7 @@
 
 use kimberlite_client::Page;
 
+use super::aggregate::KmbAggregate;
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::{boundary, quietly};
 use crate::detail::KmbDetail;
@@ -87,11 +88,17 @@ pub struct KmbOrigins {
     pub text_ends: *const u32,
 }
 
-pub(crate) type OwnedPage = OwnedResult<KmbPage, Page>;
+/// Only the page of an aggregate's step has a progress; that of others is zero.
+pub(crate) type OwnedPage = OwnedResult<KmbPage, (Page, KmbAggregate)>;
 
 /// A page for the caller, who frees it; NULL for `None`.
 pub(crate) fn page_pointer(page: Option<Page>) -> ResultPointer<KmbPage> {
     let Some(page) = page else { return ResultPointer(std::ptr::null_mut()) };
+    step_pointer(page, KmbAggregate::default())
+}
+
+/// Like [`page_pointer`], for a page that carries the progress of an aggregate.
+pub(crate) fn step_pointer(page: Page, aggregate: KmbAggregate) -> ResultPointer<KmbPage> {
     let public = KmbPage {
         count: page.count(),
         first_offset: page.first_offset(),
@@ -104,7 +111,7 @@ pub(crate) fn page_pointer(page: Option<Page>) -> ResultPointer<KmbPage> {
         end_offset: page.end_offset(),
         position: page.position(),
     };
-    OwnedPage::new(public, page).into_pointer()
+    OwnedPage::new(public, (page, aggregate)).into_pointer()
 }
 
 /// Returns the attributes of a page's events, without copying them.
@@ -120,7 +127,7 @@ pub unsafe extern "C" fn kmb_page_attributes(
     boundary!(detail_out, {
         let attributes_out = OutParam::new("attributes_out", attributes_out)?;
         let page = page.cast::<OwnedPage>().as_ref().ok_or_else(|| null("page"))?;
-        let columns = page.memory.attribute_columns();
+        let columns = page.memory.0.attribute_columns();
         attributes_out.write(KmbAttributes {
             attributes: columns.set(),
             columns: columns.set().count_ones(),
@@ -144,7 +151,7 @@ pub unsafe extern "C" fn kmb_page_origins(
     boundary!(detail_out, {
         let origins_out = OutParam::new("origins_out", origins_out)?;
         let page = page.cast::<OwnedPage>().as_ref().ok_or_else(|| null("page"))?;
-        let columns = page.memory.origin_columns();
+        let columns = page.memory.0.origin_columns();
         origins_out.write(KmbOrigins {
             count: columns.offsets().len(),
             offsets: columns.offsets().as_ptr(),

@@ -64,10 +64,7 @@ pub(super) fn append(
     call.run(client, async move |client, options| {
         let never = Stop::default();
         let stop = stop.as_deref().unwrap_or(&never);
-        let stream = match stream {
-            StreamArgument::Id(id) => StreamRef::Id(id),
-            StreamArgument::Name(name) => StreamRef::Name(name),
-        };
+        let stream = StreamRef::from(stream);
         let result = client.append_result(stop, &stream, events, &append.core, &options).await?;
         let Appended { first_offset, position, timestamp_ns, count } = result.appended;
         let reserved = if append.reports_repeat { repeat_number(result.repeated) } else { 0 };
@@ -99,7 +96,7 @@ pub(crate) unsafe fn packed_batch(
 
 /// # Safety
 /// As kmb_stream_append says.
-unsafe fn read_batch(
+pub(super) unsafe fn read_batch(
     data: *const u8,
     data_len: usize,
     lens: *const u32,

@@ -1,5 +1,6 @@
 //! Streams: creating and listing them, appending to them, and proving what they hold.
 
+mod aggregate;
 mod append;
 mod append_compatibility;
 mod append_options;
@@ -14,6 +15,7 @@ use std::ffi::c_char;
 use kimberlite_client::StreamId;
 use kimberlite_wire::{CompletionKind, Error};
 
+pub use aggregate::*;
 pub use append::*;
 pub use append_compatibility::*;
 pub use blocks::*;

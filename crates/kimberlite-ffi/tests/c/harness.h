@@ -122,6 +122,7 @@ void test_follow(const Backend *backend);
 void test_named_readers(const Backend *backend);
 void test_reader_owners(const Backend *backend);
 void test_acting(const Backend *backend);
+void test_aggregates(const Backend *backend);
 void test_admin(const Backend *backend);
 void test_records(void);
 void test_wrong_handles(const Backend *backend);

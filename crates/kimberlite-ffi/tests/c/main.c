@@ -57,6 +57,7 @@ static const struct {
     {"named readers", test_named_readers},
     {"reader owners", test_reader_owners},
     {"acting", test_acting},
+    {"aggregates", test_aggregates},
     {"administrative calls", test_admin},
     {"wrong handles", test_wrong_handles},
     /* It leaves named readers behind, so it comes after those that count them. */

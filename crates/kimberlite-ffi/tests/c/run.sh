@@ -73,7 +73,7 @@ sources="$here/main.c $here/harness.c $here/library.c $here/connect.c $here/null
   $here/attributes.c $here/cloud_events.c $here/sql.c $here/arrow.c $here/live.c $here/queue.c
   $here/process.c $here/ways.c $here/append_options.c $here/consumers.c
   $here/transactions.c $here/filters.c $here/named_readers.c
-  $here/acting.c $here/admin.c $here/misuse.c"
+  $here/acting.c $here/admin.c $here/aggregates.c $here/misuse.c"
 
 # compile NAME COMPILER ARGUMENTS…: links a program with the library, unless an earlier mode did.
 compile() {

@@ -30,6 +30,7 @@ macro_rules! sizes {
 #[cfg(target_pointer_width = "64")]
 fn structs_have_their_sizes_in_c() {
     let mut ours = sizes![
+        KmbAggregate,
         KmbAppendOptions,
         KmbAppended,
         KmbAttributes,

@@ -350,7 +350,8 @@ namespace Kimberlite.Client
         /// timestamp_ns.</summary>
         internal const uint CompletionAppend = 3;
 
-        /// <summary>kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.</summary>
+        /// <summary>kmb_submit_stream_read and kmb_submit_aggregate_step; result:
+        /// KmbPage.</summary>
         internal const uint CompletionReadPage = 4;
 
         /// <summary>kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
@@ -418,6 +419,26 @@ namespace Kimberlite.Client
 
         /// <summary>kmb_submit_invoke; result: KmbRecord.</summary>
         internal const uint CompletionInvoke = 71;
+    }
+
+    /// <summary>The progress of an aggregate's command. For the first step, zero the struct and set
+    /// size. To continue from a saved state, also set the last five fields to those of that
+    /// state.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbAggregate
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 64;
+
+        internal uint Size;
+        internal uint Flags;
+        internal ulong MaxAttempts;
+        internal ulong Conflicts;
+        internal ulong ResumeOffset;
+        internal ulong Position;
+        internal ulong EventCount;
+        internal ulong LastOffset;
+        internal ulong LastTimestampNs;
     }
 
     /// <summary>Options of an append or a transaction. Zeros select the defaults, as does a NULL
@@ -1450,6 +1471,27 @@ namespace Kimberlite.Client
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_stream_list_free(
             KmbStreamList* @list);
+
+        /// <summary>Submits kmb_aggregate_step, which does not change aggregate. The completion's
+        /// result: the KmbPage. Its first value: the address of the new KmbAggregate, which is
+        /// valid as long as the page.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_aggregate_step(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @streamId,
+            byte* @subject,
+            UIntPtr @subjectLen,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            UIntPtr @count,
+            KmbAppendOptions* @options,
+            KmbAggregate* @aggregate,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
 
         /// <summary>Submits kmb_append. The data is copied before this returns, and one thread's
         /// appends to a stream happen in the order of their submission. The completion's values:

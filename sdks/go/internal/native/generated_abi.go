@@ -233,7 +233,7 @@ const (
 	CompletionCreateStream = 2
 	// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 	CompletionAppend = 3
-	// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
+	// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
 	CompletionReadPage = 4
 	// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription.
 	CompletionSubscribe = 5
@@ -278,6 +278,19 @@ const (
 	// kmb_submit_invoke; result: KmbRecord.
 	CompletionInvoke = 71
 )
+
+// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the last five fields to those of that state.
+type Aggregate struct {
+	Size            uint32
+	Flags           uint32
+	MaxAttempts     uint64
+	Conflicts       uint64
+	ResumeOffset    uint64
+	Position        uint64
+	EventCount      uint64
+	LastOffset      uint64
+	LastTimestampNS uint64
+}
 
 // AppendOptions is KmbAppendOptions: Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the struct. Functions copy it, and all that it points to, before they return.
 type AppendOptions struct {
@@ -615,6 +628,7 @@ const (
 	inReaderOpen
 	inRecordFree
 	inStreamListFree
+	inSubmitAggregateStep
 	inSubmitAppend
 	inSubmitAppendEvents
 	inSubmitAppendEventsWithKey
@@ -732,6 +746,7 @@ var symbols = [...]string{
 	"kmb_reader_open",
 	"kmb_record_free",
 	"kmb_stream_list_free",
+	"kmb_submit_aggregate_step",
 	"kmb_submit_append",
 	"kmb_submit_append_events",
 	"kmb_submit_append_events_with_key",
@@ -1139,6 +1154,12 @@ func RecordFree(record uintptr) {
 // StreamListFree is kmb_stream_list_free: Frees a list of streams. Call it only once; NULL is ignored.
 func StreamListFree(list uintptr) {
 	purego.SyscallN(addresses[inStreamListFree], list)
+}
+
+// SubmitAggregateStep is kmb_submit_aggregate_step: Submits kmb_aggregate_step, which does not change aggregate. The completion's result: the KmbPage. Its first value: the address of the new KmbAggregate, which is valid as long as the page.
+func SubmitAggregateStep(client uintptr, queue uintptr, streamID uint64, subject *byte, subjectLen uintptr, data *byte, dataLen uintptr, lens *uint32, count uintptr, options *AppendOptions, aggregate uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitAggregateStep], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(subject)), subjectLen, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(unsafe.Pointer(options)), aggregate, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
 }
 
 // SubmitAppend is kmb_submit_append: Submits kmb_append. The data is copied before this returns, and one thread's appends to a stream happen in the order of their submission. The completion's values: first offset, position, commit time in nanoseconds.

@@ -182,7 +182,7 @@ class CompletionKind:
     """kmb_submit_stream_append; values: first offset, position, timestamp_ns."""
 
     READ_PAGE = 4
-    """kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage."""
+    """kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage."""
 
     SUBSCRIBE = 5
     """kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription."""

@@ -104,6 +104,8 @@ APPEND_IDEMPOTENT: Final = 2
 """KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT."""
 APPEND_CREATE_STREAM: Final = 16
 """KmbAppendOptions flag: create_stream is set."""
+AGGREGATE: Final = Struct("=IIQQQQQQQ")
+"""KmbAggregate: size, flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, last_timestamp_ns."""
 APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQ")
 """KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position."""
 APPENDED: Final = Struct("=QQQII")
@@ -192,6 +194,25 @@ COMPLETION_FIELDS: Final[tuple[tuple[str, Any], ...]] = (
 # bytes without copying them.
 PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_abi_version", c_uint32, ()),
+    (
+        "kmb_aggregate_step",
+        c_uint32,
+        (
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
     (
         "kmb_append",
         c_uint32,
@@ -495,6 +516,27 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_stream_info", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_stream_list_free", None, (c_void_p,)),
     ("kmb_stream_read", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p)),
+    (
+        "kmb_submit_aggregate_step",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
     (
         "kmb_submit_append",
         c_uint32,

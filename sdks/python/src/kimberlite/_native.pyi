@@ -34,6 +34,23 @@ class Functions:
     def kmb_abi_version(
         self,
     ) -> int: ...
+    def kmb_aggregate_step(
+        self,
+        client: Any,
+        stream_id: int,
+        subject: Any,
+        subject_len: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        options: Any,
+        aggregate: Any,
+        call: Any,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_append(
         self,
         client: Any,
@@ -946,6 +963,25 @@ class Functions:
         options: Any,
         call: Any,
         page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_aggregate_step(
+        self,
+        client: Any,
+        queue: Any,
+        stream_id: int,
+        subject: Any,
+        subject_len: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        options: Any,
+        aggregate: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
         detail_out: Any,
         /,
     ) -> int: ...

@@ -512,7 +512,7 @@ final class Abi {
     static final int COMPLETION_APPEND = 3;
 
     /**
-     * kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
+     * kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
      */
     static final int COMPLETION_READ_PAGE = 4;
 
