@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import json
+from dataclasses import make_dataclass
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,7 @@ from kimberlite import (
 from kimberlite._generated import Limit
 from kimberlite._span_attributes import client_attributes
 from kimberlite.opentelemetry import instrument, writer_context
+from kimberlite.typed import Aggregate, EventCodec
 
 CASES = json.loads((Path(__file__).parents[3] / "test-fixtures/tracing.json").read_bytes())
 
@@ -246,3 +248,14 @@ def test_an_interrupted_exporter(client: Client, stream: StreamId) -> None:
 def test_the_package_imports_no_tracing() -> None:
     """Programs without tracing do not load it."""
     assert "opentelemetry" not in run_python("import sys, kimberlite; print(*sys.modules)")
+
+
+def test_a_command_is_one_read_and_one_append(client: Client, stream: StreamId) -> None:
+    """Its event has both the subject's sequence number and the context of the append."""
+    noted: Any = make_dataclass("Noted", [])
+    notes = Aggregate[int, Any](EventCodec({"n": noted}), int, lambda count, _: count + 1)
+    recorder = Recorder(client)
+    notes.execute(client, stream, lambda _: [noted()], subject="a")
+    assert [span.name for span in recorder.spans] == ["read", "append"]
+    metadata = {"subjectsequence": 0, "traceparent": recorder.traceparent()}
+    assert client.read(stream)[0].metadata == metadata

@@ -28,7 +28,6 @@ from kimberlite import (
     RemovedError,
     StreamId,
     StreamNotFoundError,
-    TimedOutError,
 )
 from kimberlite.testing import recorded_event
 from kimberlite.typed import Aggregate, EventCodec, EventDecodeError, Snapshot
@@ -236,43 +235,21 @@ def test_concurrent_tasks_share_a_snapshot(subject: Optional[str]) -> None:
 def test_conflicts_read_only_new_events_up_to_the_limit(
     client: Client, subject: Optional[str]
 ) -> None:
-    spy = Mock(wraps=client)
+    spy = Mock(wraps=evolve)
     with pytest.raises(OffsetMismatchError):
-        AMOUNTS.execute(
-            spy, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
+        replace(AMOUNTS, evolve=spy).execute(
+            client, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
         )
-    assert [call.args[1] for call in spy.read.call_args_list] == [0, *range(99)]
+    assert spy.call_count == 99
 
 
-def test_a_command_is_one_read_and_one_append_despite_other_subjects(client: Client) -> None:
-    spy = Mock(wraps=client.acting_for("dr-lee", purpose="treatment"))
-    result = AMOUNTS.execute(
-        spy,
-        "events",
-        lambda _: count(deposit(client, "b", [1]).state),
-        subject="a",
-        timeout_ms=99_000,
-    )
-    AMOUNTS.execute(spy, "events", lambda _: [], subject="a", snapshot=result, timeout_ms=99_000)
-    assert [call[0] for call in spy.method_calls] == [
-        "read",
-        "append_result",
-        "query",
-        "read",
-        "read",
-    ]
-    assert {call.kwargs["timeout_ms"] for call in spy.method_calls} == {99_000}
-    assert spy.read.call_args.args[1] == 2
+def test_a_command_has_the_actor_and_ignores_other_subjects(client: Client) -> None:
+    acting = client.acting_for("dr-lee", purpose="treatment")
+    AMOUNTS.execute(acting, "events", lambda _: count(deposit(client, "b", [1]).state), subject="a")
     (event,) = client.read("events", subjects="a")
     assert (event.acting_for, event.metadata) == ("dr-lee", {"subjectsequence": 0})
-
-
-def test_an_unknown_outcome_is_not_retried(client: Client) -> None:
-    spy = Mock(wraps=client)
-    spy.append_result.side_effect = TimedOutError()
-    with pytest.raises(TimedOutError):
-        deposit(spy, None, [1])
-    assert spy.append_result.call_count == 1
+    with pytest.raises(InvalidArgumentError, match="timeout_ms"):
+        AMOUNTS.load(client, "events", timeout_ms=2**60)
 
 
 @both_scopes
@@ -374,13 +351,3 @@ def test_first_command_creates_the_stream(client: Client, subject: Optional[str]
     assert client.stream_info("new").data_class is DataClass.PHI
     with client.subscribe("NEW", 1) as subscription:
         assert CODEC.decode(next(iter(subscription))) == Deposited(1)
-
-
-def test_conflicts_pause(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    pauses: list[float] = []
-    monkeypatch.setattr("kimberlite._aggregates.time", Mock(sleep=pauses.append))
-    with pytest.raises(OffsetMismatchError):
-        AMOUNTS.execute(client, "events", lambda _: count(deposit(client, None, [1]).state))
-    assert (len(pauses), pauses[0]) == (99, 0)
-    assert max(pauses[:4]) <= 0.008 < max(pauses) <= 0.032
-    assert len(set(pauses)) > 6

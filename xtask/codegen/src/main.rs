@@ -117,7 +117,6 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("consume", "sdks/go", &["generated_consume_params.go"]),
     ("consume", JAVA, &["GeneratedConsumeOptions.java"]),
     ("consume", "sdks/csharp/src/Generated", &["ConsumeOptions.cs"]),
-    ("aggregate", "sdks/python/src/kimberlite", &["_generated_aggregate.py"]),
     ("aggregate", "sdks/typescript/src", &["generated-aggregate.ts"]),
     ("aggregate", "sdks/go", &["generated_aggregate.go"]),
     ("aggregate", JAVA, &["AggregateRules.java"]),

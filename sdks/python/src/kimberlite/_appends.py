@@ -11,8 +11,10 @@ from kimberlite._batches import Packed, batch_of, listed, packed, to_packed
 from kimberlite._completions import Completion
 from kimberlite._error_base import AppendKey
 from kimberlite._events import StreamId
-from kimberlite._generated import InvalidArgumentError
+from kimberlite._generated import DataClass, InvalidArgumentError
 from kimberlite._generated_abi import (
+    AGGREGATE,
+    AGGREGATE_COMMITTED,
     ANY_OFFSET,
     APPEND_EXPECT_OFFSET,
     APPEND_OPTIONS,
@@ -22,9 +24,10 @@ from kimberlite._generated_abi import (
     SUBJECT_CONDITION,
     TRANSACTED,
 )
-from kimberlite._generated_options import Options, pack_append
+from kimberlite._generated_options import APPEND_DEFAULTS, Options, pack_append
 from kimberlite._native import quick, string_at, u64, utf8, waiting
 from kimberlite._operations import address_of, call_options, stream_fields
+from kimberlite._pages import decode_page
 from kimberlite._retries import Fields, Write
 
 T = TypeVar("T")
@@ -137,6 +140,52 @@ def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
         client, queue, parts, appends, unchanged, data, len(data), lens,
         _packed_options(attributes, options, keep), *rest,
     )  # fmt: skip
+
+
+def aggregate_step(client: int, queue: int, stream: Union[int, str], /, *arguments: Any) -> int:
+    """Calls kmb_submit_aggregate_step, with a stream's id or name and with ``_Options``."""
+    subject, progress, (data, lens, count, attributes), options, *rest = arguments
+    keep: list[bytes] = []
+    stream_id, *name = stream_fields(stream, keep)
+    return (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_aggregate_step(
+        client, queue, stream_id, subject, len(subject or b""), data, len(data), lens, count,
+        _packed_options(attributes, options, keep, name), progress, *rest,
+    )  # fmt: skip
+
+
+class AggregateStep(Write[Fields]):
+    """A read or an append of a command. Its value is the new KmbAggregate, and the events read."""
+
+    __slots__ = ()
+
+    def __init__(
+        self,
+        client: int,
+        target: tuple[Union[int, str], Optional[bytes], bytes],
+        events: Iterable[Appendable],
+        create_stream: Optional[DataClass],
+        timeout_ms: Optional[int],
+    ) -> None:
+        """``target`` has the stream, the subject and the last KmbAggregate."""
+        batch = packed(events)
+        options = None, None, (), (False, create_stream, *APPEND_DEFAULTS[2:])
+        self.function, self.target, self._convert = aggregate_step, client, tuple
+        self.arguments, self.count = (*target, batch, options, call_options(timeout_ms)), batch[2]
+        self.known = self.key = self._result = None
+
+    def _fields(self, completion: Completion) -> Fields:
+        sourced = self.arguments[1] is not None
+        page = () if self.count else decode_page(completion.result, sourced, None)
+        return string_at(completion.value0, AGGREGATE.size), page
+
+    def _content(self) -> tuple[object, ...]:
+        return self.arguments[:3]
+
+    def annotate(self, error: BaseException) -> None:
+        # A read and a conflict also succeed, but append nothing.
+        if self._result and not AGGREGATE.unpack(self._result[0])[1] & AGGREGATE_COMMITTED:
+            self._result = None
+        super().annotate(error)
 
 
 class StreamAppend(Write[T]):
