@@ -1,14 +1,11 @@
 package kimberlite
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"slices"
-	"strconv"
-	"time"
+	"runtime"
+	"unsafe"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
 
 // AggregateID selects the events of an aggregate: see [OfStream] and [OfSubject].
@@ -57,13 +54,6 @@ type Snapshot[S any] struct {
 	LastTimestampNS int64
 }
 
-func (s *Snapshot[S]) stream() streamArgument {
-	if s.Stream == 0 {
-		return byName(s.StreamName)
-	}
-	return byID(s.Stream)
-}
-
 // Aggregate builds a state S from events E, and runs commands against it. It is safe for concurrent
 // use.
 type Aggregate[S, E any] struct {
@@ -91,11 +81,7 @@ type Aggregate[S, E any] struct {
 func (a Aggregate[S, E]) Load(
 	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
 ) (Snapshot[S], error) {
-	snapshot, err := a.start(ctx, client, id, saved)
-	if err != nil {
-		return Snapshot[S]{}, err
-	}
-	return a.catchUp(ctx, client, snapshot)
+	return a.Execute(ctx, client, id, saved, func(S) ([]E, error) { return nil, nil })
 }
 
 // Execute loads the state, appends the events that decide returns, and returns a snapshot that
@@ -110,30 +96,28 @@ func (a Aggregate[S, E]) Execute(
 	if decide == nil {
 		return Snapshot[S]{}, failed(ErrInvalidArgument, "decide is nil")
 	}
-	snapshot, err := a.Load(ctx, client, id, saved)
-	for attempt := 1; err == nil; attempt++ {
-		var values []E
-		if values, err = decide(snapshot.State); err != nil {
-			break
-		}
-		if err = a.commit(ctx, client, &snapshot, values); err == nil {
-			return snapshot, nil
-		}
-		removed := errors.Is(err, ErrRemoved)
-		conflict := removed || errors.Is(err, ErrOffsetMismatch)
-		if conflict && attempt < cmp.Or(a.MaxAttempts, defaultMaxAttempts) {
-			select {
-			case <-time.After(time.Duration(backoffMS(attempt)) * time.Millisecond):
-			case <-ctx.Done():
-			}
-			if removed {
-				snapshot, err = a.Load(ctx, client, id, nil)
-			} else {
-				snapshot, err = a.catchUp(ctx, client, snapshot)
-			}
-		}
+	if err := a.validate(id, saved); err != nil {
+		return Snapshot[S]{}, err
 	}
-	return Snapshot[S]{}, err
+	p := native.Aggregate{MaxAttempts: uint64(a.MaxAttempts)}
+	if a.SkipRemoved {
+		p.Flags = native.AggregateSkipRemoved
+	}
+	var state S
+	if saved != nil {
+		state, p.EventCount = a.Copy(saved.State), saved.EventCount
+		p.ResumeOffset, p.Position = uint64(saved.ResumeOffset), uint64(saved.Position)
+		p.LastOffset, p.LastTimestampNS = uint64(saved.LastOffset), uint64(saved.LastTimestampNS)
+	}
+	if err := a.run(ctx, client, id, &p, &state, decide); err != nil {
+		return Snapshot[S]{}, err
+	}
+	return Snapshot[S]{
+		State: state, Stream: id.stream, StreamName: id.name, Subject: id.subject,
+		ResumeOffset: Offset(p.ResumeOffset), Position: Position(p.Position),
+		EventCount: p.EventCount, LastOffset: Offset(p.LastOffset),
+		LastTimestampNS: int64(p.LastTimestampNS),
+	}, nil
 }
 
 func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
@@ -142,8 +126,6 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 		return failed(ErrInvalidArgument, "an aggregate needs Codec and Evolve")
 	case a.MaxAttempts < 0:
 		return failed(ErrInvalidArgument, "MaxAttempts is %d; it must be 0 or more", a.MaxAttempts)
-	case id.hasSubject && id.subject == "":
-		return failed(ErrInvalidArgument, "the subject is empty; use OfStream for a whole stream")
 	case saved != nil && a.Copy == nil:
 		return failed(ErrInvalidArgument, "an aggregate needs Copy to start from a snapshot")
 	case saved != nil &&
@@ -153,159 +135,98 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 	return nil
 }
 
-func (a Aggregate[S, E]) start(
-	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
-) (s Snapshot[S], err error) {
-	if err := a.validate(id, saved); err != nil {
-		return s, err
-	}
-	if saved != nil {
-		if s, ok, err := a.resume(ctx, client, *saved); ok || err != nil {
-			return s, err
-		}
-	}
-	s.Stream, s.StreamName, s.Subject = id.stream, id.name, id.subject
-	if a.Initial != nil {
-		s.State = a.Initial()
-	}
-	return s, nil
-}
-
-// resume returns a copy of a snapshot, and whether that still matches the history.
-func (a Aggregate[S, E]) resume(
-	ctx context.Context, client *Client, s Snapshot[S],
-) (Snapshot[S], bool, error) {
-	removals, err := client.Query(ctx, removalsQuery,
-		s.Position, s.LastTimestampNS, s.ResumeOffset, s.Stream, s.StreamName)
-	if err != nil {
-		return s, false, err
-	}
-	defer removals.Close()
-	if removals.Next() {
-		return s, false, nil
-	}
-	// A restore may have replaced the last event, or the offsets after it.
-	params := a.readParams(s.Subject)
-	params.FromOffset, params.MaxEvents = s.LastOffset, 1
-	page, err := client.read(ctx, s.stream(), params)
-	if err != nil && !errors.Is(err, ErrOffsetOutOfRange) && !errors.Is(err, ErrStreamNotFound) {
-		return s, false, err
-	}
-	if page.Len() == 0 || page.Event(0).Offset != s.LastOffset ||
-		page.Event(0).Timestamp.UnixNano() != s.LastTimestampNS {
-		return s, false, nil
-	}
-	s.State, s.Position, s.ResumeOffset = a.Copy(s.State), removals.Position(), s.LastOffset+1
-	return s, true, removals.Err()
-}
-
-func (a Aggregate[S, E]) creates(s *Snapshot[S]) bool {
-	return a.CreateStream != nil && s.Stream == 0
-}
-
-func (a Aggregate[S, E]) readParams(subject string) ReadParams {
-	params := ReadParams{SkipExpired: a.SkipRemoved}
-	if subject != "" {
-		params.Filter = &Filter{Subjects: []string{subject}}
-	}
-	return params
-}
-
-func (a Aggregate[S, E]) catchUp(
-	ctx context.Context, client *Client, s Snapshot[S],
-) (Snapshot[S], error) {
-	params := a.readParams(s.Subject)
+// run takes the steps that the library asks for, until the command is complete.
+func (a Aggregate[S, E]) run(
+	ctx context.Context, client *Client, id AggregateID, progress *native.Aggregate, state *S,
+	decide func(S) ([]E, error),
+) error {
+	var events []NewEvent
+	var decoded []E
 	for {
-		params.FromOffset = s.ResumeOffset
-		page, err := client.read(ctx, s.stream(), params)
-		if a.creates(&s) && s.ResumeOffset == 0 && errors.Is(err, ErrStreamNotFound) {
-			return s, nil
-		}
-		if err == nil {
-			err = a.apply(&s, page.Events())
-		}
-		if err != nil {
-			return Snapshot[S]{}, err
-		}
-		// A later position would hide an erasure of events that are already applied.
-		s.ResumeOffset, s.Position = page.ResumeOffset, cmp.Or(s.Position, page.Position)
-		if page.ResumeOffset >= page.StreamEndOffset {
-			return s, nil
-		}
-	}
-}
-
-func (a Aggregate[S, E]) apply(s *Snapshot[S], events []Event) error {
-	erased := slices.ContainsFunc(events, func(event Event) bool { return isTombstone(event.Type()) })
-	if !a.SkipRemoved && (erased || s.Subject != "" && hasSequenceGap(events, s.EventCount)) {
-		return failed(ErrRemoved, "events of this aggregate in stream %s were erased; "+
-			"set SkipRemoved to load the remaining events",
-			cmp.Or(s.StreamName, strconv.FormatUint(uint64(s.Stream), 10)))
-	}
-	for _, event := range events {
-		value, ok, err := a.Codec.decode(event, s.Stream)
-		if err != nil {
+		page, err := client.aggregateStep(ctx, id, a.CreateStream, progress, events)
+		if events = nil; err != nil {
 			return err
 		}
-		s.LastOffset, s.LastTimestampNS = event.Offset, event.Timestamp.UnixNano()
-		if ok {
-			s.State = a.Evolve(s.State, value)
+		if progress.Flags&native.AggregateReset != 0 {
+			if *state = *new(S); a.Initial != nil {
+				*state = a.Initial()
+			}
+		}
+		for _, event := range page.Events() {
+			if value, ok, err := a.Codec.decode(event, id.stream); err != nil {
+				return err
+			} else if ok {
+				*state = a.Evolve(*state, value)
+			}
+		}
+		if progress.Flags&native.AggregateCommitted != 0 {
+			for _, value := range decoded {
+				*state = a.Evolve(*state, value)
+			}
+			return nil
+		}
+		if progress.Flags&native.AggregateDecide != 0 {
+			values, err := decide(*state)
+			if err != nil || len(values) == 0 {
+				return err
+			}
+			events, decoded = make([]NewEvent, len(values)), make([]E, len(values))
+			for i, value := range values {
+				if events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
+					return err
+				}
+			}
 		}
 	}
-	s.EventCount += uint64(len(events))
-	return nil
 }
 
-// hasSequenceGap detects a subject's erased events, which a subject filter does not return.
-func hasSequenceGap(events []Event, earlier uint64) bool {
-	for i, event := range slices.Backward(events) {
-		metadata, _ := event.MetadataMap()
-		number, _ := metadata[sequenceField].(json.Number)
-		if sequence, err := strconv.ParseUint(string(number), 10, 64); err == nil {
-			return sequence > earlier+uint64(i)
-		}
-	}
-	return false
-}
-
-// commit changes the snapshot only if the append succeeds.
-func (a Aggregate[S, E]) commit(
-	ctx context.Context, client *Client, s *Snapshot[S], values []E,
-) (err error) {
-	if len(values) == 0 {
-		return nil
-	}
-	events, decoded := make([]NewEvent, len(values)), make([]E, len(values))
-	for i, value := range values {
-		if events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
-			return err
-		}
-	}
-	unchanged := ExpectedOffset(s.ResumeOffset)
-	if s.Subject != "" {
-		unchanged = Conditions(SubjectCondition{Subject: s.Subject, SinceOffset: s.ResumeOffset})
-		for i := range events {
-			events[i].Subject = s.Subject
-			events[i].Metadata = fmt.Sprintf("{%q:%d}", sequenceField, s.EventCount+uint64(i))
-		}
-	}
-	options := []AppendOption{unchanged, ReadPosition(uint64(s.Position))}
-	if a.creates(s) {
-		options = append(options, CreateStream(*a.CreateStream))
-	}
+// aggregateStep reads a page or, with events, appends them. It updates the progress.
+func (c *Client) aggregateStep(
+	ctx context.Context, id AggregateID, class *DataClass, progress *native.Aggregate,
+	events []NewEvent,
+) (Page, error) {
 	packed, err := packEvents(events)
 	if err != nil {
-		return err
+		return Page{}, err
 	}
-	result, err := client.append(ctx, s.stream(), packed, options)
+	defer packed.release()
+	traced := TracedCall{Operation: "append", Stream: id.stream, Events: len(events)}
+	if len(events) == 0 {
+		traced.Operation = "read"
+	}
+	call, err := c.beginTraced(ctx, traced)
 	if err != nil {
-		return err
+		return Page{}, err
 	}
-	for _, value := range decoded {
-		s.State = a.Evolve(s.State, value)
+	defer call.Release()
+	call.Stepwise = true
+	var settings appendSettings
+	if settings.trace(call); class != nil {
+		settings.set(CreateStream(*class))
 	}
-	s.ResumeOffset = result.FirstOffset + Offset(len(events))
-	s.LastOffset, s.LastTimestampNS = s.ResumeOffset-1, result.Timestamp.UnixNano()
-	s.EventCount += uint64(len(events))
-	return nil
+	appending := &c.connected().appending
+	appending.RLock()
+	defer appending.RUnlock()
+	var pinner runtime.Pinner
+	options := settings.pinned(&pinner, packed.attributes)
+	if id.stream == 0 {
+		options.StreamName, options.StreamNameLen = byName(id.name).pinnedName(&pinner)
+	}
+	var subject *byte
+	if id.hasSubject {
+		subject = unsafe.SliceData(append([]byte(id.subject), 0))
+	}
+	progress.Size = uint32(unsafe.Sizeof(*progress))
+	code := native.SubmitAggregateStep(c.handle, call.Queue(), uint64(id.stream),
+		subject, uintptr(len(id.subject)), unsafe.SliceData(packed.data), uintptr(len(packed.data)),
+		unsafe.SliceData(packed.lengths), uintptr(packed.count), options, pin(&pinner, progress),
+		&call.Options, call.Tag, &call.Operation, &call.Detail)
+	pinner.Unpin()
+	if err := c.finish(ctx, call, code); err != nil {
+		return Page{}, err
+	}
+	if *progress = *native.At[native.Aggregate](uintptr(call.Completion.Values[0])); events != nil {
+		return Page{}, nil
+	}
+	return copied(call.Completion.Result, id.hasSubject)
 }

@@ -118,7 +118,6 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("consume", JAVA, &["GeneratedConsumeOptions.java"]),
     ("consume", "sdks/csharp/src/Generated", &["ConsumeOptions.cs"]),
     ("aggregate", "sdks/typescript/src", &["generated-aggregate.ts"]),
-    ("aggregate", "sdks/go", &["generated_aggregate.go"]),
     ("aggregate", JAVA, &["AggregateRules.java"]),
     ("aggregate", "sdks/csharp/src/Generated", &["AggregateRules.cs"]),
     ("java", JAVA, &["ErrorReason.java", "JdbcContract.java"]),
