@@ -1,23 +1,24 @@
 /** Loads a state, decides and appends, with optimistic concurrency control. */
 
-import { Attribute } from './generated-abi.js';
-import { type EventCodec, type TypedEvent, isErased, rejectOptions } from './event-codec.js';
-import { MAX_ATTEMPTS, REMOVALS_QUERY, SEQUENCE_FIELD, backoffMs } from './generated-aggregate.js';
 import {
-  type CallOptions,
+  AGGREGATE_COMMITTED,
+  AGGREGATE_DECIDE,
+  AGGREGATE_MAX_ATTEMPTS,
+  AGGREGATE_RESET,
+  AGGREGATE_SKIP_REMOVED,
+} from './generated-abi.js';
+import { AGGREGATE_STEP } from './aggregate-step.js';
+import { type EventCodec, type TypedEvent, rejectOptions } from './event-codec.js';
+import {
   type Client,
   type DataClass,
   InvalidArgumentError,
   type NewEvent,
   type Offset,
-  OffsetMismatchError,
-  OffsetOutOfRangeError,
-  type Page,
   type Position,
-  RemovedError,
   type StreamId,
-  StreamNotFoundError,
 } from './index.js';
+import type { U64 } from './native.js';
 
 /** The state of a stream or subject, from which a later call can continue. */
 export interface Snapshot<S> {
@@ -69,33 +70,17 @@ export interface LoadOptions<S> {
   snapshot?: Snapshot<S> | undefined;
 }
 
-/** Whether the last numbered event was decided on more events than precede it now. */
-function hasGap(page: Page, earlier: number): boolean {
-  const metadata = page.texts(Attribute.Metadata);
-  for (let index = page.length - 1; metadata && index >= 0; index -= 1) {
-    const json = metadata.at(index);
-    const sequence = json && (JSON.parse(json) as Record<string, unknown>)[SEQUENCE_FIELD];
-    if (Number.isInteger(sequence)) {
-      return (sequence as number) > earlier + index;
-    }
+/** Returns the last five numbers of `KmbAggregate`. */
+function numbersOf(saved: Snapshot<unknown> | undefined): U64[] {
+  if (!saved) {
+    return [0, 0, 0, 0, 0];
   }
-  return false;
-}
-
-async function pause(conflicts: number): Promise<void> {
-  const pauseMs = backoffMs(conflicts);
-  if (pauseMs > 0) {
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+  const numbers = [saved.resumeOffset, saved.position, saved.eventCount, saved.lastOffset];
+  if (!numbers.every(Number.isInteger)) {
+    throw new TypeError('snapshot needs integers for its position, offsets and eventCount');
   }
+  return [...numbers, BigInt(saved.lastTimestampNs)];
 }
-
-const offsetAt = (page: Page, index: number): Offset =>
-  Number(page.offsets?.[index] ?? page.firstOffset + index);
-
-const erased = (event: string, stream: StreamId | string): RemovedError =>
-  new RemovedError(
-    `${event} of stream ${stream} was erased. Set skipRemoved to use the remaining events.`,
-  );
 
 /**
  * Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
@@ -111,7 +96,7 @@ export class Aggregate<S, E extends TypedEvent> {
       initial,
       evolve,
       copy,
-      maxAttempts = MAX_ATTEMPTS,
+      maxAttempts = AGGREGATE_MAX_ATTEMPTS,
       skipRemoved,
       createStream,
       ...rest
@@ -147,145 +132,59 @@ export class Aggregate<S, E extends TypedEvent> {
     decide: (state: S) => readonly E[] | PromiseLike<readonly E[]>,
     options: LoadOptions<S> = {},
   ): Promise<Snapshot<S>> {
-    const { initial, evolve, maxAttempts, skipRemoved: skipExpired } = this.#options;
+    const { codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream } = this.#options;
     const { subject, snapshot, timeoutMs, signal, ...rest } = options;
     rejectOptions(rest);
-    if (subject === '') {
-      throw new InvalidArgumentError('subject is empty; omit it to load the whole stream');
-    }
     if (snapshot && (snapshot.stream !== stream || snapshot.subject !== subject)) {
       throw new InvalidArgumentError('snapshot belongs to another stream or subject');
     }
-    const subjects = subject === undefined ? undefined : [subject];
-    const createStream = typeof stream === 'string' ? this.#options.createStream : undefined;
-    const empty = (): Snapshot<S> => ({
-      state: initial(),
-      stream,
-      subject,
-      resumeOffset: 0,
-      position: 0,
-      eventCount: 0,
-      lastOffset: 0,
-      lastTimestampNs: '0',
-    });
-    let current = snapshot && (await this.#resume(client, snapshot, { timeoutMs, signal }));
-    current ??= empty();
-    for (let attempt = 1; ; attempt += 1) {
-      let page: Page;
-      do {
-        const read = { fromOffset: current.resumeOffset, subjects, skipExpired, timeoutMs, signal };
-        try {
-          page = await client.readPage(stream, read);
-        } catch (error) {
-          const mayBeMissing = createStream !== undefined && current.resumeOffset === 0;
-          if (mayBeMissing && error instanceof StreamNotFoundError) {
-            break;
-          }
-          throw error;
-        }
-        this.#apply(current, page);
-      } while (page.resumeOffset < page.streamEndOffset);
-      const { events, values } = this.#encode(current, await decide(current.state));
-      if (events.length === 0) {
-        return current;
-      }
-      const sinceOffset = current.resumeOffset;
-      const common = { readPosition: current.position, createStream, timeoutMs, signal };
-      const unchanged =
-        subject === undefined
-          ? { expectedOffset: sinceOffset, ...common }
-          : { conditions: [{ subject, sinceOffset }], ...common };
-      try {
-        const appended = await client.appendResult(stream, events, unchanged);
-        current.resumeOffset = appended.firstOffset + events.length;
-        current.lastOffset = current.resumeOffset - 1;
-        current.lastTimestampNs = String(appended.timestampNs);
-      } catch (error) {
-        const isRemoved = error instanceof RemovedError;
-        if ((isRemoved || error instanceof OffsetMismatchError) && attempt < maxAttempts) {
-          if (isRemoved) {
-            current = empty();
-          }
-          await pause(attempt);
-          continue;
-        }
-        throw error;
-      }
-      for (const value of values) {
-        current.state = evolve(current.state, value);
-      }
-      current.eventCount += events.length;
-      return current;
-    }
-  }
-
-  /** Returns a copy of a snapshot, unless a removal or a restore may have affected it. */
-  async #resume(
-    client: Client,
-    saved: Snapshot<S>,
-    options: CallOptions,
-  ): Promise<Snapshot<S> | undefined> {
-    const { copy, skipRemoved: skipExpired } = this.#options;
-    if (copy === undefined) {
+    if (snapshot && copy === undefined) {
       throw new InvalidArgumentError('a snapshot needs the option copy, such as structuredClone');
     }
-    const { position, resumeOffset, eventCount, lastOffset, stream, subject } = saved;
-    if (![position, resumeOffset, eventCount, lastOffset].every(Number.isInteger)) {
-      throw new TypeError('snapshot needs integers for its position, offsets and eventCount');
-    }
-    const timestampNs = BigInt(saved.lastTimestampNs);
-    const key = typeof stream === 'string' ? [0, stream] : [stream, ''];
-    const params = [position, timestampNs, resumeOffset, ...key];
-    const removals = await client.query(REMOVALS_QUERY, params, options);
-    if (removals.length > 0) {
-      return undefined;
-    }
-    const subjects = subject === undefined ? undefined : [subject];
-    const read = { ...options, fromOffset: lastOffset, maxEvents: 1, subjects, skipExpired };
-    const [last] = await client.read(stream, read).catch((error: unknown) => {
-      if (error instanceof OffsetOutOfRangeError || error instanceof StreamNotFoundError) {
-        return [];
+    const call = { createStream, timeoutMs, signal };
+    const attempts = Math.min(maxAttempts, Number.MAX_SAFE_INTEGER);
+    let progress = [skipRemoved ? AGGREGATE_SKIP_REMOVED : 0, attempts, 0, ...numbersOf(snapshot)];
+    // Without a snapshot, the first step resets the state.
+    let state = (snapshot && copy?.(snapshot.state)) as S;
+    let events: NewEvent[] = [];
+    let values: E[] = [];
+    for (;;) {
+      const step = await client[AGGREGATE_STEP](stream, subject, progress, events, call);
+      const flags = Number(step.progress[0]);
+      progress = step.progress;
+      events = [];
+      state = flags & AGGREGATE_RESET ? initial() : state;
+      if (step.page !== undefined) {
+        const decode = codec.pageDecoder(step.page, stream);
+        for (let index = 0; index < step.page.length; index += 1) {
+          const value = decode(index);
+          state = value === undefined ? state : evolve(state, value);
+        }
       }
-      throw error;
-    });
-    if (last?.offset !== lastOffset || last.timestampNs !== timestampNs) {
-      return undefined;
-    }
-    // Only the history up to the last event is known to be unchanged.
-    const state = copy(saved.state);
-    return { ...saved, state, position: removals.position, resumeOffset: lastOffset + 1 };
-  }
-
-  #apply(current: Snapshot<S>, page: Page): void {
-    const { codec, evolve, skipRemoved } = this.#options;
-    if (current.subject !== undefined && !skipRemoved && hasGap(page, current.eventCount)) {
-      throw erased(`an event of the subject before offset ${page.resumeOffset}`, current.stream);
-    }
-    const decode = codec.pageDecoder(page, current.stream);
-    for (let index = 0; index < page.length; index += 1) {
-      const value = decode(index);
-      if (value !== undefined) {
-        current.state = evolve(current.state, value);
-      } else if (!skipRemoved && isErased(page.events[index]?.type)) {
-        throw erased(`the event at offset ${offsetAt(page, index)}`, current.stream);
+      if (flags & AGGREGATE_COMMITTED) {
+        state = values.reduce((before, value) => evolve(before, value), state);
+        break;
+      }
+      if (flags & AGGREGATE_DECIDE) {
+        ({ events, values } = this.#encode(await decide(state)));
+        if (events.length === 0) {
+          break;
+        }
       }
     }
-    // A later page's position would hide an erasure of events that are already applied.
-    if (current.resumeOffset === 0) {
-      current.position = page.position;
-    }
-    current.resumeOffset = page.resumeOffset;
-    current.eventCount += page.length;
-    if (page.length > 0) {
-      current.lastOffset = offsetAt(page, page.length - 1);
-      current.lastTimestampNs = String(page.timestampsNs[page.length - 1]);
-    }
+    return {
+      state,
+      stream,
+      subject,
+      resumeOffset: Number(progress[3]),
+      position: Number(progress[4]),
+      eventCount: Number(progress[5]),
+      lastOffset: Number(progress[6]),
+      lastTimestampNs: String(progress[7]),
+    };
   }
 
-  #encode(
-    { subject, eventCount }: Snapshot<S>,
-    decision: readonly E[],
-  ): { events: NewEvent[]; values: E[] } {
+  #encode(decision: readonly E[]): { events: NewEvent[]; values: E[] } {
     if (!(Symbol.iterator in Object(decision))) {
       throw new TypeError('decide must return an array of events, or [] for none');
     }
@@ -293,8 +192,7 @@ export class Aggregate<S, E extends TypedEvent> {
     const values: E[] = [];
     for (const value of decision) {
       const { data, decoded } = this.#options.codec.roundTrip(value);
-      const metadataJson = subject && `{"${SEQUENCE_FIELD}":${eventCount + events.length}}`;
-      events.push({ data, type: value.type, subject, metadataJson });
+      events.push({ data, type: value.type });
       values.push(decoded);
     }
     return { events, values };

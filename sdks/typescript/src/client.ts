@@ -1,6 +1,7 @@
 import './dispose.js';
 import { addon } from './addon.js';
 import { WorkerMethods } from './worker-methods.js';
+import { AGGREGATE_STEP } from './aggregate-step.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
@@ -23,7 +24,7 @@ import { type ClientOptions, type DataClass, InvalidArgumentError } from './gene
 import type { Offset, StreamId } from './ids.js';
 import { logByDefault } from './logging.js';
 import { withJson } from './json.js';
-import type { Connection, Started, StreamRecord, U64 } from './native.js';
+import type { Connection, NativeAggregate, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
 import { checkKnown, checkObject, checkOptions } from './options.js';
 import { type Page, pageOf } from './page.js';
@@ -284,14 +285,37 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     return await this.#append(stream, list, options, appendedOf(list.length, options));
   }
 
+  /** Reads a page for an aggregate or, with events, appends them. @internal */
+  [AGGREGATE_STEP](
+    stream: StreamId | string,
+    subject: string | undefined,
+    progress: readonly U64[],
+    events: readonly NewEvent[],
+    options: AppendOptions,
+  ): Promise<{ page: Page | undefined; progress: U64[] }> {
+    const reads = events.length === 0;
+    const decode = (answer: Answer): { page: Page | undefined; progress: U64[] } => {
+      const [payload, next] = answer.payload as [unknown, U64[]];
+      const number = (index: number): number => answer.number(index);
+      return { page: reads ? pageOf({ number, payload }) : undefined, progress: next };
+    };
+    const aggregate: NativeAggregate = [
+      subject === undefined ? null : text(subject, 'subject'),
+      progress.map((value) => u64(value, 'snapshot')),
+    ];
+    return this.#append(stream, events, options, decode, reads ? 'read' : 'append', aggregate);
+  }
+
   #append<T>(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent>,
     options: AppendOptions,
     decode: (answer: Answer) => T,
+    name = 'append',
+    aggregate?: NativeAggregate,
   ): Promise<T> {
     return this.#run(
-      'append',
+      name,
       stream,
       (client, timeoutMs, tag, span) => {
         const target = targetStream(stream);
@@ -311,6 +335,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
           attributes,
           timeoutMs,
           tag,
+          aggregate,
         );
       },
       decode,

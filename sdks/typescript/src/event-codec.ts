@@ -71,8 +71,7 @@ type Json = Record<string, unknown>;
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** @internal */
-export const isErased = (type: string | undefined): boolean =>
+const isErased = (type: string | undefined): boolean =>
   type === SystemEventType.Erased || type === SystemEventType.Placeholder;
 
 /** Rejects what remains of an options object after destructuring. @internal */

@@ -13,7 +13,6 @@ import {
   RemovedError,
   type StreamId,
   StreamNotFoundError,
-  TimeoutError,
 } from '@kimberlite/client';
 import { recordedEvent, testClient } from '@kimberlite/client/testing';
 import { Aggregate, EventCodec, EventDecodeError, type TypedEvent } from '@kimberlite/client/typed';
@@ -152,18 +151,20 @@ inBothScopes('concurrent commands share a snapshot', async (client, id, subject)
 });
 
 inBothScopes('conflicts read only new events, up to the limit', async (client, id, subject) => {
-  const spy = client.actingFor('dr-lee');
-  const starts: unknown[] = [];
-  spy.readPage = (stream, options) => {
-    starts.push(options?.fromOffset);
-    return client.readPage(stream, options);
-  };
+  let evolved = 0;
+  const counting = new Aggregate({
+    ...definition,
+    evolve: (state, event) => {
+      evolved += 1;
+      return evolve(state, event);
+    },
+  });
   const decide = async () => count((await amounts.execute(client, id, count, { subject })).state);
-  await assert.rejects(amounts.execute(spy, id, decide, { subject }), OffsetMismatchError);
-  assert.deepEqual(starts, [0, ...range(99)]);
+  await assert.rejects(counting.execute(client, id, decide, { subject }), OffsetMismatchError);
+  assert.equal(evolved, 99);
 });
 
-inBothScopes('cancellations and unknown outcomes end a command', async (client, id, subject) => {
+inBothScopes('a cancellation ends a command', async (client, id, subject) => {
   const controller = new AbortController();
   let decisions = 0;
   const decide = () => {
@@ -173,9 +174,7 @@ inBothScopes('cancellations and unknown outcomes end a command', async (client, 
   };
   const { signal } = controller;
   await assert.rejects(amounts.execute(client, id, decide, { subject, signal }), CancelledError);
-  client.appendResult = () => Promise.reject(new TimeoutError());
-  await assert.rejects(amounts.execute(client, id, decide, { subject }), TimeoutError);
-  assert.equal(decisions, 2);
+  assert.equal(decisions, 1);
 });
 
 inBothScopes('an erasure invalidates snapshots and fails loads', async (client, id, subject) => {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kimberlite_client::aggregate::{self, Scope};
 use kimberlite_client::{
     Client, Config, ConnectOptions, Error, ErrorCode, Place, Stop, StreamId, StreamRef,
     SubscribeOptions,
@@ -151,7 +152,7 @@ async fn subscribe(a: &mut Arguments) -> CallResult {
     Ok(CallResponse::of(&[handles::add(Handle::Subscription(subscription.into()))], Vec::new()))
 }
 
-/// Appends to one stream, or in a transaction to several.
+/// Appends to one stream, or in a transaction to several, or takes an aggregate's step.
 async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) -> CallResult {
     let client = handles::client(a.number())?;
     let options = options(&mut a);
@@ -163,8 +164,19 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
     }
     let stream = stream(&mut a)?;
     checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
-    let events = batch(&mut a)?;
-    let result = client.append_result(&stop, &stream, events, &checks, &options).await?;
+    let events = batch(&mut a);
+    if a.flag() {
+        let events = a.flag().then_some(events).transpose()?;
+        let subject = a.flag().then_some(a.text()?);
+        let scope = Scope { stream: &stream, subject: subject.as_deref(), append: &checks };
+        let progress = [0; 8].map(|_| a.number()).into();
+        let (page, next) =
+            aggregate::step(&client, &stop, scope, progress, events, &options).await?;
+        let mut response = of_page(&page);
+        response.more = write(&<[u64; 8]>::from(next), &[]);
+        return Ok(response);
+    }
+    let result = client.append_result(&stop, &stream, events?, &checks, &options).await?;
     let (done, repeat) = (result.appended, repeat(result.repeated));
     Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns, repeat], Vec::new()))
 }
