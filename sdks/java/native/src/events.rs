@@ -175,6 +175,68 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
     })
 }
 
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_aggregateStep(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    stream: jlong,
+    name: jbyteArray,
+    subject: jbyteArray,
+    data: jbyteArray,
+    lens: jintArray,
+    attributes: jint,
+    packed: jlongArray,
+    strings: jbyteArray,
+    progress: jlongArray,
+) -> jlong {
+    call_library(|operation, detail| {
+        let events = Events::new(env, data, lens, attributes);
+        let (append, env) = (AppendOptions::new(env, packed, strings), Env::new(env));
+        let (name, subject) = (OptionalText::new(env, name), OptionalText::new(env, subject));
+        let ((stream_name, stream_name_len), (text, size)) = (name.raw(), subject.raw());
+        let with = &KmbAppendOptions { stream_name, stream_name_len, ..append.borrowed(&events) };
+        let numbers: [u64; 8] = env.all_longs(progress).try_into().unwrap_or_default();
+        let (mut next, call) = (numbers.into(), &options(timeout_ms, min_position, flags));
+        let (data, len, lens) = (events.data.as_ptr(), events.data.len(), events.lens.as_ptr());
+        let (client, id, count) = (client as *mut KmbClient, stream as u64, events.count());
+        let (queue, tag, mut page) = (queue as *mut KmbQueue, tag as u64, std::ptr::null_mut());
+        // SAFETY: client and queue are handles, and the texts and events have their lengths.
+        unsafe {
+            if !queue.is_null() {
+                return kmb_submit_aggregate_step(
+                    client, queue, id, text, size, data, len, lens, count, with, &next, call, tag,
+                    operation, detail,
+                );
+            }
+            let code = kmb_aggregate_step(
+                client, id, text, size, data, len, lens, count, with, &mut next, call, &mut page,
+                detail,
+            );
+            kmb_page_free(page);
+            env.put_longs(progress, &<[u64; 8]>::from(next));
+            code
+        }
+    })
+}
+
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_aggregateProgress(
+    env: *mut JNIEnv,
+    _: jclass,
+    aggregate: jlong,
+    progress: jlongArray,
+) {
+    // SAFETY: Java passes the first value of a step's completion, which is not freed yet.
+    let aggregate = unsafe { *(aggregate as *const KmbAggregate) };
+    Env::new(env).put_longs(progress, &<[u64; 8]>::from(aggregate));
+}
+
 /// `parts` has a stream, an offset and a count for each append, then for each condition.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_com_kimberlite_Native_transact(

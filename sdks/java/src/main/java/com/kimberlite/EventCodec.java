@@ -103,7 +103,7 @@ public final class EventCodec<E> {
         return copy;
     }
 
-    static boolean isTombstone(String type) {
+    private static boolean isTombstone(String type) {
         return type.equals(SystemEventType.ERASED) || type.equals(SystemEventType.PLACEHOLDER);
     }
 

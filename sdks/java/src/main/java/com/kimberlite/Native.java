@@ -102,6 +102,27 @@ final class Native {
             int flags,
             byte[] name);
 
+    /** With the queue 0, it waits, discards the page and updates {@code progress}. */
+    static native long aggregateStep(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            long stream,
+            byte[] streamName,
+            byte[] subject,
+            byte[] data,
+            int[] lengths,
+            int attributes,
+            long[] options,
+            byte[] strings,
+            long[] progress);
+
+    /** Copies the fields of a KmbAggregate after its size. */
+    static native void aggregateProgress(long aggregate, long[] progress);
+
     static native long append(
             long client,
             long queue,

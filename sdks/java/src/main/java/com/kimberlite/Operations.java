@@ -93,11 +93,15 @@ final class Operations {
     // Appending.
 
     /**
-     * Appends and waits. With an embedded database, a platform thread does the work itself, which
-     * saves waking two threads; it only waits for the disk.
+     * With an embedded database, a platform thread appends by itself, which saves waking two
+     * threads; it only waits for the disk.
      */
+    private boolean appendsHere() {
+        return connection.local() && connection.tracing() == null && !Waiting.virtual();
+    }
+
     AppendResult appendAndWait(StreamArgument stream, Batch batch, AppendOptions options) {
-        if (!connection.local() || connection.tracing() != null || Waiting.virtual()) {
+        if (!appendsHere()) {
             return Waiting.run(append(stream, batch, options));
         }
         long[] appended = new long[APPENDED_NUMBERS];
@@ -187,6 +191,52 @@ final class Operations {
                 return packed.result(completion, options);
             }
         };
+    }
+
+    /** Reads a page for an aggregate or, with events, appends them. It updates the progress. */
+    List<Event> aggregateStep(
+            StreamArgument stream,
+            byte[] subject,
+            Batch batch,
+            AppendOptions options,
+            long[] progress) {
+        boolean reads = batch.count() == 0;
+        Operation<List<Event>> step =
+                new Request<>(connection, reads ? "read" : "append", stream.id, batch, options) {
+                    @Override
+                    public long start(long queue, long tag) {
+                        long submitted =
+                                Native.aggregateStep(
+                                        client,
+                                        queue,
+                                        tag,
+                                        timeout,
+                                        position,
+                                        flags,
+                                        stream.id,
+                                        stream.name,
+                                        subject,
+                                        batch.data,
+                                        batch.lengths,
+                                        batch.attributes,
+                                        sent.numbers(),
+                                        sent.subjects(),
+                                        progress);
+                        batch.release();
+                        return submitted;
+                    }
+
+                    @Override
+                    public List<Event> decode(Completion completion) {
+                        Native.aggregateProgress(completion.first(), progress);
+                        return reads ? Page.copy(completion.result()) : List.of();
+                    }
+                };
+        if (reads || !appendsHere()) {
+            return Waiting.run(step);
+        }
+        step.submit(0, 0);
+        return List.of();
     }
 
     // Reading.

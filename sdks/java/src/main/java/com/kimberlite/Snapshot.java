@@ -25,45 +25,23 @@ public record Snapshot<S>(
         long eventCount,
         long lastOffset,
         long lastTimestampNs) {
-    /** Returns the snapshot after one more event. */
-    Snapshot<S> after(S evolved, long offset, long timeNs) {
+    /** Takes the numbers of {@link Native#aggregateProgress}. */
+    static <S> Snapshot<S> of(S state, AggregateId id, long[] n) {
         return new Snapshot<>(
-                evolved,
-                stream,
-                streamName,
-                subject,
-                offset + 1,
-                position,
-                eventCount + 1,
-                offset,
-                timeNs);
+                state, id.stream, id.streamName, id.subject, n[3], n[4], n[5], n[6], n[7]);
     }
 
-    Snapshot<S> resuming(S from, long offset, long asOf) {
-        return new Snapshot<>(
-                from,
-                stream,
-                streamName,
-                subject,
-                offset,
-                asOf,
-                eventCount,
-                lastOffset,
-                lastTimestampNs);
-    }
-
-    /** The stream's id; 0 for a name. */
-    long streamNumber() {
-        return stream == null ? 0 : stream.value();
-    }
-
-    String streamLabel() {
-        return stream == null ? streamName : stream.toString();
+    /** Returns those numbers for a command that starts from this snapshot. */
+    long[] progress(long flags, long maxAttempts) {
+        return new long[] {
+            flags, maxAttempts, 0, resumeOffset, position, eventCount, lastOffset, lastTimestampNs
+        };
     }
 
     /** Omits the state and the subject, because the text may end up in a log. */
     @Override
     public String toString() {
-        return "Snapshot[stream=" + streamLabel() + ", resumeOffset=" + resumeOffset + "]";
+        Object label = stream == null ? streamName : stream;
+        return "Snapshot[stream=" + label + ", resumeOffset=" + resumeOffset + "]";
     }
 }
