@@ -44,21 +44,9 @@ pub struct Contract {
     #[serde(default, rename = "system_event_type")]
     pub system_event_types: Vec<SystemEventType>,
     #[serde(default)]
-    pub aggregate: Aggregate,
-    #[serde(default)]
     pub stream_table: SqlTable,
     #[serde(default, rename = "system_table")]
     pub system_tables: BTreeMap<String, SqlTable>,
-}
-
-/// What the aggregate helpers of all SDKs share.
-#[derive(Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Aggregate {
-    pub max_attempts: u32,
-    pub backoff_ms: Vec<u32>,
-    pub sequence_field: String,
-    pub removals_query: String,
 }
 
 /// An event type that Kimberlite itself writes.

@@ -37,6 +37,45 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default) =>
             Append(stream, events, options, cancellationToken);
 
+        /// <summary>Reads a page for an aggregate or, with events, appends them.</summary>
+        internal unsafe Task<(Page? Page, KmbAggregate Progress)> AggregateStep(
+            AggregateId id,
+            KmbAggregate progress,
+            NewEvent[] events,
+            AppendOptions options,
+            CancellationToken cancellationToken)
+        {
+            var stream = id.StreamName == null ? id.Stream : (StreamArgument)id.StreamName;
+            byte[]? subject = id.Subject == null ? null : Text.Utf8(id.Subject, "subject");
+            ICallSpan? span = connection.Trace(events.Length == 0 ? "read" : "append", stream.Id);
+            return Ask(
+                span,
+                (client, queue, call, tag, operation, detail) =>
+                {
+                    using Packed packed = AttributePacker.Pack(events, null);
+                    return span.Sending(packed, options).Lend(packed.Attributes, lent =>
+                    {
+                        KmbAggregate last = progress;
+                        last.Size = (uint)sizeof(KmbAggregate);
+                        fixed (byte* data = packed.Data.Span, name = stream.Name(out var size))
+                        fixed (byte* text = subject)
+                        fixed (uint* lengths = packed.Lengths)
+                        {
+                            lent->StreamName = name;
+                            lent->StreamNameLen = size;
+                            return Native.kmb_submit_aggregate_step(
+                                client, queue, stream.Number, text, (UIntPtr)(subject?.Length ?? 0),
+                                data, (UIntPtr)packed.Data.Length, lengths, (UIntPtr)packed.Count,
+                                lent, &last, call, tag, operation, detail);
+                        }
+                    });
+                },
+                completion => (
+                    events.Length == 0 ? Page.Copy((KmbPage*)completion->Result) : null,
+                    *(KmbAggregate*)completion->Values[0]),
+                cancellationToken);
+        }
+
         private unsafe Task<AppendResult> Append(
             StreamArgument stream,
             Events events,

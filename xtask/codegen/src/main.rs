@@ -117,7 +117,6 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("consume", "sdks/go", &["generated_consume_params.go"]),
     ("consume", JAVA, &["GeneratedConsumeOptions.java"]),
     ("consume", "sdks/csharp/src/Generated", &["ConsumeOptions.cs"]),
-    ("aggregate", "sdks/csharp/src/Generated", &["AggregateRules.cs"]),
     ("java", JAVA, &["ErrorReason.java", "JdbcContract.java"]),
     ("python", "sdks/python/src/kimberlite", &["_generated_reasons.py"]),
     ("typescript", "sdks/typescript/src", &["generated-reasons.ts"]),

@@ -50,7 +50,6 @@ impl Templates {
             calls => contract.calls,
             results => contract.results,
             system_event_types => contract.system_event_types,
-            aggregate => contract.aggregate,
             stream_table => contract.stream_table,
             system_tables => contract.system_tables,
             failures => Vec::from_iter(contract.failures()),

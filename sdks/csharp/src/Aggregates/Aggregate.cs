@@ -35,7 +35,7 @@ namespace Kimberlite.Client
             Func<TState> initial,
             Func<TState, TEvent, TState> evolve,
             Func<TState, TState>? copy = null,
-            int maxAttempts = AggregateRules.MaxAttempts,
+            int maxAttempts = (int)Abi.AggregateMaxAttempts,
             bool skipRemoved = false)
         {
             this.codec = codec ?? throw new InvalidArgumentException("codec is null");
@@ -86,200 +86,81 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default)
         {
             _ = client ?? throw new InvalidArgumentException("client is null");
-            Snapshot<TState> current =
-                await ResumeAsync(client, id, saved, cancellationToken).ConfigureAwait(false)
-                ?? Empty(id);
-            for (int attempt = 1; ; attempt++)
+            KmbAggregate progress = Start(id, saved);
+            TState state = saved == null ? default! : copy!(saved.State);
+            var options = new AppendOptions { CreateStream = CreateStream };
+            var decision = new List<(NewEvent Event, TEvent Decoded)>();
+            while (true)
             {
-                await CatchUpAsync(client, current, cancellationToken).ConfigureAwait(false);
-                IEnumerable<TEvent> values = decide?.Invoke(current.State)
-                    ?? throw new InvalidArgumentException("decide is null, or returned null");
-                var decision = values.Select(value => codec.RoundTrip(value, id.Subject)).ToList();
-                if (decision.Count == 0)
+                NewEvent[] events = decision.Select(one => one.Event).ToArray();
+                Page? page;
+                (page, progress) = await client
+                    .AggregateStep(id, progress, events, options, cancellationToken)
+                    .ConfigureAwait(false);
+                state = (progress.Flags & Abi.AggregateReset) == 0 ? state : initial();
+                state = page == null ? state : Apply(state, page, id.Stream);
+                if ((progress.Flags & Abi.AggregateCommitted) != 0)
                 {
-                    return current;
+                    state = decision.Select(one => one.Decoded).Aggregate(state, evolve);
+                    break;
                 }
-                try
+                decision.Clear();
+                if ((progress.Flags & Abi.AggregateDecide) != 0)
                 {
-                    NewEvent[] events = decision.Select(one => one.Event).ToArray();
-                    AppendResult result = await AppendAsync(
-                        client, current, events, cancellationToken).ConfigureAwait(false);
-                    current.ResumeOffset = result.FirstOffset + events.Length;
-                    current.EventCount += events.Length;
-                    current.LastOffset = current.ResumeOffset - 1;
-                    current.LastTimestampNs = result.TimestampNs;
+                    IEnumerable<TEvent> values = decide?.Invoke(state)
+                        ?? throw new InvalidArgumentException("decide is null, or returned null");
+                    decision.AddRange(values.Select(value => codec.RoundTrip(value, null)));
+                    if (decision.Count == 0)
+                    {
+                        break;
+                    }
                 }
-                catch (Exception e) when (
-                    e is OffsetMismatchException or RemovedException && attempt < maxAttempts)
-                {
-                    current = e is RemovedException ? Empty(id) : current;
-                    await Task.Delay(AggregateRules.BackoffMs(attempt), cancellationToken)
-                        .ConfigureAwait(false);
-                    continue;
-                }
-                decision.ForEach(one => current.State = evolve(current.State, one.Decoded));
-                return current;
             }
+            return new Snapshot<TState>
+            {
+                State = state,
+                Stream = id.Stream,
+                StreamName = id.StreamName,
+                Subject = id.Subject,
+                ResumeOffset = (long)progress.ResumeOffset,
+                Position = (long)progress.Position,
+                EventCount = (long)progress.EventCount,
+                LastOffset = (long)progress.LastOffset,
+                LastTimestampNs = (long)progress.LastTimestampNs,
+            };
         }
 
-        private Snapshot<TState> Empty(AggregateId id) => new()
+        /// <summary>Returns the progress for the first step.</summary>
+        private KmbAggregate Start(AggregateId id, Snapshot<TState>? saved)
         {
-            State = initial(),
-            Stream = id.Stream,
-            StreamName = id.StreamName,
-            Subject = id.Subject,
-        };
-
-        private Task<AppendResult> AppendAsync(
-            KimberliteClient client,
-            Snapshot<TState> seen,
-            NewEvent[] events,
-            CancellationToken token)
-        {
-            var options = new AppendOptions { ReadPosition = seen.Position };
-            if (seen.Subject is string subject)
-            {
-                options.Conditions = new[] { new SubjectCondition(subject, seen.ResumeOffset) };
-                for (int i = 0; i < events.Length; i++)
-                {
-                    string metadata = SubjectSequence.Metadata(seen.EventCount + i);
-                    events[i] = events[i].WithMetadata(metadata);
-                }
-            }
-            else
-            {
-                options.ExpectedOffset = seen.ResumeOffset;
-            }
-            if (seen.StreamName == null)
-            {
-                return client.AppendWithAsync(seen.Stream, events, options, token);
-            }
-            options.CreateStream = CreateStream;
-            return client.AppendNamedAsync(seen.StreamName, events, options, token);
-        }
-
-        private static Task<Page> ReadAsync(
-            KimberliteClient client,
-            Snapshot<TState> of,
-            ReadOptions options,
-            CancellationToken token) =>
-            of.StreamName == null
-                ? client.ReadWithAsync(of.Stream, options, token)
-                : client.ReadNamedAsync(of.StreamName, options, token);
-
-        /// <summary>Returns a copy of the snapshot; null if there is no usable one.</summary>
-        private async Task<Snapshot<TState>?> ResumeAsync(
-            KimberliteClient client,
-            AggregateId id,
-            Snapshot<TState>? saved,
-            CancellationToken token)
-        {
-            if (saved == null)
-            {
-                return null;
-            }
-            if (copy == null)
+            if (saved != null && copy == null)
             {
                 throw new InvalidArgumentException("starting from a snapshot requires copy");
             }
-            if (saved.Stream != id.Stream || saved.StreamName != id.StreamName
-                || saved.Subject != id.Subject)
+            if (saved != null && (saved.Stream != id.Stream || saved.StreamName != id.StreamName
+                || saved.Subject != id.Subject))
             {
                 throw new InvalidArgumentException("saved belongs to another stream or subject");
             }
-            object[] parameters =
+            return new KmbAggregate
             {
-                saved.Position, saved.LastTimestampNs, saved.ResumeOffset,
-                id.Stream.Value, id.StreamName ?? "",
+                Flags = skipRemoved ? Abi.AggregateSkipRemoved : 0,
+                MaxAttempts = (ulong)maxAttempts,
+                ResumeOffset = (ulong)(saved?.ResumeOffset ?? 0),
+                Position = (ulong)(saved?.Position ?? 0),
+                EventCount = (ulong)(saved?.EventCount ?? 0),
+                LastOffset = (ulong)(saved?.LastOffset ?? 0),
+                LastTimestampNs = (ulong)(saved?.LastTimestampNs ?? 0),
             };
-            QueryResult<Row> removals = await client
-                .QueryAsync(AggregateRules.RemovalsQuery, parameters, token).ConfigureAwait(false);
-            // A restore may have replaced the last event, or the offsets after it.
-            if (removals.Count > 0
-                || !await HasLastEventAsync(client, saved, token).ConfigureAwait(false))
-            {
-                return null;
-            }
-            Snapshot<TState> resumed = saved.Clone();
-            (resumed.State, resumed.Position) = (copy(saved.State), removals.Position);
-            resumed.ResumeOffset = saved.LastOffset + 1;
-            return resumed;
         }
 
-        private async Task<bool> HasLastEventAsync(
-            KimberliteClient client, Snapshot<TState> saved, CancellationToken token)
+        private TState Apply(TState state, Page page, StreamId stream)
         {
-            ReadOptions options = OptionsFor(saved.Subject);
-            (options.FromOffset, options.MaxEvents) = (saved.LastOffset, 1);
-            try
-            {
-                Page page = await ReadAsync(client, saved, options, token).ConfigureAwait(false);
-                return page.Any(last =>
-                    last.Offset == saved.LastOffset && last.TimestampNs == saved.LastTimestampNs);
-            }
-            catch (Exception e) when (e is OffsetOutOfRangeException or StreamNotFoundException)
-            {
-                return false;
-            }
-        }
-
-        private ReadOptions OptionsFor(string? subject) => new()
-        {
-            SkipExpired = skipRemoved,
-            Filter = subject == null ? null : EventFilter.All.WithSubjects(subject),
-        };
-
-        private async Task CatchUpAsync(
-            KimberliteClient client, Snapshot<TState> current, CancellationToken token)
-        {
-            ReadOptions options = OptionsFor(current.Subject);
-            Page page;
-            do
-            {
-                options.FromOffset = current.ResumeOffset;
-                try
-                {
-                    page = await ReadAsync(client, current, options, token).ConfigureAwait(false);
-                }
-                catch (StreamNotFoundException) when (
-                    CreateStream != null && current.StreamName != null && current.ResumeOffset == 0)
-                {
-                    return;
-                }
-                Apply(current, page);
-            }
-            while (page.ResumeOffset < page.StreamEndOffset);
-        }
-
-        private void Apply(Snapshot<TState> current, Page page)
-        {
-            if (!skipRemoved
-                && (page.Any(IsTombstone)
-                    || current.Subject != null && SubjectSequence.HasGap(page, current.EventCount)))
-            {
-                string stream = current.StreamName ?? current.Stream.ToString();
-                throw new RemovedException(
-                    $"events of this aggregate in stream {stream} were erased; set "
-                    + "skipRemoved to load the remaining events");
-            }
             foreach (Event stored in page)
             {
-                (current.LastOffset, current.LastTimestampNs) = (stored.Offset, stored.TimestampNs);
-                if (codec.Decode(stored, current.Stream) is TEvent value)
-                {
-                    current.State = evolve(current.State, value);
-                }
+                state = codec.Decode(stored, stream) is TEvent value ? evolve(state, value) : state;
             }
-            // A later position would hide an erasure of events that are already applied.
-            if (current.ResumeOffset == 0)
-            {
-                current.Position = page.Position;
-            }
-            current.ResumeOffset = page.ResumeOffset;
-            current.EventCount += page.Count;
+            return state;
         }
-
-        private static bool IsTombstone(Event stored) =>
-            stored.Type is SystemEventType.Erased or SystemEventType.Placeholder;
     }
 }

@@ -31,7 +31,5 @@ namespace Kimberlite.Client
 
         /// <summary>The commit time of the last event; 0 if there is none.</summary>
         public long LastTimestampNs { get; set; }
-
-        internal Snapshot<TState> Clone() => (Snapshot<TState>)MemberwiseClone();
     }
 }
