@@ -292,7 +292,7 @@ async fn prepare_retry(
     mut progress: Progress,
     error: Error,
 ) -> Result<Progress, Error> {
-    let longest_ms = BACKOFF_MS[progress.conflicts.min(BACKOFF_MS.len() as u64 - 1) as usize];
+    let pause = backoff(progress.conflicts);
     progress.conflicts = progress.conflicts.saturating_add(1);
     let max_attempts = match progress.max_attempts {
         0 => AGGREGATE_MAX_ATTEMPTS.into(),
@@ -302,9 +302,14 @@ async fn prepare_retry(
     if !is_conflict || progress.conflicts >= max_attempts {
         return Err(error);
     }
-    unless_stopped(stop, sleep(Duration::from_millis(random() % (longest_ms + 1)))).await?;
+    unless_stopped(stop, sleep(pause)).await?;
     // After REMOVED, the state may include erased events.
     Ok(if error.code == ErrorCode::Removed { progress.restarted() } else { progress })
+}
+
+fn backoff(earlier_conflicts: u64) -> Duration {
+    let longest_ms = BACKOFF_MS[earlier_conflicts.min(BACKOFF_MS.len() as u64 - 1) as usize];
+    Duration::from_millis(random() % (longest_ms + 1))
 }
 
 /// Gives each event the subject, and the number of the subject's earlier events.
@@ -330,4 +335,16 @@ fn has_gap(page: &Page, earlier: u64) -> bool {
         Some(sequence > earlier.saturating_add(index as u64))
     };
     (0..page.count()).rev().find_map(compare).unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    /// The first retry is immediate, and later pauses vary up to a limit that grows.
+    #[test]
+    fn pauses_are_random_and_bounded() {
+        for (conflicts, longest_ms) in [(0, 0), (1, 2), (4, 16), (u64::MAX, 32)] {
+            let pauses = Vec::from_iter((0..2_000).map(|_| super::backoff(conflicts).as_millis()));
+            assert_eq!((pauses.iter().min(), pauses.iter().max()), (Some(&0), Some(&longest_ms)));
+        }
+    }
 }
