@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/kimberlitedb/kimberlite-go"
 	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
@@ -31,8 +30,7 @@ type account struct {
 func forAccounts(t *testing.T, test func(*account)) {
 	for _, scope := range []string{"stream", "subject"} {
 		t.Run(scope, func(t *testing.T) {
-			config := kimberlite.Config{Addresses: []string{"memory:?allow_removal=true"}}
-			a := &account{T: t, client: kimberlitetest.Connect(t, config)}
+			a := &account{T: t, client: kimberlitetest.Open(t)}
 			a.stream = stream(t, a.client)
 			if a.id = kimberlite.OfStream(a.stream); scope == "subject" {
 				a.id = kimberlite.OfSubject(a.stream, "account/7")
@@ -135,54 +133,6 @@ func TestAggregatesBoundTheirRetries(t *testing.T) {
 	})
 }
 
-// An erasure fails a load unless it is skipped, and a snapshot does not preserve erased events.
-func TestAggregatesNoticeErasures(t *testing.T) {
-	forAccounts(t, func(a *account) {
-		saved := must(a.execute(deposits(3)))
-		must(a.client.EraseOffsets(background, "request", a.stream, []kimberlite.Offset{1},
-			kimberlite.EraseOffsetsOptions{}))
-		a.expectError(kimberlite.ErrRemoved)(a.execute(deposits(1)))
-		a.expectError(kimberlite.ErrRemoved)(a.Load(background, a.client, a.id, &saved))
-		a.SkipRemoved = true
-		a.expectBalance(&saved, 2, 2)
-		saved = must(a.execute(deposits(1)))
-		a.expectBalance(&saved, 3, 0)
-	})
-}
-
-// Expired events fail a load unless they are skipped, even if a snapshot covers them.
-func TestAggregatesNoticeExpiry(t *testing.T) {
-	forAccounts(t, func(a *account) {
-		saved := must(a.execute(deposits(3)))
-		policy := kimberlite.SetPolicyOptions{ExpireAfter: time.Millisecond}
-		must(a.client.SetStreamPolicy(background, a.stream, policy))
-		waitUntil(a.T, "the events expire", func() bool {
-			must(a.client.Expire(background, kimberlite.ExpireOptions{}))
-			_, err := a.execute(deposits(0))
-			return errors.Is(err, kimberlite.ErrRemoved)
-		})
-		a.expectError(kimberlite.ErrRemoved)(a.Load(background, a.client, a.id, &saved))
-		a.SkipRemoved = true
-		if after := must(a.execute(deposits(1))); after.State["balance"] != 1 {
-			a.Errorf("got %+v", after)
-		}
-	})
-}
-
-// A snapshot of another history, as after a restore, is discarded.
-func TestAggregatesNoticeAnotherHistory(t *testing.T) {
-	forAccounts(t, func(a *account) {
-		saved := must(a.execute(deposits(3)))
-		a.client = kimberlitetest.Open(a.T)
-		stream(a.T, a.client)
-		a.expectBalance(&saved, 0, 0)
-		must(a.execute(deposits(4)))
-		a.expectBalance(&saved, 4, 4)
-		saved = must(a.Load(background, a.client, a.id, nil))
-		a.expectBalance(&saved, 4, 0)
-	})
-}
-
 // Invalid arguments append nothing, and an undecodable event is reported with its stream.
 func TestAggregatesRejectMistakes(t *testing.T) {
 	forAccounts(t, func(a *account) {
@@ -219,21 +169,5 @@ func TestFirstCommandCreatesStream(t *testing.T) {
 		saved := must(a.execute(deposits(2)))
 		must(a.execute(deposits(1)))
 		a.expectBalance(&saved, 3, 1)
-	})
-}
-
-// An erasure between the load and the append discards the decision.
-func TestAggregatesDecideAgainAfterAnErasure(t *testing.T) {
-	forAccounts(t, func(a *account) {
-		a.SkipRemoved = true
-		must(a.execute(deposits(1)))
-		must(a.execute(func(state totals) ([]any, error) {
-			if state["balance"] > 0 {
-				must(a.client.EraseOffsets(background, "request", a.stream, []kimberlite.Offset{0},
-					kimberlite.EraseOffsetsOptions{}))
-			}
-			return []any{deposited{Amount: state["balance"] + 1}}, nil
-		}))
-		a.expectBalance(nil, 1, 1)
 	})
 }

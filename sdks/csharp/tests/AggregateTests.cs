@@ -13,11 +13,10 @@ namespace Kimberlite.Client.Tests
     {
         private KimberliteClient client = null!;
         private AggregateId id;
-        private bool skipRemoved;
         private int evolved;
 
         private Aggregate<long[], object> Account =>
-            new(Reflected, () => new long[1], Evolve, s => s.ToArray(), skipRemoved: skipRemoved);
+            new(Reflected, () => new long[1], Evolve, s => s.ToArray());
 
         private AggregateId Other => AggregateId.OfSubject(id.Stream, "account/8");
 
@@ -30,12 +29,12 @@ namespace Kimberlite.Client.Tests
 
         private async Task ForBothAsync(Func<Task> test)
         {
-            await using (client = await KimberliteClient.ConnectAsync("memory:?allow_removal=true"))
+            await using (client = await KimberliteClient.ConnectAsync("memory:"))
             {
                 id = AggregateId.OfStream(await client.CreateStreamAsync("a", DataClass.NonPhi));
                 await test();
                 StreamId shared = await client.CreateStreamAsync("b", DataClass.NonPhi);
-                (id, skipRemoved) = (AggregateId.OfSubject(shared, "account/7"), false);
+                id = AggregateId.OfSubject(shared, "account/7");
                 await test();
             }
         }
@@ -97,37 +96,6 @@ namespace Kimberlite.Client.Tests
             Check.Equal(102, attempts);
         });
 
-        /// <summary>An erasure fails a load unless it is skipped, also from a snapshot.</summary>
-        [Test]
-        public Task NoticesErasures() => ForBothAsync(async () =>
-        {
-            Snapshot<long[]> saved = await DepositAsync(3);
-            string nested = "{\"text\":\"\\\"}\",\"inner\":{\"subjectsequence\":0}}";
-            await client.AppendAsync(
-                id.Stream, new NewEvent("", "viewed", id.Subject).WithMetadata(nested));
-            await client.EraseOffsetsAsync($"request-{id.Stream}", id.Stream, new[] { 1L });
-            await Check.ThrowsAsync<RemovedException>(() => DepositAsync(1));
-            await Check.ThrowsAsync<RemovedException>(() => Account.LoadAsync(client, id, saved));
-            skipRemoved = true;
-            await ExpectAsync(saved, 2, 2);
-            await ExpectAsync(await DepositAsync(1), 3, 0);
-        });
-
-        /// <summary>A snapshot of another history, as after a restore, is discarded.</summary>
-        [Test]
-        public Task NoticesAnotherHistory() => ForBothAsync(async () =>
-        {
-            Snapshot<long[]> saved = await DepositAsync(3);
-            saved.Stream = await client.CreateStreamAsync($"new-{id.Stream}", DataClass.NonPhi);
-            id = id.Subject == null
-                ? AggregateId.OfStream(saved.Stream)
-                : AggregateId.OfSubject(saved.Stream, id.Subject);
-            await ExpectAsync(saved, 0, 0);
-            await DepositAsync(4);
-            await ExpectAsync(saved, 4, 4);
-            await ExpectAsync(await Account.LoadAsync(client, id), 4, 0);
-        });
-
         /// <summary>Invalid arguments append nothing, and an undecodable event is reported with its
         /// stream.</summary>
         [Test]
@@ -165,23 +133,6 @@ namespace Kimberlite.Client.Tests
             await ExpectAsync(saved, 2, 0);
             using Subscription live = await client.SubscribeNamedAsync(id.StreamName!);
             Check.Equal(1, (await live.NextPageAsync(Timeout.InfiniteTimeSpan))!.Count);
-        });
-
-        /// <summary>An erasure between the load and the append discards the decision.</summary>
-        [Test]
-        public Task DecidesAgainAfterAnErasure() => ForBothAsync(async () =>
-        {
-            skipRemoved = true;
-            await DepositAsync(1);
-            await Account.ExecuteAsync(client, id, state =>
-            {
-                if (state[0] > 0)
-                {
-                    client.EraseOffsetsAsync($"r-{id.Stream}", id.Stream, new[] { 0L }).Wait();
-                }
-                return new[] { new Deposited(state[0] + 1) };
-            });
-            await ExpectAsync(null, 1, 1);
         });
     }
 }

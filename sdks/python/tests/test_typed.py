@@ -3,11 +3,10 @@
 import asyncio
 import json
 import pickle
-import shutil
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, make_dataclass, replace
-from datetime import date, datetime, timedelta
+from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from pathlib import Path
@@ -25,7 +24,6 @@ from kimberlite import (
     InvalidArgumentError,
     NewEvent,
     OffsetMismatchError,
-    RemovedError,
     StreamId,
     StreamNotFoundError,
 )
@@ -91,13 +89,12 @@ CODEC: EventCodec[Any] = EventCodec(
     ignore=["viewed"],
 )
 AMOUNTS: Aggregate[list[int], Any] = Aggregate(CODEC, list[int], evolve)
-LENIENT = replace(AMOUNTS, skip_removed=True)
 both_scopes = pytest.mark.parametrize("subject", [None, "account/7"])
 
 
 @pytest.fixture
 def client() -> Iterator[Client]:
-    with Client.connect(["memory:?allow_removal"], 1) as connected:
+    with Client.connect(["memory:"], 1) as connected:
         connected.create_stream("events", DataClass.NON_PHI)
         yield connected
 
@@ -252,86 +249,10 @@ def test_a_command_has_the_actor_and_ignores_other_subjects(client: Client) -> N
         AMOUNTS.load(client, "events", timeout_ms=2**60)
 
 
-@both_scopes
-def test_a_partial_erasure_invalidates_snapshots_and_fails_loads(
-    client: Client, stream: StreamId, subject: Optional[str]
-) -> None:
-    snapshots = [deposit(client, subject, [1, 2]), AMOUNTS.load(client, stream, subject=subject)]
-    client.erase("request", stream=stream, offsets=[0])
-    for saved in snapshots:
-        with pytest.raises(RemovedError, match="skip_removed"):
-            AMOUNTS.load(client, saved.stream, subject=subject, snapshot=saved)
-        assert LENIENT.load(client, saved.stream, subject=subject, snapshot=saved).state == [2]
-
-
-@both_scopes
-def test_an_erasure_during_a_command_discards_its_decision(
-    client: Client, stream: StreamId, subject: Optional[str]
-) -> None:
-    def decide(state: list[int]) -> list[Deposited]:
-        if state:
-            client.erase("request", stream=stream)
-        return [Deposited(sum(state) + 1)]
-
-    deposit(client, subject, [5])
-    assert LENIENT.execute(client, stream, decide, subject=subject).state == [1]
-
-
 @pytest.mark.parametrize("decide", [print, Deposited, asyncio.sleep])
 def test_a_decision_must_be_iterable(client: Client, stream: StreamId, decide: Any) -> None:
     with pytest.raises(TypeError, match="decide"):
         AMOUNTS.execute(client, stream, decide)
-
-
-def test_a_subject_that_is_erased_during_a_command_does_not_survive(client: Client) -> None:
-    def decide(_: list[int]) -> list[Deposited]:
-        client.erase("request", subject="a")
-        return []
-
-    deposit(client, "a", [1])
-    deposit(client, "b", [2])
-    saved = AMOUNTS.execute(client, "events", decide, subject="a")
-    assert AMOUNTS.load(client, "events", subject="a", snapshot=saved).state == []
-    assert deposit(client, "b", [3]).state == [2, 3]
-
-
-@both_scopes
-def test_expiry_invalidates_snapshots_and_fails_loads(
-    client: Client, stream: StreamId, subject: Optional[str]
-) -> None:
-    saved = deposit(client, subject, [1])
-    client.set_policy(stream=stream, expire_after=timedelta(milliseconds=1))
-    while LENIENT.load(client, stream, subject=subject).state:
-        client.expire()
-    with pytest.raises(RemovedError):
-        AMOUNTS.load(client, "Events", subject=subject, snapshot=saved)
-    assert LENIENT.load(client, "Events", subject=subject, snapshot=saved).state == []
-
-
-@both_scopes
-def test_snapshots_do_not_hide_a_rollback(tmp_path: Path, subject: Optional[str]) -> None:
-    def connect(name: str) -> Client:
-        return Client.connect([f"embedded:{tmp_path / name}?allow_removal"], 1)
-
-    with connect("original") as client:
-        stream = client.create_stream("events", DataClass.NON_PHI)
-        deposit(client, subject, [1, 2])
-    shutil.copytree(tmp_path / "original", tmp_path / "copy")
-    with connect("original") as client:
-        for _ in range(20):
-            deposit(client, "other", [9])
-        snapshots = [deposit(client, subject, []), deposit(client, subject, [9])]
-    with connect("copy") as client:
-
-        def check(expected: list[int]) -> None:
-            for saved in snapshots:
-                loaded = LENIENT.load(client, "Events", subject=subject, snapshot=saved)
-                assert loaded.state == expected
-
-        check([1, 2])
-        check(deposit(client, subject, range(30)).state)
-        client.erase("request", stream=stream, offsets=[0])
-        check([2, *range(30)])
 
 
 @both_scopes

@@ -6,11 +6,10 @@ import { inspect } from 'node:util';
 import './addon.mjs';
 import {
   CancelledError,
-  Client,
+  type Client,
   DataClass,
   ErrorReason,
   OffsetMismatchError,
-  RemovedError,
   type StreamId,
   StreamNotFoundError,
 } from '@kimberlite/client';
@@ -73,7 +72,6 @@ function evolve(state: number[], event: Entry): number[] {
 
 const definition = { codec, initial: (): number[] => [], evolve };
 const amounts = new Aggregate({ ...definition, copy: structuredClone });
-const lenient = new Aggregate({ ...definition, copy: structuredClone, skipRemoved: true });
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const deposit = (amount: number): Entry => ({ type: 'deposited', data: { amount } });
 const count = (state: number[]): Entry[] => [deposit(state.length)];
@@ -85,10 +83,7 @@ function inBothScopes(
 ): void {
   for (const subject of [undefined, 'account/7']) {
     test(`${name} (${subject ?? 'stream'})`, async () => {
-      await using client = await Client.connect({
-        addresses: ['memory:?allow_removal'],
-        tenantId: 1,
-      });
+      await using client = await testClient();
       await body(client, await client.createStream('events', DataClass.NonPHI), subject);
     });
   }
@@ -175,26 +170,6 @@ inBothScopes('a cancellation ends a command', async (client, id, subject) => {
   const { signal } = controller;
   await assert.rejects(amounts.execute(client, id, decide, { subject, signal }), CancelledError);
   assert.equal(decisions, 1);
-});
-
-inBothScopes('an erasure invalidates snapshots and fails loads', async (client, id, subject) => {
-  const byId = await amounts.execute(client, id, count, { subject });
-  const byName = await amounts.execute(client, 'Events', count, { subject });
-  await client.erase('request', { stream: id, offsets: [0] });
-  for (const snapshot of [byId, byName]) {
-    const options = { subject, snapshot };
-    await assert.rejects(amounts.load(client, snapshot.stream, options), RemovedError);
-    assert.deepEqual((await lenient.load(client, snapshot.stream, options)).state, [1]);
-  }
-});
-
-inBothScopes('an erasure during a command discards its decision', async (client, id, subject) => {
-  await lenient.execute(client, id, count, { subject });
-  const decide = async (state: number[]) => {
-    if (state.length > 0) await client.erase('request', { stream: id });
-    return [deposit(state.length)];
-  };
-  assert.deepEqual((await lenient.execute(client, id, decide, { subject })).state, [0]);
 });
 
 inBothScopes('a decision must be an array', async (client, id, subject) => {

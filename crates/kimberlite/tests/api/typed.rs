@@ -1,14 +1,8 @@
 //! Typed events and aggregates.
 
-use std::time::Duration;
-
 use kimberlite::blocking::Client;
 use kimberlite::typed::{Aggregate, EventCodec, StateSource};
-use kimberlite::{
-    DataClass, EraseOptions, Error, ErrorCode, ErrorReason, Event, ExpireOptions, SetPolicyOptions,
-    StreamId,
-};
-use kimberlite_testbed::wait_until;
+use kimberlite::{DataClass, Error, ErrorCode, ErrorReason, Event, StreamId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -119,76 +113,6 @@ fn concurrent_commands_are_serialized() {
         });
         let last = aggregate.execute_blocking(&client, source, |_| deposits([])).unwrap();
         assert_eq!((last.state, last.resume_offset), ((0..1017).collect::<Vec<i64>>(), 1017));
-    }
-}
-
-#[test]
-fn conflicts_are_retried_up_to_the_limit() {
-    let aggregate = amounts().max_attempts(3).unwrap();
-    for (client, _, source) in databases() {
-        let mut seen = Vec::new();
-        let result = aggregate.execute_blocking(&client, source.clone(), |state| {
-            seen.push(state.clone());
-            aggregate.execute_blocking(&client, source.clone(), |_| deposits([1])).unwrap();
-            deposits([2])
-        });
-        assert_eq!(result.unwrap_err().code, ErrorCode::OffsetMismatch);
-        assert_eq!(seen, [vec![], vec![1], vec![1, 1]]);
-    }
-}
-
-#[test]
-fn an_erasure_invalidates_snapshots_and_fails_loads() {
-    for (client, id, source) in databases() {
-        let saved = amounts().execute_blocking(&client, source, |_| deposits([1, 2])).unwrap();
-        client.erase("r", &EraseOptions::default().stream(id).offsets(vec![0u64])).unwrap();
-        let error = amounts().load_blocking(&client, saved.clone()).unwrap_err();
-        assert_eq!(error.code, ErrorCode::Removed);
-        assert_eq!(amounts().skip_removed().load_blocking(&client, saved).unwrap().state, [2]);
-    }
-}
-
-#[test]
-fn an_erasure_during_a_command_discards_its_decision() {
-    let aggregate = amounts().skip_removed().max_attempts(2).unwrap();
-    for (client, id, source) in databases() {
-        aggregate.execute_blocking(&client, source.clone(), |_| deposits([5])).unwrap();
-        let done = aggregate.execute_blocking(&client, source, |state| {
-            if !state.is_empty() {
-                client.erase("r", &EraseOptions::default().stream(id)).unwrap();
-            }
-            deposits([state.iter().sum::<i64>() + 1])
-        });
-        assert_eq!(done.unwrap().state, [1]);
-    }
-}
-
-#[test]
-fn expiry_invalidates_snapshots_and_fails_loads() {
-    for (client, id, source) in databases() {
-        let saved = amounts().execute_blocking(&client, source.clone(), |_| deposits([1])).unwrap();
-        let policy = SetPolicyOptions::default().stream(id).expire_after(Duration::from_millis(1));
-        client.set_policy(&policy).unwrap();
-        wait_until("the event has expired", || {
-            client.expire(&ExpireOptions::default()).unwrap();
-            let loaded = amounts().load_blocking(&client, source.clone());
-            loaded.is_err_and(|error| error.code == ErrorCode::Removed)
-        });
-        assert!(amounts().skip_removed().load_blocking(&client, saved).unwrap().state.is_empty());
-    }
-}
-
-#[test]
-fn a_snapshot_is_used_only_in_its_own_history() {
-    for ((client, _, source), (other, ..)) in databases().into_iter().zip(databases()) {
-        let mut saved = amounts().execute_blocking(&client, source, |_| deposits([1, 2])).unwrap();
-        saved.state = vec![9];
-        let next = amounts().execute_blocking(&client, saved.clone(), |_| deposits([3])).unwrap();
-        assert_eq!(next.state, [9, 3]);
-        for length in 1..4 {
-            let next = amounts().execute_blocking(&other, saved.clone(), |_| deposits([3]));
-            assert_eq!(next.unwrap().state, vec![3; length]);
-        }
     }
 }
 

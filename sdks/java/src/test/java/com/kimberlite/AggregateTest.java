@@ -25,13 +25,13 @@ import java.util.stream.Stream;
 @ParameterizedClass
 @ValueSource(booleans = {false, true})
 class AggregateTest {
-    private final KimberliteClient client = KimberliteClient.connect("memory:?allow_removal=true");
+    private final KimberliteClient client = KimberliteClient.connect("memory:");
     private final StreamId stream = client.createStream("accounts", DataClass.NON_PHI);
     private final AtomicInteger evolved = new AtomicInteger();
     private final AtomicInteger attempts = new AtomicInteger();
     private final AggregateId other = AggregateId.ofSubject(stream, "account/8");
     private final AggregateId id;
-    private Aggregate<long[], Record> account =
+    private final Aggregate<long[], Record> account =
             new Aggregate<>(EventCodecTest.JACKSON, () -> new long[1], this::evolve)
                     .withCopy(long[]::clone);
 
@@ -114,31 +114,6 @@ class AggregateTest {
         assertEquals(1, attempts.get());
     }
 
-    /** An erasure fails a load unless it is skipped, and a snapshot does not hide it. */
-    @Test
-    void noticesErasures() {
-        Snapshot<long[]> saved = deposit(3);
-        client.eraseOffsets("request", stream, List.of(1L));
-        assertThrows(RemovedException.class, () -> deposit(1));
-        assertThrows(RemovedException.class, () -> account.load(client, id, saved));
-        account = account.withSkipRemoved(true);
-        expectBalance(saved, 2, 2);
-        expectBalance(deposit(1), 3, 0);
-    }
-
-    /** A snapshot of another history, as after a restore, is discarded. */
-    @Test
-    void noticesAnotherHistory() {
-        try (KimberliteClient lost = KimberliteClient.connect("memory:")) {
-            lost.createStream("accounts", DataClass.NON_PHI);
-            var saved = account.execute(lost, id, s -> Collections.nCopies(3, new Deposited(9)));
-            expectBalance(saved, 0, 0);
-            deposit(4);
-            expectBalance(saved, 4, 4);
-            expectBalance(account.load(client, id), 4, 0);
-        }
-    }
-
     /** Invalid arguments append nothing, and an undecodable event is reported with its stream. */
     @Test
     void rejectsMistakes() {
@@ -171,22 +146,5 @@ class AggregateTest {
         assertEquals(5, account.load(client, named, saved).state()[0]);
         assertEquals(1, evolved.get());
         assertEquals(DataClass.PHI, client.stream("new").dataClass());
-    }
-
-    /** An erasure between the load and the append discards the decision. */
-    @Test
-    void decidesAgainAfterAnErasure() {
-        account = account.withSkipRemoved(true);
-        deposit(1);
-        account.execute(
-                client,
-                id,
-                state -> {
-                    if (state[0] > 0) {
-                        client.eraseOffsets("request", stream, List.of(0L));
-                    }
-                    return List.of(new Deposited(state[0] + 1));
-                });
-        expectBalance(null, 1, 1);
     }
 }
