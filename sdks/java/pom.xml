@@ -87,7 +87,7 @@
       <version>${opentelemetry.version}</version>
       <scope>test</scope>
     </dependency>
-    <!-- Reads the scenarios. -->
+    <!-- JSON for the scenario driver. -->
     <dependency>
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>

@@ -1,10 +1,9 @@
 //! A cluster of our own for the scenarios and the quickstart. Clients reach each member through a
 //! relay, so that it can be killed at an exact point of a call.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use kimberlite_testbed::{Cluster, Direction, Filter, MEMBERS, Relay};
 use serde::Deserialize;
@@ -46,15 +45,11 @@ struct State {
 }
 
 type Shared = Arc<Mutex<State>>;
-/// Unset before the first connection, and `None` if choosing has failed.
-type Target = Arc<OnceLock<Option<SocketAddr>>>;
 
 /// Three running servers; dropping it stops them.
 pub struct TestCluster {
     state: Shared,
     fronts: Vec<Relay>,
-    /// Relays that choose their target at the first connection.
-    others: Mutex<Vec<(Relay, Target)>>,
     scheme: &'static str,
 }
 
@@ -67,7 +62,7 @@ impl TestCluster {
         let state = Arc::new(Mutex::new(State { cluster, trigger: None, failures: Vec::new() }));
         let fronts = (0..MEMBERS).map(|index| front(&state, index)).collect::<Result<_, _>>()?;
         let scheme = if setup.certificate.is_some() { "tls://" } else { "" };
-        let started = TestCluster { state, fronts, others: Mutex::default(), scheme };
+        let started = TestCluster { state, fronts, scheme };
         let mut state = lock(&started.state);
         for (member, address) in state.cluster.members.iter_mut().zip(started.addresses()) {
             member.client_address = address;
@@ -82,38 +77,15 @@ impl TestCluster {
         self.fronts.iter().map(|relay| format!("{}{}", self.scheme, relay.address)).collect()
     }
 
-    /// An address of the member that leads, or of one that follows, when it is first dialled.
+    /// Waits for a leader, and returns its address or that of a follower.
     pub fn address_of(&self, is_leader: bool) -> Result<String, String> {
-        let fronts: Vec<SocketAddr> = self.fronts.iter().map(|relay| relay.address).collect();
-        self.on_first_connection(move |state| {
-            let leader = state.cluster.wait_for("a leader", Cluster::leader)?;
-            Ok(fronts[(leader + usize::from(!is_leader)) % MEMBERS])
-        })
+        let leader = lock(&self.state).cluster.wait_for("a leader", Cluster::leader)?;
+        Ok(self.addresses().swap_remove((leader + usize::from(!is_leader)) % MEMBERS))
     }
 
-    /// An address that leads to `server` once the action is done, and nowhere if it fails. So a
-    /// program acts on the cluster, and waits for that, merely by connecting.
-    pub fn address_for(&self, action: Action, server: &str) -> Result<String, String> {
-        let server = server.parse().map_err(|e| format!("{server}: {e}"))?;
-        self.on_first_connection(move |state| state.act(action).map(|()| server))
-    }
-
-    fn on_first_connection(
-        &self,
-        find_target: impl Fn(&mut State) -> Result<SocketAddr, String> + Send + Sync + 'static,
-    ) -> Result<String, String> {
-        let target = Arc::new(OnceLock::new());
-        let (state, found) = (self.state.clone(), target.clone());
-        let relay = Relay::start(move |_| {
-            let find = || {
-                let mut state = lock(&state);
-                find_target(&mut state).map_err(|e| state.failures.push(e)).ok()
-            };
-            Some(((*found.get_or_init(find))?, Arc::new(|_, _| true) as Filter))
-        })?;
-        let address = format!("{}{}", self.scheme, relay.address);
-        lock(&self.others).push((relay, target));
-        Ok(address)
+    /// Performs an action, or arms the kill that it describes.
+    pub fn act(&self, action: Action) -> Result<(), String> {
+        lock(&self.state).act(action)
     }
 
     /// Waits for all members, and returns the leader's address. After `answers` answers from now
@@ -130,8 +102,7 @@ impl TestCluster {
         let mut state = lock(&self.state);
         let mut failures = std::mem::take(&mut state.failures);
         failures.extend(state.cluster.members.iter_mut().filter_map(|m| m.check().err()));
-        let is_unused = lock(&self.others).iter().any(|(_, target)| target.get().is_none());
-        if is_unused || state.trigger.is_some() {
+        if state.trigger.is_some() {
             failures.push("not every planned kill or restart took place".into());
         }
         if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }

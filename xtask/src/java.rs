@@ -44,7 +44,7 @@ pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     once("java-scenarios", || run(maven(root, PROFILE)?.args(build)))?;
     let parts = ["classes", "test-classes", "dependency/*"].map(|name| built.join(name));
     let path = std::env::join_paths(parts).map_err(|e| e.to_string())?;
-    let mut runner = cmd!("{java} {QUICK_START...} -cp {path} com.kimberlite.ScenarioRunner");
+    let mut runner = cmd!("{java} {QUICK_START...} -cp {path} com.kimberlite.ScenarioDriver");
     runner.current_dir(root);
     Ok(runner)
 }

@@ -1,11 +1,10 @@
 //! The subcommands of `cargo xtask` that build and test. The launcher sends the others to the code
 //! generator, the packaging commands or the server.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use xtask::{bench, console, demo, fuzz, native, prove, quickstart, scenario, site, test, wasm};
+use xtask::{bench, console, demo, fuzz, native, prove, quickstart, site, test, wasm};
 
 const OTHER_COMMANDS: &str = "\
 More commands, each with its own --help:
@@ -58,17 +57,6 @@ enum Command {
     Fuzz(fuzz::Options),
     /// Build the server and the WebAssembly module for the npm scripts; prints the module's path.
     Wasm,
-    /// Write the embedded scenarios as JSON, for a runner that you start yourself.
-    Scenarios {
-        /// The JSON file to write.
-        out: PathBuf,
-        /// The scenario file; test-fixtures/scenarios.yaml by default.
-        #[arg(long)]
-        file: Option<PathBuf>,
-        /// Write the mutants instead.
-        #[arg(long)]
-        mutate: bool,
-    },
 }
 
 fn main() -> ExitCode {
@@ -88,8 +76,5 @@ fn main() -> ExitCode {
         Command::Prove { proof } => prove::run_proof(root, &proof),
         Command::Fuzz(options) => fuzz::run_all(root, &options),
         Command::Wasm => wasm::prepare(root),
-        Command::Scenarios { out, file, mutate } => {
-            scenario::render_to(root, file.as_deref(), &out, mutate)
-        }
     })
 }

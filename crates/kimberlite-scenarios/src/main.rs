@@ -1,33 +1,26 @@
-//! Runs rendered scenarios through the Rust client: `kimberlite-scenarios SCENARIOS.json`.
-//!
-//! The file's format and the duties of a runner are described in test-fixtures/README.md.
+//! The scenario driver for the Rust client. test-fixtures/README.md describes its protocol.
 
-mod arguments;
-mod consume;
-mod events;
 mod generated_admin;
 mod generated_options;
-mod runner;
 mod steps;
 mod values;
 
-use std::process::ExitCode;
+use serde_json::{Value as Json, json};
 
-fn main() -> ExitCode {
-    let Some(path) = std::env::args_os().nth(1) else {
-        eprintln!("usage: kimberlite-scenarios SCENARIOS.json");
-        return ExitCode::from(2);
-    };
-    let file = std::fs::read_to_string(&path)
-        .map_err(|e| e.to_string())
-        .and_then(|text| serde_json::from_str(&text).map_err(|e| e.to_string()))
-        .and_then(|file| runner::run(&file));
-    match file {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
-        Err(error) => {
-            eprintln!("{}: {error}", path.to_string_lossy());
-            ExitCode::from(2)
-        }
+use crate::values::Argument;
+
+fn main() -> std::io::Result<()> {
+    let mut driver = steps::Driver::default();
+    for line in std::io::stdin().lines() {
+        let request: Json = serde_json::from_str(&line?)?;
+        let response = match driver.call(request["op"].text(), &request["args"]) {
+            Ok(result) => json!({ "result": result }),
+            Err(e) => {
+                let (reason, stream) = (e.reason().number(), e.stream_id().unwrap_or(0));
+                json!({ "error": [e.code.name(), e.detail, e.is_retryable(), reason, stream] })
+            }
+        };
+        println!("{response}");
     }
+    Ok(())
 }

@@ -1,421 +1,304 @@
-//! The operations of the scenario language, each a call of the client.
+//! The driver's calls, each through the client's public API.
 
-use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
 
+use kimberlite::{Consumer, Message};
 use kimberlite_client::blocking::{Client, Subscription};
+use kimberlite_client::constant::FROM_NOW;
 use kimberlite_client::{
-    AppendKey, AppendOptions, At, ClientOptions, Config, DataClass, Error, ErrorCode, EventBatch,
-    Page, Place, Stop, StreamId, StreamInfo, SubjectCondition, SubscribeOptions, SubscriptionState,
-    Transaction, Value, block_on, from_cloud_events, to_cloud_event,
+    AppendKey, AppendOptions, At, ClientOptions, Config, Error, EventBatch, Page, Place,
+    ReadOptions, Stop, SubjectCondition, SubscribeOptions, SubscriptionState, Transaction, Value,
+    block_on, from_cloud_events, to_cloud_event,
 };
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 
-use crate::arguments::{Arguments, Failure, Result, data_class, new_events};
-use crate::consume::consume;
-use crate::events::Events;
-use crate::generated_admin;
-use crate::values::{cell, hex, integer, parameter};
+use crate::values::{
+    Argument, call_options, cell, contents, data_class, filter, hex, new_events, parameter, stored,
+};
+use crate::{generated_admin, generated_options};
 
-/// The time limit for closing a client.
-const CLOSE_TIMEOUT_MS: u64 = 5000;
-const NS_IN_SECOND: u64 = 1_000_000_000;
+const CLOSE_TIMEOUT_MS: u64 = 60_000;
+const NS_IN_SECOND: i64 = 1_000_000_000;
 
-/// The clients, subscriptions and streams that a scenario has opened.
+/// The clients and subscriptions by handle.
 #[derive(Default)]
-pub struct ScenarioState {
-    clients: HashMap<String, Client>,
-    subscriptions: HashMap<String, Subscription>,
-    streams: HashMap<String, u64>,
-    /// By subscription: the places after the events of its last `next`.
-    places: HashMap<String, Vec<Place>>,
-    /// By subscription: the page in which `take` stopped, and the index of its next event.
-    buffers: HashMap<String, (Page, usize)>,
+pub struct Driver {
+    clients: HashMap<u64, Client>,
+    subscriptions: HashMap<u64, Live>,
 }
 
-impl ScenarioState {
-    /// Runs one operation and returns the fields of its result, or those of Kimberlite's error.
-    pub fn call(
-        &mut self,
-        operation: &str,
-        arguments: &Json,
-    ) -> std::result::Result<Map<String, Json>, String> {
-        let result = match self.operate(operation, &Arguments(arguments)) {
-            Ok(result) => result,
-            Err(Failure::Kimberlite(error)) => json!({
-                "error": error.code.name(),
-                "error_detail": error.detail,
-                "error_retryable": error.is_retryable(),
-                "error_reason": error.reason().number(),
-                "error_stream_id": integer(error.stream_id().unwrap_or(0)),
-            }),
-            Err(Failure::Scenario(mistake)) => return Err(mistake),
-        };
-        result.as_object().cloned().ok_or_else(|| "the result is not an object".to_string())
-    }
+struct Live {
+    subscription: Subscription,
+    /// The place after each event that `next_page` has returned.
+    places: Vec<Place>,
+    /// The rest of the page in which `take` stopped, and whether each event ends a transaction.
+    buffer: VecDeque<(Json, bool)>,
+}
 
-    /// Closes all subscriptions and clients.
-    pub fn close(&mut self) {
-        for subscription in self.subscriptions.values() {
-            subscription.close();
-        }
-        for client in self.clients.values() {
-            // A step may have closed the client already; what stays open ends with the process.
-            let _ = client.close(CLOSE_TIMEOUT_MS);
-        }
-    }
-
-    fn operate(&mut self, operation: &str, a: &Arguments<'_>) -> Result<Json> {
-        a.check(operation, generated_admin::CALLS)?;
-        match operation {
-            "connect" => self.connect(a),
-            "close" => self.close_one(a),
-            "create_stream" => self.create_stream(a),
-            "append" => self.append(a, None),
-            "append_with_key" => self.append(a, Some(a.key()?)),
-            "read" | "read_filtered" => self.read(a, operation != "read"),
-            "read_all" => self.read_all(a),
-            "subscribe" => self.subscribe(a),
-            "next" => self.next(a),
-            "take" => self.take(a),
-            "from_cloud_events" => from_json(a),
-            "to_cloud_events" => self.to_json(a),
-            "query" => self.query(a),
-            "stream_info" => self.stream_info(a),
+impl Driver {
+    pub fn call(&mut self, op: &str, a: &Json) -> Result<Json, Error> {
+        match op {
+            "connect" => {
+                self.clients.insert(a["handle"].number(), connect(a)?);
+            }
             "acting_for" => {
-                let acting =
-                    self.client(a)?.acting_for(a.text("user", ""), a.text("purpose", ""))?;
-                self.clients.insert(a.text("as", "").to_string(), acting);
-                Ok(json!({}))
+                let purpose = a["purpose"].as_str().unwrap_or_default();
+                let acting = self.client(a).acting_for(a["user"].text(), purpose)?;
+                self.clients.insert(a["handle"].number(), acting);
             }
-            "transact" => self.transact(a),
-            "follow" | "reader" => self.follow(a, operation == "reader"),
-            "consume" => consume(self.client(a)?, a),
-            "place" => {
-                let Place { position, stream_id, offset } = self.subscription(a)?.place();
-                let [position, stream_id, offset] = [position, stream_id, offset].map(integer);
-                Ok(json!({ "position": position, "stream_id": stream_id, "next_offset": offset }))
+            "subscribe" | "follow" | "reader" => {
+                let subscription = subscribe(self.client(a), op, a)?;
+                let live = Live { subscription, places: Vec::new(), buffer: VecDeque::new() };
+                self.subscriptions.insert(a["handle"].number(), live);
             }
+            "close_client" => self.client(a).close(CLOSE_TIMEOUT_MS)?,
+            "close_subscription" => self.live(a).subscription.close(),
             "commit" => {
-                let (places, event) =
-                    (self.places.get(a.text("subscription", "sub")), a.u64("event", 0)?);
-                let place = places.and_then(|places| places.get(event as usize));
-                self.subscription(a)?
-                    .commit(*place.ok_or(format!("there is no event {event}"))?)?;
-                Ok(json!({}))
+                let live = self.live(a);
+                live.subscription.commit(live.places[a["event"].number() as usize])?;
             }
-            other => generated_admin::run(other, a, self.client(a)?, |key| {
-                self.stream_of(a, a.0.get(key))
-            }),
-        }
-    }
-
-    fn client(&self, a: &Arguments<'_>) -> Result<&Client> {
-        let name = a.text("client", "main");
-        self.clients.get(name).ok_or_else(|| format!("no client is called {name}").into())
-    }
-
-    fn stream(&self, a: &Arguments<'_>) -> Result<StreamId> {
-        self.stream_of(a, a.0.get("stream"))
-    }
-
-    /// A stream by its name or id; 0 for none.
-    fn stream_of(&self, a: &Arguments<'_>, stream: Option<&Json>) -> Result<StreamId> {
-        match stream.and_then(Json::as_str) {
-            Some(name) => {
-                let id = self.streams.get(name);
-                id.copied()
-                    .map(StreamId)
-                    .ok_or_else(|| format!("no stream is called {name}").into())
+            "place" => {
+                let place = self.live(a).subscription.place();
+                return Ok(json!([place.position, place.stream_id, place.offset]));
             }
-            None => Ok(StreamId(stream.map_or(Ok(0), |id| a.number(id))?)),
+            "next_page" => return self.live(a).next_page(a),
+            "take" => return self.live(a).take(a),
+            _ => return call(self.client(a), op, a),
         }
+        Ok(json!([]))
     }
 
-    fn connect(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        let mut options = ClientOptions::default();
-        for (name, value) in a.0["options"].as_object().into_iter().flatten() {
-            match value.as_str() {
-                Some(text) => options.set_string(name, text)?,
-                None => options.set_u64(name, a.number(value)?)?,
-            }
-        }
-        let addresses = a.list("addresses").iter().filter_map(Json::as_str);
-        let mut config = Config::new(addresses).tenant(a.u64("tenant", 1)?).options(options);
-        let token = a.text("token", "");
-        if !token.is_empty() {
-            config = config.token(token);
-        }
-        let client = Client::connect(config)?;
-        self.clients.insert(a.text("client", "main").to_string(), client);
-        Ok(json!({}))
+    fn client(&self, a: &Json) -> &Client {
+        &self.clients[&a["client"].number()]
     }
 
-    fn close_one(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        if a.0.get("subscription").is_some() {
-            self.subscription(a)?.close();
-        } else {
-            self.client(a)?.close(CLOSE_TIMEOUT_MS)?;
-        }
-        Ok(json!({}))
+    fn live(&mut self, a: &Json) -> &mut Live {
+        self.subscriptions.get_mut(&a["subscription"].number()).expect("an open subscription")
     }
+}
 
-    fn create_stream(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        let name = a.text("name", "");
-        let class = match a.0["data_class"].as_str() {
-            Some(name) => data_class(name)?,
-            None => {
-                // `DataClass` cannot hold an unknown number, so the error is built here.
-                let number = a.u64("data_class", 0)?;
-                u8::try_from(number).ok().and_then(DataClass::from_number).ok_or_else(|| {
-                    let detail = format!("data_class is {number}");
-                    Error::new(ErrorCode::InvalidDataClass, detail)
-                })?
-            }
-        };
-        let (client, exact) = (self.client(a)?.to_async(), a.0["exact_name"] == true);
-        let (StreamId(id), _) =
-            block_on(client.create_stream_with(name, class, exact, &a.options()?))?;
-        self.streams.insert(name.to_string(), id);
-        Ok(json!({ "stream_id": integer(id) }))
-    }
-
-    fn append_options(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<AppendOptions> {
-        let mut options = a.with_append_options(AppendOptions::default())?;
-        options.key = key;
-        options.expected_offset = a.optional("expected_offset")?;
-        for (index, subject) in a.list("condition_subjects").iter().enumerate() {
-            options.conditions.push(SubjectCondition {
-                stream_id: self.stream_of(a, a.list("condition_streams").get(index))?.0,
-                since_offset: a.number(&a.0["condition_offsets"][index])?,
-                subject: subject.as_str().unwrap_or_default().to_string(),
-            });
-        }
-        Ok(options)
-    }
-
-    fn append(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<Json> {
-        let events = EventBatch::from_events(new_events(a)?)?;
-        let (client, options) = (self.client(a)?.to_async(), a.options()?);
-        let (never, append) = (Stop::default(), self.append_options(a, key)?);
-        let stream = match a.0["stream"].as_str() {
-            Some(name) if append.create_stream.is_some() => name.into(),
-            _ => self.stream(a)?.into(),
-        };
-        let result = block_on(client.append_result(&never, &stream, events, &append, &options))?;
-        let appended = result.appended;
-        Ok(json!({
-            "first_offset": integer(appended.first_offset),
-            "count": appended.count,
-            "timestamp_ns": integer(appended.timestamp_ns),
-            "position": integer(appended.position),
-            "repeated": result.repeated,
-        }))
-    }
-
-    fn transact(&self, a: &Arguments<'_>) -> Result<Json> {
-        let (mut transaction, mut events) = (Transaction::new(), new_events(a)?.into_iter());
-        for (index, (stream, count)) in a.list("streams").iter().zip(a.list("counts")).enumerate() {
-            let stream = self.stream_of(a, Some(stream))?;
-            let events = events.by_ref().take(a.number(count)? as usize);
-            transaction = match a.list("offsets").get(index).filter(|offset| !offset.is_null()) {
-                Some(offset) => transaction.append_at(stream, a.number(offset)?, events),
-                None => transaction.append(stream, events),
-            };
-        }
-        for (stream, offset) in a.list("unchanged_streams").iter().zip(a.list("unchanged_offsets"))
-        {
-            transaction =
-                transaction.unchanged(self.stream_of(a, Some(stream))?, a.number(offset)?);
-        }
-        let key = Some(a.key()?).filter(|key| key.producer_id != 0);
-        let (client, never, options) = (self.client(a)?.to_async(), Stop::default(), a.options()?);
-        let append = self.append_options(a, key)?;
-        let done = block_on(client.transact_with(&never, transaction, &append, &options))?;
-        Ok(json!({
-            "repeated": done.repeated,
-            "first_offsets": done.first_offsets.into_iter().map(integer).collect::<Json>(),
-            "timestamp_ns": integer(done.timestamp_ns),
-            "position": integer(done.position),
-        }))
-    }
-
-    fn follow(&mut self, a: &Arguments<'_>, is_named: bool) -> Result<Json> {
-        let position = a.start_position()?;
-        if is_named {
-            return self.open(a, SubscribeOptions::reader(a.text("name", ""), position));
-        }
-        let StreamId(stream_id) = self.stream_of(a, a.0.get("from_stream"))?;
-        let offset = a.u64("from_offset", 0)?;
-        self.open(a, SubscribeOptions::all_streams(Place { position, stream_id, offset }))
-    }
-
-    fn read(&self, a: &Arguments<'_>, is_filtered: bool) -> Result<Json> {
-        let mut read = a.read_options("max_events")?;
-        if is_filtered {
-            read.filter.get_or_insert_default();
-        }
-        let page = self.client(a)?.read_with(self.stream(a)?, &read, &a.options()?)?;
-        let timestamps: Vec<Json> = page.timestamps().iter().map(|t| integer(*t)).collect();
-        let mut result = Events::default();
-        result.add(&page);
-        let mut result = result.json();
-        result["timestamps"] = timestamps.into();
-        result["next_offset"] = integer(page.next_offset());
-        result["resume_offset"] = integer(page.resume_offset());
-        result["stream_end_offset"] = integer(page.stream_end_offset());
-        Ok(result)
-    }
-
-    fn read_all(&self, a: &Arguments<'_>) -> Result<Json> {
-        let pages = self.client(a)?.pages_with(self.stream(a)?, a.read_options("page_events")?);
-        let mut events = Events::default();
-        for page in pages.with_options(a.options()?) {
-            events.add(&page?);
-        }
-        Ok(events.json())
-    }
-
-    fn to_json(&self, a: &Arguments<'_>) -> Result<Json> {
-        let page = self.client(a)?.read(self.stream(a)?, 0, 1000, 0, &a.options()?)?;
-        let lines = page.events_with_attributes().map(|(event, attributes)| {
-            to_cloud_event(event.data, &attributes, event.offset, a.text("source", ""))
-        });
-        Ok(json!({ "lines": lines.collect::<std::result::Result<Vec<_>, _>>()? }))
-    }
-
-    fn subscription(&self, a: &Arguments<'_>) -> Result<&Subscription> {
-        let name = a.text("subscription", "sub");
-        let found = self.subscriptions.get(name);
-        found.ok_or_else(|| format!("no subscription is called {name}").into())
-    }
-
-    fn subscribe(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        self.open(a, SubscribeOptions::stream(self.stream(a)?, a.u64("from_offset", 0)?))
-    }
-
-    fn open(&mut self, a: &Arguments<'_>, start: SubscribeOptions) -> Result<Json> {
-        let mut subscribe = a.with_subscribe_options(start)?;
-        if let Some(filter) = a.filter()? {
-            subscribe = subscribe.filter(filter);
-        }
-        let subscription = self.client(a)?.subscribe_with(subscribe, &a.options()?)?;
-        self.subscriptions.insert(a.text("subscription", "sub").to_string(), subscription);
-        Ok(json!({}))
-    }
-
-    fn next(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        let subscription = self.subscription(a)?;
-        let wanted = a.u64("wanted", 1)?;
-        let end = Instant::now() + Duration::from_millis(a.u64("timeout_ms", 10_000)?);
-        let mut events = Events::default();
-        while (events.offsets.len() as u64) < wanted {
-            let left = end.saturating_duration_since(Instant::now());
-            match subscription.next(Some(left))? {
-                Some(page) => events.add(&page),
-                None if left.is_zero() => break,
-                None => {}
-            }
-        }
-        let (places, mut result) = (events.places.clone(), events.json());
-        result["state"] = subscription.state().name().into();
-        self.places.insert(a.text("subscription", "sub").to_string(), places);
-        Ok(result)
+impl Live {
+    fn next_page(&mut self, a: &Json) -> Result<Json, Error> {
+        let page = self.subscription.next(Some(Duration::from_millis(a["timeout_ms"].number())))?;
+        let sources = page.iter().flat_map(Page::events_with_sources);
+        self.places.extend(sources.map(|(.., source)| source.next_place));
+        let events = page.map(|page| stored(&page, a)).unwrap_or_default();
+        Ok(json!([events, self.subscription.state().name()]))
     }
 
     /// Rust delivers whole pages, so a per-event loop checks the state between events.
-    fn take(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        let name = a.text("subscription", "sub");
-        let mut buffer = self.buffers.remove(name);
-        let subscription = self.subscription(a)?;
-        let (mut offsets, mut events, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        for _ in 0..a.u64("wanted", 1)? {
-            let (page, index) = match buffer {
-                Some(buffer) if subscription.state() != SubscriptionState::Closed => buffer,
-                _ => {
-                    let page = subscription.next(Some(Duration::from_secs(10)))?;
-                    if page.is_none() && subscription.state() == SubscriptionState::Closed {
-                        return Err(Error::new(ErrorCode::Closed, "the loop ended").into());
-                    }
-                    (page.ok_or("no event arrived".to_string())?, 0)
-                }
-            };
-            offsets.extend(page.events().nth(index).map(|event| integer(event.offset)));
-            events.extend(page.event(index).map(hex));
-            ends.push(page.ends_transaction(index));
-            buffer = (index + 1 < page.count()).then_some((page, index + 1));
+    fn take(&mut self, a: &Json) -> Result<Json, Error> {
+        let (mut events, mut ends) = (Vec::new(), Vec::new());
+        for _ in 0..a["wanted"].number() {
+            if self.buffer.is_empty() || self.subscription.state() == SubscriptionState::Closed {
+                let Some(page) = self.subscription.next(None)? else { break };
+                let ends = (0..page.count()).map(|index| page.ends_transaction(index));
+                self.buffer = stored(&page, &Json::Null).into_iter().zip(ends).collect();
+            }
+            let (event, is_end) = self.buffer.pop_front().expect("a page has events");
+            events.push(event);
+            ends.push(is_end);
         }
+        let is_drained = self.buffer.is_empty();
         let state =
-            if buffer.is_some() { SubscriptionState::CatchingUp } else { subscription.state() };
-        self.buffers.extend(buffer.map(|buffer| (name.to_string(), buffer)));
-        Ok(json!({
-            "count": offsets.len(),
-            "offsets": offsets,
-            "events": events,
-            "transaction_ends": ends,
-            "state": state.name(),
-        }))
-    }
-
-    fn query(&self, a: &Arguments<'_>) -> Result<Json> {
-        let mut params =
-            a.list("params").iter().map(parameter).collect::<std::result::Result<Vec<_>, _>>()?;
-        // The column `timestamp` counts seconds, so the times to compare with it do, too.
-        for time in a.list("times") {
-            params.push(Value::Int64((a.number(time)? / NS_IN_SECOND) as i64));
-        }
-        let at = match (a.0.get("at_position"), a.0.get("at_timestamp_ns")) {
-            (Some(position), _) => At::Position(a.number(position)?),
-            (_, Some(time)) => At::TimestampNs(a.number(time)?),
-            _ => At::Now,
-        };
-        let result = self.client(a)?.query(a.text("sql", ""), &params, at, &a.options()?)?;
-        let columns: Vec<&str> = result.columns().iter().map(|c| c.name.as_str()).collect();
-        let mut rows = Vec::with_capacity(result.row_count());
-        for row in result.rows() {
-            let cells: std::result::Result<Vec<Json>, Error> =
-                (0..columns.len()).map(|column| row.value(column).map(cell)).collect();
-            rows.push(Json::Array(cells?));
-        }
-        let mut fields = json!({
-            "rows": result.row_count(),
-            "values": rows,
-            "columns": columns,
-            "position": integer(result.position()),
-        });
-        if !a.list("times").is_empty() {
-            let time = |seconds: i64| json!([integer(i128::from(seconds) * NS_IN_SECOND as i128)]);
-            let times: std::result::Result<Vec<Json>, Error> =
-                result.rows().map(|row| row.get(0).map(time)).collect();
-            fields["times"] = Json::Array(times?);
-        }
-        Ok(fields)
-    }
-
-    fn stream_info(&self, a: &Arguments<'_>) -> Result<Json> {
-        let client = self.client(a)?;
-        let info: StreamInfo = match a.0["name"].as_str() {
-            Some(name) => client.stream_by_name(name, &a.options()?)?,
-            None => client.stream_info(self.stream(a)?, &a.options()?)?,
-        };
-        let class = DataClass::from_number(info.data_class).map_or("unknown", DataClass::name);
-        Ok(json!({
-            "stream_id": integer(info.stream_id),
-            "name": info.name,
-            "data_class": class,
-            "next_offset": integer(info.next_offset),
-            "data_bytes": integer(info.data_bytes),
-            "created_ns": integer(info.created_ns),
-            "last_timestamp_ns": integer(info.last_timestamp_ns),
-            "head": hex(&info.head),
-        }))
+            if is_drained { self.subscription.state() } else { SubscriptionState::CatchingUp };
+        Ok(json!([events, ends, state.name()]))
     }
 }
 
-fn from_json(a: &Arguments<'_>) -> Result<Json> {
-    let parsed = from_cloud_events(a.text("json", ""))?;
-    let batch = (!parsed.is_empty()).then(|| EventBatch::from_events(parsed)).transpose()?;
-    let mut events = Events::default();
-    events.add(&Page::of_batch(batch.as_ref())?);
-    Ok(events.json())
+fn connect(a: &Json) -> Result<Client, Error> {
+    let mut options = ClientOptions::default();
+    for (name, value) in a["options"].as_object().into_iter().flatten() {
+        match value.as_str() {
+            Some(text) => options.set_string(name, text)?,
+            None => options.set_u64(name, value.number())?,
+        }
+    }
+    let addresses = a["addresses"].items().iter().map(Json::text);
+    let config = Config::new(addresses).tenant(a["tenant"].number()).options(options);
+    Client::connect(if a["token"] == "" { config } else { config.token(a["token"].text()) })
+}
+
+fn subscribe(client: &Client, op: &str, a: &Json) -> Result<Subscription, Error> {
+    let position = || if a["from_now"] == true { FROM_NOW } else { a["from_position"].number() };
+    let offset = a["from_offset"].number();
+    let start = match op {
+        "subscribe" => SubscribeOptions::stream(a["stream"].stream(), offset),
+        "reader" => SubscribeOptions::reader(a["name"].text(), position()),
+        _ => {
+            let stream_id = a["from_stream"].number();
+            SubscribeOptions::all_streams(Place { position: position(), stream_id, offset })
+        }
+    };
+    let mut options = generated_options::subscribe(a, start)?;
+    if let Some(given) = a.get("filter") {
+        options = options.filter(filter(given)?);
+    }
+    client.subscribe_with(options, &call_options(a))
+}
+
+/// The calls that open and close nothing.
+fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
+    let options = &call_options(a);
+    Ok(match op {
+        "create_stream" => {
+            let (name, class) = (a["name"].text(), data_class(&a["data_class"])?);
+            let (client, exact) = (client.to_async(), a["exact_name"] == true);
+            let (id, _) = block_on(client.create_stream_with(name, class, exact, options))?;
+            json!([id.0])
+        }
+        "append" => append(client, a)?,
+        "transact" => transact(client, a)?,
+        "read" => {
+            let page = client.read_with(a["stream"].stream(), &read_options(a)?, options)?;
+            json!([
+                stored(&page, a),
+                page.next_offset(),
+                page.resume_offset(),
+                page.stream_end_offset()
+            ])
+        }
+        "read_all" => {
+            let pages = client.pages_with(a["stream"].stream(), read_options(a)?);
+            let pages = pages.with_options(call_options(a)).map(|page| Ok(stored(&page?, a)));
+            json!([pages.collect::<Result<Vec<_>, Error>>()?.concat()])
+        }
+        "from_cloud_events" => {
+            let parsed = from_cloud_events(a["json"].text())?;
+            let batch =
+                (!parsed.is_empty()).then(|| EventBatch::from_events(parsed)).transpose()?;
+            let page = Page::of_batch(batch.as_ref())?;
+            json!([contents(&page).collect::<Json>()])
+        }
+        "to_cloud_events" => {
+            let page = client.read(a["stream"].stream(), 0, 1000, 0, options)?;
+            let lines = page.events_with_attributes().map(|(event, attributes)| {
+                to_cloud_event(event.data, &attributes, event.offset, a["source"].text())
+            });
+            json!([lines.collect::<Result<Vec<_>, _>>()?])
+        }
+        "stream_info" => {
+            let s = match a["name"].as_str() {
+                Some(name) => client.stream_by_name(name, options)?,
+                None => client.stream_info(a["stream"].stream(), options)?,
+            };
+            let (created, last, head) = (s.created_ns, s.last_timestamp_ns, hex(&s.head));
+            json!([
+                s.stream_id,
+                s.name,
+                s.data_class,
+                s.next_offset,
+                s.data_bytes,
+                created,
+                last,
+                head
+            ])
+        }
+        "query" => query(client, a)?,
+        "consume" => consume(client, a)?,
+        _ => generated_admin::call(client, op, a)?,
+    })
+}
+
+fn read_options(a: &Json) -> Result<ReadOptions, Error> {
+    let mut read = ReadOptions::from_offset(a["from_offset"].number());
+    (read.max_events, read.max_bytes) = (a["max_events"].number(), a["max_bytes"].number());
+    read.filter = a.get("filter").map(filter).transpose()?;
+    generated_options::read(a, read)
+}
+
+fn append_options(a: &Json) -> Result<AppendOptions, Error> {
+    let mut options = generated_options::append(a, AppendOptions::default())?;
+    let key = |producer_id| AppendKey { producer_id, sequence: a["sequence"].number() };
+    options.key = a["producer_id"].as_u64().map(key);
+    options.expected_offset = a["expected_offset"].as_u64();
+    options.conditions.extend(a["conditions"].items().iter().map(|given| SubjectCondition {
+        stream_id: given["stream"].as_u64().unwrap_or(0),
+        since_offset: given["offset"].number(),
+        subject: given["subject"].text().to_string(),
+    }));
+    Ok(options)
+}
+
+fn append(client: &Client, a: &Json) -> Result<Json, Error> {
+    let (events, append) = (EventBatch::from_events(new_events(a))?, append_options(a)?);
+    let stream = match a["stream_name"].as_str() {
+        Some(name) => name.into(),
+        None => a["stream"].stream().into(),
+    };
+    let (client, never, options) = (client.to_async(), Stop::default(), call_options(a));
+    let result = block_on(client.append_result(&never, &stream, events, &append, &options))?;
+    let done = result.appended;
+    Ok(json!([done.first_offset, done.count, done.timestamp_ns, done.position, result.repeated]))
+}
+
+fn transact(client: &Client, a: &Json) -> Result<Json, Error> {
+    let mut transaction = Transaction::new();
+    for part in a["appends"].items() {
+        let (stream, events) = (part["stream"].stream(), new_events(part));
+        transaction = match part["expected_offset"].as_u64() {
+            Some(offset) => transaction.append_at(stream, offset, events),
+            None => transaction.append(stream, events),
+        };
+    }
+    for part in a["unchanged"].items() {
+        transaction = transaction.unchanged(part["stream"].stream(), part["offset"].number());
+    }
+    let (client, never, options) = (client.to_async(), Stop::default(), call_options(a));
+    let done = block_on(client.transact_with(&never, transaction, &append_options(a)?, &options))?;
+    Ok(json!([done.first_offsets, done.repeated, done.timestamp_ns, done.position]))
+}
+
+fn query(client: &Client, a: &Json) -> Result<Json, Error> {
+    // The column `timestamp` counts seconds, so the times to compare with it do, too.
+    let times = a["times"].items().iter().map(|ns| Value::Int64(ns.number() as i64 / NS_IN_SECOND));
+    let params: Vec<Value> = a["params"].items().iter().map(parameter).chain(times).collect();
+    let at = a["at_position"].as_u64().map(At::Position);
+    let at = at.or(a["at_timestamp_ns"].as_u64().map(At::TimestampNs)).unwrap_or(At::Now);
+    let result = client.query(a["sql"].text(), &params, at, &call_options(a))?;
+    let columns: Vec<&str> = result.columns().iter().map(|c| c.name.as_str()).collect();
+    let (mut rows, mut times) = (Vec::new(), Vec::new());
+    for row in result.rows() {
+        let cells = (0..columns.len()).map(|column| row.value(column).map(cell));
+        rows.push(cells.collect::<Result<Json, _>>()?);
+        if !a["times"].items().is_empty() {
+            let seconds: i64 = row.get(0)?;
+            times.push(seconds * NS_IN_SECOND);
+        }
+    }
+    Ok(json!([rows, columns, result.position(), times]))
+}
+
+fn consume(core: &Client, a: &Json) -> Result<Json, Error> {
+    let options = SubscribeOptions::group(a["name"].text())
+        .filter(filter(&a["filter"])?)
+        .removal_notices(a["removals"] == true)
+        .partitions(a["partitions"].number())
+        .max_attempts(a["max_attempts"].number())
+        .backoff_ms(a["backoff_ms"].number())
+        .max_backoff_ms(a["max_backoff_ms"].number());
+    let (consumer, mut left) = (Consumer::new(options), a["wanted"].number());
+    let mut failing = a["fail_offsets"].items().to_vec();
+    let (mut offsets, mut removed) = (Vec::new(), Vec::new());
+    let client = kimberlite::blocking::Client::from(kimberlite::Client::from(core.to_async()));
+    client.with_options(call_options(a)).consume(&consumer, |message| {
+        left = left.saturating_sub(1);
+        if left == 0 {
+            consumer.stop();
+        }
+        match message {
+            Message::Event(event, ()) => {
+                let offset = event.event().offset;
+                offsets.push(offset);
+                let failure = failing.iter().position(|failing| *failing == offset);
+                failure.map_or(Ok(()), |index| Err(failing.remove(index).number()))
+            }
+            Message::Removal(notice) => {
+                removed.extend(notice.ranges.iter().map(|r| (r.first_offset, r.end_offset)));
+                Ok(())
+            }
+        }
+    })?;
+    Ok(json!([offsets, removed]))
 }

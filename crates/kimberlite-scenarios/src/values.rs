@@ -1,129 +1,120 @@
-//! Converts values of the scenario file: integers, floats and bytes have one JSON form each.
-
-use std::collections::HashMap;
+//! Converts between the driver's JSON and the client's types.
 
 use data_encoding::HEXLOWER;
-use kimberlite_client::{Value, ValueRef};
-use serde_json::{Map, Value as Json, json};
+use kimberlite_client::{
+    CallOptions, DataClass, Error, ErrorCode, EventFilter, NewEvent, Page, StreamId, Value,
+    ValueRef,
+};
+use serde_json::{Value as Json, json};
 
-/// Larger integers are written as `{"int": "…"}`.
-const SAFE_INTEGER: i128 = 1 << 53;
+/// Typed access to arguments. A wrong type is a bug in the interpreter, and panics.
+pub trait Argument {
+    fn number(&self) -> u64;
+    fn text(&self) -> &str;
+    /// An absent list is empty.
+    fn items(&self) -> &[Json];
 
-/// Fails on an unknown key.
-pub fn check_keys(map: &Map<String, Json>, known: &[&str]) -> Result<(), String> {
-    match map.keys().find(|key| !known.contains(&key.as_str())) {
-        Some(key) => Err(format!("unknown key {key:?}; known are {}", known.join(", "))),
-        None => Ok(()),
+    fn stream(&self) -> StreamId {
+        StreamId(self.number())
     }
 }
 
-/// The JSON form of an integer.
-pub fn integer(n: impl Into<i128>) -> Json {
-    let n = n.into();
-    match i64::try_from(n) {
-        Ok(small) if n.abs() <= SAFE_INTEGER => small.into(),
-        _ => json!({ "int": n.to_string() }),
+impl Argument for Json {
+    fn number(&self) -> u64 {
+        self.as_u64().expect("an unsigned integer")
+    }
+
+    fn text(&self) -> &str {
+        self.as_str().expect("a string")
+    }
+
+    fn items(&self) -> &[Json] {
+        self.as_array().map_or(&[], Vec::as_slice)
     }
 }
 
-/// The integer that a value holds, if it is one.
-pub fn as_integer(value: &Json) -> Option<i128> {
-    match value {
-        Json::Number(n) => n.as_i64().map(i128::from),
-        Json::Object(map) if map.len() == 1 => map.get("int")?.as_str()?.parse().ok(),
-        _ => None,
-    }
+pub fn call_options(a: &Json) -> CallOptions {
+    let min_position = a["min_position"].as_u64().unwrap_or(0);
+    CallOptions { timeout_ms: a["timeout_ms"].as_u64(), min_position, stale: false }
 }
 
-/// The JSON form of bytes.
+/// `DataClass` cannot hold an unknown number, so the error is built here.
+pub fn data_class(number: &Json) -> Result<DataClass, Error> {
+    let class = u8::try_from(number.number()).ok().and_then(DataClass::from_number);
+    class.ok_or_else(|| Error::new(ErrorCode::InvalidDataClass, format!("data_class is {number}")))
+}
+
+pub fn filter(given: &Json) -> Result<EventFilter, Error> {
+    let texts = |key| given[key].items().iter().map(|text| text.text().to_string()).collect();
+    let (types, subjects) = (texts("types"), texts("subjects"));
+    let mut filter = EventFilter { types, subjects, ..EventFilter::default() };
+    for class in given["data_classes"].items() {
+        filter = filter.data_class(data_class(class)?);
+    }
+    Ok(filter.stream_prefix(given["prefix"].text()))
+}
+
 pub fn hex(bytes: &[u8]) -> Json {
-    Map::from_iter([("hex".into(), HEXLOWER.encode(bytes).into())]).into()
+    json!({ "hex": HEXLOWER.encode(bytes) })
 }
 
-/// The bytes that a value holds.
-pub fn bytes(value: &Json) -> Result<Vec<u8>, String> {
-    let digits = value["hex"].as_str().ok_or_else(|| format!("{value} is not bytes"))?;
-    value.as_object().map_or(Ok(()), |map| check_keys(map, &["hex", "times"]))?;
-    let unit = HEXLOWER.decode(digits.as_bytes()).map_err(|e| format!("hex: {e}"))?;
-    let times = value["times"].as_u64().map_or(1, |n| usize::try_from(n).unwrap_or(0));
-    Ok(unit.repeat(times))
+fn bytes(value: &Json) -> Vec<u8> {
+    let unit = HEXLOWER.decode(value["hex"].text().as_bytes()).expect("hexadecimal digits");
+    unit.repeat(value["times"].number() as usize)
 }
 
-/// Replaces references to saved values and writes out repeated bytes.
-pub fn resolve(value: &Json, saved: &HashMap<String, Json>) -> Result<Json, String> {
+pub fn new_events(a: &Json) -> Vec<NewEvent> {
+    let copies = |given: &Json| {
+        let text = |key| given[key].as_str().map(String::from);
+        let mut event = NewEvent::new(bytes(&given["data"]));
+        (event.event_type, event.subject) = (text("type"), text("subject"));
+        (event.event_id, event.metadata) = (text("event_id"), text("metadata"));
+        event.time_ns = given["time_ns"].as_i64();
+        vec![event; given["copies"].number() as usize]
+    };
+    a["events"].items().iter().flat_map(copies).collect()
+}
+
+pub fn contents(page: &Page) -> impl Iterator<Item = Json> {
+    page.events_with_attributes().map(|(event, a)| {
+        json!([hex(event.data), a.event_type, a.subject, a.event_id, a.time_ns, a.metadata])
+    })
+}
+
+pub fn stored(page: &Page, a: &Json) -> Vec<Json> {
+    if a["count_only"] == true {
+        return vec![Json::Null; page.count()];
+    }
+    let mut sources = page.events_with_sources();
+    let events = page.events().zip(contents(page)).zip(page.timestamps());
+    let records = events.map(|((event, contents), timestamp)| {
+        let source = sources.next().map(|(.., source)| source);
+        let (stream, position, writer, user, purpose) = source
+            .map(|s| (s.stream, s.position, s.written_by, s.acting_for, s.purpose))
+            .unwrap_or_default();
+        json!([contents, event.offset, timestamp, stream, position, writer, user, purpose])
+    });
+    records.collect()
+}
+
+pub fn parameter(value: &Json) -> Value {
     match value {
-        Json::String(text) if text.starts_with('$') => reference(text, saved),
-        Json::Array(items) => {
-            items.iter().map(|item| resolve(item, saved)).collect::<Result<_, _>>().map(Json::Array)
-        }
-        Json::Object(map) if map.contains_key("times") => Ok(hex(&bytes(value)?)),
-        other => Ok(other.clone()),
+        Json::Null => Value::Null,
+        Json::Bool(b) => Value::Bool(*b),
+        Json::Number(n) => Value::Int64(n.as_i64().expect("a signed integer")),
+        Json::String(text) => Value::String(text.clone()),
+        _ if value["hex"].is_string() => Value::Bytes(bytes(value)),
+        _ => Value::Float64(value["float"].text().parse().expect("a float")),
     }
 }
 
-/// Resolves `$name`, `$name+1` or `$name-1`.
-fn reference(text: &str, saved: &HashMap<String, Json>) -> Result<Json, String> {
-    let body = &text[1..];
-    let end = body.find(['+', '-']).unwrap_or(body.len());
-    let (name, change) = body.split_at(end);
-    let value = saved.get(name).ok_or_else(|| format!("nothing was saved as {name}"))?;
-    if change.is_empty() {
-        return Ok(value.clone());
-    }
-    let change: i128 = change.parse().map_err(|e| format!("{text}: {e}"))?;
-    let number = as_integer(value).ok_or_else(|| format!("{name} is not a number"))?;
-    Ok(integer(number + change))
-}
-
-/// Converts a SQL parameter.
-pub fn parameter(value: &Json) -> Result<Value, String> {
-    if let Some(n) = as_integer(value) {
-        return i64::try_from(n).map(Value::Int64).map_err(|e| format!("{n}: {e}"));
-    }
-    match value {
-        Json::Null => Ok(Value::Null),
-        Json::Bool(b) => Ok(Value::Bool(*b)),
-        Json::String(text) => Ok(Value::String(text.clone())),
-        Json::Object(map) if map.contains_key("float") => {
-            check_keys(map, &["float"])?;
-            let float = value["float"].as_f64();
-            float.map(Value::Float64).ok_or_else(|| format!("{value} is not a float"))
-        }
-        _ => bytes(value).map(Value::Bytes),
-    }
-}
-
-/// Converts a cell of a result.
 pub fn cell(value: ValueRef<'_>) -> Json {
     match value {
         ValueRef::Null => Json::Null,
-        ValueRef::Int64(n) => integer(n),
-        ValueRef::Float64(float) => json!({ "float": float }),
+        ValueRef::Int64(n) => n.into(),
+        ValueRef::Float64(float) => json!({ "float": format!("{float:?}") }),
         ValueRef::String(text) => text.into(),
         ValueRef::Bytes(bytes) => hex(bytes),
         ValueRef::Bool(b) => b.into(),
-    }
-}
-
-/// Whether two values are equal; floats are compared by value, so that 2 equals 2.0.
-pub fn same(expected: &Json, actual: &Json) -> bool {
-    match (expected, actual) {
-        (Json::Array(a), Json::Array(b)) => {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same(a, b))
-        }
-        (Json::Object(a), Json::Object(b)) if a.contains_key("float") => {
-            let float = |map: &Map<String, Json>| map.get("float")?.as_f64();
-            float(a).is_some() && float(a) == float(b)
-        }
-        _ => expected == actual,
-    }
-}
-
-/// A value, shortened for a message.
-pub fn abbreviated(value: &Json) -> String {
-    let text = value.to_string();
-    match text.char_indices().nth(200) {
-        Some((end, _)) => format!("{}… ({} bytes)", &text[..end], text.len()),
-        None => text,
     }
 }

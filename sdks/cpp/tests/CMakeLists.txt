@@ -1,4 +1,4 @@
-# The tests, the examples and the runner of the scenarios; ../CMakePresets.json names the builds.
+# The tests, the examples and the scenario driver; ../CMakePresets.json names the builds.
 set(repository "${PROJECT_SOURCE_DIR}/../..")
 set(library "$ENV{KIMBERLITE_LIBRARY}")
 if(NOT library)

@@ -238,7 +238,7 @@ namespace Kimberlite.Client.Tests
                     | BindingFlags.DeclaredOnly)
                 .Where(method => !method.IsSpecialName)
                 .Select(method => method.Name)
-                .Except(Scenarios.ScenarioOperations.AdminMethods);
+                .Except(Scenarios.ScenarioDriver.AdminMethods);
             Check.Same(
                 functions.Distinct().OrderBy(name => name),
                 Rows.Select(row => row.Name).Concat(Harmless).Distinct().OrderBy(name => name));

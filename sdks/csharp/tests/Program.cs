@@ -31,7 +31,7 @@ namespace Kimberlite.Client.Tests
             {
                 case "scenarios":
                     UseBuiltLibrary();
-                    return await ScenarioRunner.RunFileAsync(arguments[1]);
+                    return await ScenarioDriver.RunAsync();
                 case "leave-open":
                     return await Programs.LeaveEverythingOpenAsync();
                 case "leaks":

@@ -30,7 +30,7 @@ const FILES: &[(&str, &str)] = &[
     ("go/scenarios.go", "sdks/go/internal/scenarios/generated_admin.go"),
     ("java/scenarios.java", "sdks/java/src/test/java/com/kimberlite/ScenarioGeneratedAdmin.java"),
     ("csharp/Admin.cs", "sdks/csharp/src/Generated/Admin.cs"),
-    ("csharp/scenarios.cs", "sdks/csharp/tests/Generated/ScenarioOperations.Admin.cs"),
+    ("csharp/scenarios.cs", "sdks/csharp/tests/Generated/ScenarioDriver.Admin.cs"),
     ("cpp/admin.hpp", "sdks/cpp/include/kimberlite/admin.hpp"),
     ("cpp/scenarios.hpp", "sdks/cpp/tests/scenario_generated_admin.hpp"),
 ];

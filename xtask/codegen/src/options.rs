@@ -34,7 +34,7 @@ const FILES: &[(&str, &str)] = &[
     ("scenarios.ts", "sdks/typescript/test/scenarios/generated-options.mts"),
     ("scenarios.go", "sdks/go/internal/scenarios/generated_options.go"),
     ("scenarios.java", "sdks/java/src/test/java/com/kimberlite/ScenarioGeneratedOptions.java"),
-    ("scenarios.cs", "sdks/csharp/tests/Generated/ScenarioOperations.Options.cs"),
+    ("scenarios.cs", "sdks/csharp/tests/Generated/ScenarioDriver.Options.cs"),
     ("scenarios.hpp", "sdks/cpp/tests/scenario_generated_options.hpp"),
 ];
 

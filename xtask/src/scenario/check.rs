@@ -9,17 +9,23 @@ use super::file::{Scenario, Step};
 use super::language::{Kind, Role};
 use crate::contract::Contract;
 
-/// The names of the contract that a scenario may use.
+/// The names of the contract that a scenario may use. An enum's names are indexed by number.
+#[derive(Default)]
 pub struct Names {
-    data_classes: Vec<String>,
+    pub data_classes: Vec<String>,
+    pub states: Vec<String>,
     errors: Vec<String>,
 }
 
 impl Names {
     pub fn of(contract: &Contract) -> Names {
-        let classes = contract.enums.iter().filter(|e| e.name == "DataClass");
+        let values = |name: &str| {
+            let found = contract.enums.iter().filter(|e| e.name == name);
+            found.flat_map(|e| &e.values).map(|value| value.name.clone()).collect()
+        };
         Names {
-            data_classes: classes.flat_map(|e| e.values.iter()).map(|v| v.name.clone()).collect(),
+            data_classes: values("DataClass"),
+            states: values("SubscriptionState"),
             errors: contract.failures().map(|e| e.name.clone()).collect(),
         }
     }
@@ -65,7 +71,11 @@ impl Names {
                 None => references(value, saved).map_err(|e| format!("{key}: {e}"))?,
             }
         }
-        Ok(())
+        let mut required = step.shape.arguments[..step.shape.required].iter();
+        match required.find(|(name, _)| step.get(name).is_none()) {
+            Some((name, _)) => Err(format!("{name}: the step needs this argument")),
+            None => Ok(()),
+        }
     }
 }
 
@@ -114,6 +124,7 @@ mod tests {
         let names = Names {
             data_classes: ["PHI", "NonPHI"].map(String::from).to_vec(),
             errors: vec!["CLOSED".into()],
+            ..Names::default()
         };
         let scenarios = parse(&format!("scenarios:\n  - name: s\n    steps: [{steps}]\n"));
         scenarios.and_then(|scenarios| names.check(&scenarios)).err().unwrap_or_default()
@@ -131,6 +142,7 @@ mod tests {
             ("{query: {sql: x, save_position: p}}, {read: {min_position: $P}}", "step 2"),
             ("{query: {sql: x, save_position: p}}, {read: {min_position: $p+x}}", "$name+1"),
             ("{query: {sql: x, save_position: p p}}", "save_position"),
+            ("{append: {stream: 1}}", "append.events: the step needs"),
         ] {
             let error = checked(steps);
             assert!(error.starts_with("scenario s, step ") && error.contains(wanted), "{error:?}");

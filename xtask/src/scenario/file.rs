@@ -35,6 +35,10 @@ pub struct Step {
 }
 
 impl Step {
+    pub fn get(&self, key: &str) -> Option<&Value> {
+        self.keys.iter().find(|(name, _)| name == key).map(|(_, value)| value)
+    }
+
     /// What a step `cluster` does; `None` for all others.
     pub fn action(&self) -> Result<Option<Action>, String> {
         match (self.shape.name, &self.keys[..]) {

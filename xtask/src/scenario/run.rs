@@ -1,25 +1,29 @@
-//! Runs every SDK's runner over the same scenarios and compares what they executed.
+//! Starts the servers and the drivers, runs the scenarios in each SDK, and reports the results.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
-use super::render::{SIGNING_KEY, ServerPlace, fixture};
-use super::report::{self, Report};
+use super::driver::Driver;
+use super::file::Backend;
+use super::interpreter::{self, Counts, SIGNING_KEY, Servers};
 use super::runners::Sdk;
-use super::{Plan, Selection};
+use super::values::{fixture, tenant};
+use super::{Case, Plan, Selection};
 use crate::cluster::TestCluster;
 use crate::server::{Server, Setup, Token};
-use crate::{files, native, process};
+use crate::{native, process};
 
 /// A tenant that no scenario uses; the token `stranger` belongs to it.
 const STRANGERS_TENANT: u64 = 1;
 
-/// How long one runner may take for all scenarios; it needs some seconds.
-const RUNNER_TIMEOUT: Duration = Duration::from_secs(600);
+/// The time limit for a driver's response. It exceeds the timeout of every call.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// After this many crashes or timeouts of its driver, an SDK's remaining scenarios do not run.
+const MAX_BREAKDOWNS: u32 = 5;
 
 /// What to run.
 #[derive(clap::Args)]
@@ -27,7 +31,7 @@ pub struct ScenarioOptions {
     /// Scenarios to run instead of test-fixtures/scenarios.yaml, on all of their backends.
     #[arg(long)]
     pub file: Option<PathBuf>,
-    /// Make each expectation false once; every runner must fail.
+    /// Make each expectation false once, in the first SDK; every such scenario must fail.
     #[arg(long)]
     pub mutate: bool,
     /// Run the scenarios of this SDK only; may be repeated.
@@ -35,7 +39,10 @@ pub struct ScenarioOptions {
     pub sdks: Vec<Sdk>,
 }
 
-/// Runs the scenarios, prints the table and fails on any failure or difference.
+/// One SDK's counts by backend.
+type Report = BTreeMap<&'static str, Counts>;
+
+/// Runs the scenarios, prints the table and fails on any failure.
 pub fn run(root: &Path, options: &ScenarioOptions, selection: Selection) -> Result<(), String> {
     let selection = match selection {
         _ if options.mutate => Selection::Mutants,
@@ -44,114 +51,89 @@ pub fn run(root: &Path, options: &ScenarioOptions, selection: Selection) -> Resu
     };
     let plan = Plan::load(root, options.file.as_deref(), selection)?;
     let sdks = process::or_all(&options.sdks);
-    // Runners share build directories, so one is built at a time. They run concurrently, because
+    // Mutants test the interpreter, which all SDKs share.
+    let sdks = if selection == Selection::Mutants { &sdks[..1] } else { sdks };
+    // Drivers share build directories, so one is built at a time. They run concurrently, because
     // they mostly wait for elections.
-    let runners = sdks.iter().map(|&sdk| (sdk, sdk.scenario_runner(root, &rendered(root, sdk))));
-    let results = process::in_parallel(process::cores() + 2, runners, |(sdk, runner)| {
-        run_sdk(root, &plan, sdk, &mut runner?)
+    let commands = sdks.iter().map(|&sdk| (sdk, sdk.scenario_runner(root)));
+    let results = process::in_parallel(process::cores() + 2, commands, |(sdk, command)| {
+        let mut report = Report::new();
+        let result = command.and_then(|command| {
+            let driver = Driver::new(command, sdk.rounds_integers(), RESPONSE_TIMEOUT);
+            run_sdk(root, &plan, sdk, driver, &mut report)
+        });
+        (report, result)
     });
-    let (mut reports, mut wrong) = (Vec::new(), Vec::new());
-    for (sdk, result) in sdks.iter().zip(results) {
-        let (report, errors) = result.unwrap_or_else(|error| (Report::default(), vec![error]));
-        wrong.extend(errors.iter().map(|error| format!("{}: {error}", sdk.name())));
-        reports.push((sdk.name(), report));
+    println!("SDK            backend    executed   steps  checks  failed");
+    let mut errors = Vec::new();
+    for (sdk, (report, result)) in sdks.iter().map(|sdk| sdk.name()).zip(results) {
+        for (backend, Counts { executed, steps, checks, failed }) in report {
+            println!("{sdk:14} {backend:9} {executed:>9} {steps:>7} {checks:>7} {failed:>7}");
+        }
+        errors.extend(result.err().map(|error| format!("{sdk}: {error}")));
     }
-    print!("{}", report::table(&reports));
-    wrong.extend(report::differences(&reports));
-    if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }
 
-/// Runs one SDK's runner against its own servers; returns its report and what went wrong.
+/// Runs one SDK's scenarios against its own servers.
 fn run_sdk(
     root: &Path,
     plan: &Plan,
     sdk: Sdk,
-    runner: &mut Command,
-) -> Result<(Report, Vec<String>), String> {
-    println!("--- {}", sdk.name());
-    let (program, folder) = (native::build_server(root)?, folder(root, sdk));
-    let (mut place, _server) = start_server(plan, &program, &folder)?;
-    let (mut text, mut succeeded, mut scenarios) = (String::new(), true, Vec::new());
-    let mut run_pass = |place: &ServerPlace| -> Result<(), String> {
-        let mut selected = plan.rendered(Some(place))?;
-        selected.iter_mut().for_each(label_workers);
-        let is_native = |backend: &Json| backend == "embedded" || backend == "workers";
-        selected.retain(|scenario| sdk.embeds() || !is_native(&scenario["backend"]));
-        if selected.is_empty() {
-            return Ok(());
-        }
-        scenarios.extend(selected.iter().filter_map(backend_and_name));
-        let json = Json::from_iter([("scenarios", selected)]);
-        files::write(&rendered(root, sdk), &json.to_string())?;
-        succeeded &= process::lines(&mut *runner, RUNNER_TIMEOUT, |line| {
-            // Mutants are meant to fail.
-            let is_expected = plan.has_mutants() && line.starts_with("FAIL ");
-            if !is_expected && !line.starts_with("scenarios ") {
-                println!("{line} ({})", sdk.name());
-            }
-            text.extend([line, "\n"]);
-        })?;
-        Ok(())
-    };
-    run_pass(&place)?;
+    mut driver: Driver,
+    report: &mut Report,
+) -> Result<(), String> {
+    let name = sdk.name();
+    println!("--- {name}");
+    let program = native::build_server(root)?;
+    let folder = process::target(root).join("scenarios").join(&name);
+    let mut cases = plan.cases();
+    cases.retain(|case| sdk.embeds() || !matches!(case.label(), "embedded" | "workers"));
     // Unoptimized members use much CPU time even when idle, so they start only when needed.
-    let members = setup(plan.cluster_tenants(), Some(folder.clone()));
-    if !members.tenants.is_empty() {
-        place.cluster = Some(TestCluster::start(&program, &folder, &members)?);
-        run_pass(&place)?;
-    }
-    let report = Report::parse(&text);
-    let executed: u64 = report.backends.values().map(|counts| counts.executed).sum();
-    let failed: u64 = report.backends.values().map(|counts| counts.failed).sum();
-    let passed = executed.saturating_sub(failed);
-    let mut wrong = Vec::new();
-    if plan.has_mutants() {
-        println!("mutants/{}: {failed} passed, {passed} failed", sdk.name());
-        wrong.extend(survivors(&scenarios, &report));
-    } else {
-        println!("scenarios/{}: {passed} passed, {failed} failed", sdk.name());
-        wrong.extend((!succeeded || failed > 0).then(|| "see its FAIL lines above".into()));
-    }
-    wrong.extend(place.cluster.as_ref().and_then(|cluster| cluster.check().err()));
-    let backends: BTreeSet<String> = scenarios.into_iter().map(|(backend, _)| backend).collect();
-    let backends = Vec::from_iter(backends);
-    let missing = report.missing(&backends).into_iter();
-    wrong.extend(missing.map(|backend| format!("it printed no line `scenarios {backend}: …`")));
-    Ok((report, wrong))
-}
-
-/// WebAssembly has no worker groups, so their server scenarios are counted as a separate backend.
-fn label_workers(scenario: &mut Json) {
-    let mut steps = scenario["steps"].as_array().into_iter().flatten();
-    if steps.any(|step| step.get("consume").is_some()) && scenario["backend"] == "server" {
-        scenario["backend"] = "workers".into();
-    }
-}
-
-/// The file that a runner reads.
-fn rendered(root: &Path, sdk: Sdk) -> PathBuf {
-    folder(root, sdk).join("scenarios.json")
-}
-
-/// Where a runner's scenarios and its server's data lie.
-fn folder(root: &Path, sdk: Sdk) -> PathBuf {
-    process::target(root).join("scenarios").join(sdk.name())
-}
-
-fn backend_and_name(scenario: &Json) -> Option<(String, String)> {
-    Some((scenario["backend"].as_str()?.into(), scenario["name"].as_str()?.into()))
-}
-
-/// A server for this runner alone.
-fn start_server(
-    plan: &Plan,
-    program: &Path,
-    folder: &Path,
-) -> Result<(ServerPlace, Server), String> {
-    let single = setup(plan.tenants()?, None);
-    let server = Server::start(program, folder, &single)?;
+    cases.sort_by_key(|case| case.backend == Backend::Cluster);
+    let tenants = |backend: Backend| {
+        let cases = cases.iter().filter(|case| case.backend == backend);
+        cases.flat_map(|case| [1, 2].map(|number| tenant(case.index, number))).collect()
+    };
+    let single = setup(tenants(Backend::Server), None);
+    let server = Server::start(&program, &folder, &single)?;
     let tokens = single.tokens.into_iter().map(|t| (t.name.to_string(), t.text)).collect();
-    Ok((ServerPlace { address: server.address.clone(), tokens, cluster: None }, server))
+    let mut servers = Servers { address: server.address.clone(), tokens, cluster: None };
+    for case in &cases {
+        if case.backend == Backend::Cluster && servers.cluster.is_none() {
+            let members = setup(tenants(Backend::Cluster), Some(folder.clone()));
+            servers.cluster = Some(TestCluster::start(&program, &folder, &members)?);
+        }
+        let counts = report.entry(case.label()).or_default();
+        counts.executed += 1;
+        let outcome = interpreter::run(case, &plan.names, &servers, &mut driver, counts);
+        if let Err(error) = verdict(case, outcome) {
+            counts.failed += 1;
+            println!("FAIL {} {}: {error} ({name})", case.label(), case.scenario.name);
+        }
+        if driver.breakdowns >= MAX_BREAKDOWNS {
+            return Err("the driver failed repeatedly; see the FAIL lines above".into());
+        }
+    }
+    let failed: u64 = report.values().map(|counts| counts.failed).sum();
+    let part = if plan.selection == Selection::Mutants { "mutants" } else { "scenarios" };
+    println!("{part}/{name}: {} passed, {failed} failed", cases.len() as u64 - failed);
+    if failed > 0 {
+        return Err("see its FAIL lines above".into());
+    }
+    driver.finish()?;
+    servers.cluster.as_ref().map_or(Ok(()), TestCluster::check)
+}
+
+/// A mutant passes if it fails at its false expectation.
+fn verdict(case: &Case<'_>, outcome: Result<(), String>) -> Result<(), String> {
+    let Some((index, key)) = case.mutant else { return outcome };
+    let place = format!("step {} {}: {key} ", index + 1, case.scenario.steps[index].shape.name);
+    match outcome {
+        Ok(()) => Err(format!("{place}is false, but the scenario passes")),
+        Err(error) if error.starts_with(&place) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
@@ -177,19 +159,4 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
         ("removal", json!({ "enabled": true })),
     ];
     Setup { tokens, tenants, data_dir, certificate: None, settings }
-}
-
-/// The mutants that a runner did not fail.
-fn survivors(mutants: &[(String, String)], report: &Report) -> Vec<String> {
-    let mutants: HashSet<(String, String)> = mutants.iter().cloned().collect();
-    let mut alive: Vec<String> = mutants
-        .difference(&report.failures)
-        .map(|(backend, name)| format!("the mutant {name} ({backend}) passes"))
-        .collect();
-    alive.sort();
-    let executed: u64 = report.backends.values().map(|counts| counts.executed).sum();
-    if executed != mutants.len() as u64 {
-        alive.push(format!("executed {executed} of {} mutants", mutants.len()));
-    }
-    alive
 }

@@ -1,10 +1,10 @@
-//! Builds each SDK's scenario runner.
+//! Builds each SDK's scenario driver.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use crate::process::name_of;
-use crate::{cpp, csharp, files, go, java, native, python, typescript, wasm};
+use crate::{cpp, csharp, go, java, native, python, typescript, wasm};
 
 /// The SDKs that run here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -32,17 +32,22 @@ impl Sdk {
         self != Sdk::Wasm
     }
 
-    /// Builds the runner; the command runs the scenarios that `file` will hold.
-    pub fn scenario_runner(self, root: &Path, file: &Path) -> Result<Command, String> {
+    /// Whether its JSON library reads every number as a float.
+    pub fn rounds_integers(self) -> bool {
+        matches!(self, Sdk::C | Sdk::Typescript | Sdk::Wasm)
+    }
+
+    /// Builds the driver, and returns the command that starts it.
+    pub fn scenario_runner(self, root: &Path) -> Result<Command, String> {
         let mut runner = match self {
             Sdk::Rust => Command::new(native::build_all(root)?.join("kimberlite-scenarios")),
             Sdk::C => {
-                let sources = c_runner_sources(root)?;
+                let sources = [root.join("crates/kimberlite-ffi/tests/c/scenarios.c")];
                 Command::new(native::compile_c(root, &sources, "c-scenarios", &["-lcjson", "-lm"])?)
             }
             Sdk::Python | Sdk::PythonAsyncio => {
                 let mut python = python::command(root)?;
-                python.arg(root.join("sdks/python/tests/run_scenarios.py"));
+                python.arg(root.join("sdks/python/tests/scenario_driver.py"));
                 python
             }
             Sdk::Go => {
@@ -62,19 +67,8 @@ impl Sdk {
             Sdk::Csharp => csharp::scenario_runner(root)?,
             Sdk::Wasm => wasm::scenario_runner(root)?,
         };
-        runner.arg(file);
         runner.args((self == Sdk::PythonAsyncio).then_some("--asyncio"));
         runner.args((self == Sdk::JavaAsync).then_some("--async"));
         Ok(runner)
     }
-}
-
-/// The C runner's files: scenario*.c beside the C tests.
-fn c_runner_sources(root: &Path) -> Result<Vec<PathBuf>, String> {
-    let is_scenario = |path: &PathBuf| {
-        path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("scenario"))
-    };
-    let mut sources = files::inside(&root.join("crates/kimberlite-ffi/tests/c"), ".c")?;
-    sources.retain(is_scenario);
-    Ok(sources)
 }

@@ -1,22 +1,24 @@
-/* The events of a scenario: from a step's lists to the columns of the C ABI, and back. */
+/* Converts events and filters between the scenario driver's JSON and the columns of the C ABI. */
 #ifndef KIMBERLITE_SCENARIO_EVENTS_H
 #define KIMBERLITE_SCENARIO_EVENTS_H
 
-#include "kimberlite-ffi.h"
 #include "scenario_values.h"
 
-/* The list of each attribute, in the order of their numbers. */
+/* In the order of their numbers. */
 static const struct {
   uint32_t number;
-  const char *list;
-} attribute_lists[] = {
-    {KMB_ATTRIBUTE_TYPE, "types"},         {KMB_ATTRIBUTE_SUBJECT, "subjects"},
-    {KMB_ATTRIBUTE_EVENT_ID, "event_ids"}, {KMB_ATTRIBUTE_TIME, "times"},
+  const char *key;
+} attributes[] = {
+    {KMB_ATTRIBUTE_TYPE, "type"},         {KMB_ATTRIBUTE_SUBJECT, "subject"},
+    {KMB_ATTRIBUTE_EVENT_ID, "event_id"}, {KMB_ATTRIBUTE_TIME, "time_ns"},
     {KMB_ATTRIBUTE_METADATA, "metadata"},
 };
-#define ATTRIBUTE_LISTS (sizeof attribute_lists / sizeof attribute_lists[0])
+#define ATTRIBUTES (sizeof attributes / sizeof attributes[0])
 
-/* Events as kmb_append_events takes them; free_packed frees them. */
+/* The stream's name, the writer, the user and the purpose. */
+#define SOURCE_TEXTS 4
+
+/* Values as kmb_stream_append takes them. */
 typedef struct {
   uint8_t *data;
   size_t data_len, capacity;
@@ -26,186 +28,148 @@ typedef struct {
 } Packed;
 
 static Packed packed_for(size_t count) {
-  uint32_t *lens = take(count * (1 + ATTRIBUTE_LISTS), sizeof *lens);
-  return (Packed){.data = take(0, 1), .lens = lens, .count = count};
+  uint32_t *lens = scratch(count * (1 + ATTRIBUTES), sizeof *lens);
+  return (Packed){.data = scratch(0, 1), .lens = lens, .count = count};
 }
 
-static void free_packed(Packed packed) {
-  free(packed.data);
-  free(packed.lens);
-}
-
-static void pack(Packed *packed, const uint8_t *bytes, size_t len) {
-  if (packed->data_len + len > packed->capacity) {
-    packed->capacity = 2 * (packed->data_len + len);
-    uint8_t *more = memcpy(take(packed->capacity, 1), packed->data, packed->data_len);
-    free(packed->data);
-    packed->data = more;
+static void pack(Packed *packed, KmbBytes bytes) {
+  if (packed->data_len + bytes.len > packed->capacity) {
+    packed->capacity = 2 * (packed->data_len + bytes.len);
+    packed->data = memcpy(scratch(packed->capacity, 1), packed->data, packed->data_len);
   }
-  memcpy(packed->data + packed->data_len, bytes, len);
-  packed->data_len += len;
-  packed->lens[packed->values++] = (uint32_t)len;
+  memcpy(packed->data + packed->data_len, bytes.data, bytes.len);
+  packed->data_len += bytes.len;
+  packed->lens[packed->values++] = (uint32_t)bytes.len;
 }
 
-/* Packs an element of an attribute's list; NULL stands for one beyond its end. */
-static void pack_attribute(Packed *packed, uint32_t attribute, const cJSON *value) {
-  uint8_t time[sizeof(int64_t)] = {0};
-  Integer ns = 0;
-  if (value == NULL || cJSON_IsNull(value)) {
-    pack(packed, time, 0);
-  } else if (attribute == KMB_ATTRIBUTE_TIME) {
-    if (!as_integer(value, &ns) || ns < INT64_MIN || ns > INT64_MAX) {
-      fail("%s is not a time", shown(value));
+static size_t count_events(const cJSON *part) {
+  size_t count = 0;
+  const cJSON *event;
+  cJSON_ArrayForEach(event, argument(part, "events")) count += number(event, "copies");
+  return count;
+}
+
+static KmbBytes value_of(const cJSON *event, const char *key) {
+  if (strcmp(key, "data") == 0) return bytes_of(argument(event, key));
+  if (argument(event, key) == NULL || cJSON_IsString(argument(event, key))) {
+    return with_nuls(text(event, key));
+  }
+  uint8_t *time = scratch(1, sizeof(int64_t));
+  for (size_t i = 0; i < sizeof(int64_t); i++) time[i] = (uint8_t)(number(event, key) >> 8 * i);
+  return (KmbBytes){time, sizeof(int64_t)};
+}
+
+/* Packs a column of the events of `first` and its siblings. Returns whether any has a value. */
+static bool pack_column(Packed *packed, const cJSON *first, const char *key) {
+  size_t start = packed->data_len;
+  for (const cJSON *part = first, *event; part != NULL; part = part->next) {
+    cJSON_ArrayForEach(event, argument(part, "events")) {
+      KmbBytes value = value_of(event, key);
+      for (uint64_t left = number(event, "copies"); left > 0; left--) pack(packed, value);
     }
-    for (size_t i = 0; i < sizeof time; i++) time[i] = (uint8_t)((uint64_t)ns >> 8 * i);
-    pack(packed, time, sizeof time);
-  } else {
-    size_t len = 0;
-    uint8_t *bytes = text_of(value, &len);
-    pack(packed, bytes, len);
-    free(bytes);
   }
+  return packed->data_len > start;
 }
 
-/* The events that a step's arguments give. */
-static Packed packed_arguments(const cJSON *arguments) {
-  const cJSON *events = cJSON_GetObjectItemCaseSensitive(arguments, "events"), *event;
-  Packed packed = packed_for((size_t)cJSON_GetArraySize(events));
-  cJSON_ArrayForEach(event, events) {
-    size_t len = 0;
-    uint8_t *bytes = bytes_of(event, &len);
-    pack(&packed, bytes, len);
-    free(bytes);
-  }
-  for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) {
-    const cJSON *list = cJSON_GetObjectItemCaseSensitive(arguments, attribute_lists[a].list);
-    if (list == NULL) continue;
-    packed.attributes |= 1u << attribute_lists[a].number;
-    const cJSON *value = list->child;
-    for (size_t i = 0; i < packed.count; i++) {
-      pack_attribute(&packed, attribute_lists[a].number, value);
-      if (value != NULL) value = value->next;
+/* Packs the events of an append, or of all parts of a transaction, given the first part. */
+static Packed packed_events(const cJSON *first) {
+  size_t count = 0;
+  for (const cJSON *part = first; part != NULL; part = part->next) count += count_events(part);
+  Packed packed = packed_for(count);
+  pack_column(&packed, first, "data");
+  for (size_t i = 0; i < ATTRIBUTES; i++) {
+    if (pack_column(&packed, first, attributes[i].key)) {
+      packed.attributes |= 1u << attributes[i].number;
+    } else {
+      packed.values -= count;
     }
   }
   return packed;
+}
+
+/* Returns NULL if the call has no filter. */
+static const KmbFilter *filter_of(const cJSON *a) {
+  const cJSON *given = argument(a, "filter"), *item;
+  if (given == NULL) return NULL;
+  KmbFilter *filter = scratch(1, sizeof *filter);
+  filter->prefix_len = (uint32_t)strlen(text(given, "prefix"));
+  filter->type_count = (uint32_t)length(given, "types");
+  filter->subject_count = (uint32_t)length(given, "subjects");
+  Packed texts = packed_for(1 + filter->type_count + filter->subject_count);
+  pack(&texts, with_nuls(text(given, "prefix")));
+  cJSON_ArrayForEach(item, argument(given, "types")) pack(&texts, with_nuls(item->valuestring));
+  cJSON_ArrayForEach(item, argument(given, "subjects")) pack(&texts, with_nuls(item->valuestring));
+  cJSON_ArrayForEach(item, argument(given, "data_classes")) {
+    filter->data_classes |= 1u << number_of(item) % 32;
+  }
+  filter->text = (const char *)texts.data;
+  filter->text_len = texts.data_len;
+  filter->lens = texts.lens + 1;
+  return filter;
 }
 
 static KmbBytes data_of(const KmbPage *page, size_t index) {
   return (KmbBytes){page->data + (page->ends[index] - page->lens[index]), page->lens[index]};
 }
 
-/* An attribute of a page's event; empty if the event lacks it. */
+static KmbBytes slice(const uint8_t *data, const uint32_t *ends, size_t index) {
+  uint32_t start = index == 0 ? 0 : ends[index - 1];
+  return (KmbBytes){data + start, ends[index] - start};
+}
+
+/* Returns an attribute of a page's event, which is empty if the event lacks it. */
 static KmbBytes attribute_of(const KmbPage *page, size_t index, uint32_t attribute) {
   KmbAttributes found = {0};
-  if (kmb_page_attributes(page, &found, NULL) != KMB_OK) fail("kmb_page_attributes failed");
-  if ((found.attributes >> attribute & 1) == 0) return (KmbBytes){page->data, 0};
+  REQUIRE(kmb_page_attributes(page, &found, NULL) == KMB_OK);
+  if ((found.attributes >> attribute & 1) == 0) return with_nuls("");
   for (uint32_t lower = 0; lower < attribute; lower++) {
     if (found.attributes >> lower & 1) index += page->count;
   }
-  uint32_t start = index == 0 ? 0 : found.ends[index - 1];
-  return (KmbBytes){found.data + start, found.ends[index] - start};
+  return slice(found.data, found.ends, index);
 }
 
-/* The events of a page. */
-static Packed packed_page(const KmbPage *page) {
-  Packed packed = packed_for(page->count);
-  for (size_t i = 0; i < page->count; i++) pack(&packed, data_of(page, i).data, page->lens[i]);
-  for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) {
-    packed.attributes |= 1u << attribute_lists[a].number;
-    for (size_t i = 0; i < page->count; i++) {
-      KmbBytes value = attribute_of(page, i, attribute_lists[a].number);
-      pack(&packed, value.data, value.len);
-    }
-  }
-  return packed;
-}
-
-static cJSON *json_text(KmbBytes bytes) {
-  char *text = memcpy(take(bytes.len, 1), bytes.data, bytes.len);
-  cJSON *value = cJSON_CreateString(text);
-  free(text);
-  return value;
-}
-
-static cJSON *attribute_value(uint32_t attribute, KmbBytes value) {
-  if (value.len == 0) return cJSON_CreateNull();
-  if (attribute != KMB_ATTRIBUTE_TIME) return json_text(value);
-  uint64_t ns = 0;
-  for (size_t i = value.len; i > 0; i--) ns = ns << 8 | value.data[i - 1];
-  return integer((int64_t)ns);
-}
-
-/* The list of each text of a source, in the order of KmbOrigins. */
-static const char *const source_lists[] = {"streams", "written_by", "acting_for", "purposes"};
-#define SOURCE_LISTS (sizeof source_lists / sizeof source_lists[0])
-
-/* Events on their way into a result. */
-typedef struct {
-  cJSON *offsets, *events, *timestamps, *attributes[ATTRIBUTE_LISTS];
-  cJSON *positions, *stream_ids, *sources[SOURCE_LISTS];
-  double count;
-} Events;
-
-static Events no_events(void) {
-  Events events = {.offsets = cJSON_CreateArray(),
-                   .events = cJSON_CreateArray(),
-                   .timestamps = cJSON_CreateArray(),
-                   .positions = cJSON_CreateArray(),
-                   .stream_ids = cJSON_CreateArray()};
-  for (size_t t = 0; t < SOURCE_LISTS; t++) events.sources[t] = cJSON_CreateArray();
-  for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) events.attributes[a] = cJSON_CreateArray();
-  return events;
-}
-
-static void add_origin(Events *events, const KmbOrigins *origins, size_t index) {
-  size_t source = origins->sources[index];
-  cJSON_AddItemToArray(events->positions, integer(origins->positions[index]));
-  cJSON_AddItemToArray(events->stream_ids, integer(origins->stream_ids[source]));
-  for (size_t t = 0, at = SOURCE_LISTS * source; t < SOURCE_LISTS; t++, at++) {
-    uint32_t start = at == 0 ? 0 : origins->text_ends[at - 1];
-    KmbBytes text = {origins->text + start, origins->text_ends[at] - start};
-    cJSON_AddItemToArray(events->sources[t], text.len == 0 ? cJSON_CreateNull() : json_text(text));
-  }
-}
-
-/* Adds the events of a page, and frees it. */
-static void add_page(Events *events, KmbPage *page) {
+static KmbOrigins origins_of(const KmbPage *page) {
   KmbOrigins origins = {0};
-  if (kmb_page_origins(page, &origins, NULL) != KMB_OK) fail("kmb_page_origins failed");
-  for (size_t i = 0; i < page->count; i++) {
-    uint64_t offset = origins.count > 0 ? origins.offsets[i] : page->first_offset + i;
-    if (origins.count > 0) add_origin(events, &origins, i);
-    cJSON_AddItemToArray(events->offsets, integer(offset));
-    cJSON_AddItemToArray(events->events, hex(data_of(page, i).data, page->lens[i]));
-    cJSON_AddItemToArray(events->timestamps, integer(page->timestamps[i]));
-    for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) {
-      uint32_t number = attribute_lists[a].number;
-      cJSON_AddItemToArray(events->attributes[a],
-                           attribute_value(number, attribute_of(page, i, number)));
-    }
-  }
-  events->count += (double)page->count;
-  kmb_page_free(page);
+  REQUIRE(kmb_page_origins(page, &origins, NULL) == KMB_OK);
+  return origins;
 }
 
-/* Moves the events into the result. */
-static void put_events(cJSON *result, Events events, int with_timestamps) {
-  cJSON_AddNumberToObject(result, "count", events.count);
-  cJSON_AddItemToObject(result, "offsets", events.offsets);
-  cJSON_AddItemToObject(result, "events", events.events);
-  for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) {
-    cJSON_AddItemToObject(result, attribute_lists[a].list, events.attributes[a]);
+static void put_contents(cJSON *list, const KmbPage *page, size_t index) {
+  cJSON *fields = put_list(list);
+  put_hex(fields, data_of(page, index));
+  for (size_t a = 0; a < ATTRIBUTES; a++) {
+    KmbBytes value = attribute_of(page, index, attributes[a].number);
+    if (attributes[a].number != KMB_ATTRIBUTE_TIME || value.len == 0) {
+      put_optional_text(fields, value);
+      continue;
+    }
+    uint64_t ns = 0;
+    for (size_t i = value.len; i > 0; i--) ns = ns << 8 | value.data[i - 1];
+    put_signed(fields, (int64_t)ns);
   }
-  cJSON_AddItemToObject(result, "positions", events.positions);
-  cJSON_AddItemToObject(result, "stream_ids", events.stream_ids);
-  for (size_t t = 0; t < SOURCE_LISTS; t++) {
-    cJSON_AddItemToObject(result, source_lists[t], events.sources[t]);
+}
+
+static void put_event(cJSON *list, const KmbPage *page, size_t index, const cJSON *a) {
+  cJSON *fields = put_list(list);
+  if (argument(a, "count_only") != NULL) return;
+  KmbOrigins origins = origins_of(page);
+  put_contents(fields, page, index);
+  put_number(fields, origins.count > 0 ? origins.offsets[index] : page->first_offset + index);
+  put_number(fields, page->timestamps[index]);
+  for (size_t t = 0; t < SOURCE_TEXTS; t++) {
+    KmbBytes value = {NULL, 0};
+    if (origins.count > 0) {
+      value = slice(origins.text, origins.text_ends, SOURCE_TEXTS * origins.sources[index] + t);
+    }
+    put_optional_text(fields, value);
+    if (t == 0) put_number(fields, origins.count > 0 ? origins.positions[index] : 0);
   }
-  if (with_timestamps) {
-    cJSON_AddItemToObject(result, "timestamps", events.timestamps);
-  } else {
-    cJSON_Delete(events.timestamps);
-  }
+}
+
+/* Appends the events of a page, and frees it. */
+static void put_page(cJSON *list, KmbPage *page, const cJSON *a) {
+  for (size_t i = 0; i < page->count; i++) put_event(list, page, i, a);
+  kmb_page_free(page);
 }
 
 #endif

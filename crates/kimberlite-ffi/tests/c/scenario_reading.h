@@ -1,80 +1,96 @@
-/* The operations of a scenario that read pages or consume a subscription. */
+/* The scenario driver's calls that read pages, consume a subscription or run a worker. */
 #ifndef KIMBERLITE_SCENARIO_READING_H
 #define KIMBERLITE_SCENARIO_READING_H
 
-#include "scenario_following.h"
+#include "generated_options.h"
+#include "scenario_events.h"
+#include "scenario_records.h"
 
 #include <time.h>
 
-static const char *const states[] = {"CatchingUp", "CaughtUp", "Disconnected", "Closed"};
+#define MAX_HANDLES 256
+#define MAX_PLACES 64
 
-/* limit names the argument that limits a page's events. */
-static KmbReadOptions read_options(const cJSON *a, const char *limit, const KmbFilter *filter) {
+typedef struct {
+  KmbSubscription *subscription;
+  /* The page in which `take` stopped, and the index of its next event. */
+  KmbPage *page;
+  size_t index;
+  uint32_t state, page_state;
+  /* The place after each of the first events that `next_page` has returned. */
+  KmbPlace places[MAX_PLACES];
+  size_t place_count;
+} Consumer;
+
+static Consumer consumers[MAX_HANDLES];
+
+static Consumer *consumer_of(const cJSON *a) { return &consumers[number(a, "subscription")]; }
+
+static KmbReadOptions read_options(const cJSON *a) {
   KmbReadOptions options = {.size = sizeof(KmbReadOptions),
-                            .from_offset = number(a, "from_offset", 0),
-                            .max_events = number(a, limit, 1000),
-                            .max_bytes = number(a, "max_bytes", 0),
-                            .filter = filter};
+                            .from_offset = number(a, "from_offset"),
+                            .max_events = number(a, "max_events"),
+                            .max_bytes = number(a, "max_bytes"),
+                            .filter = filter_of(a)};
   add_read_options(a, &options);
   return options;
 }
 
-static KmbError read_page(const cJSON *a, cJSON *result, const KmbFilter *filter) {
+static KmbError op_read(const cJSON *a, cJSON *result) {
   KmbPage *page = NULL;
-  KmbCallOptions call = call_of(a);
-  KmbReadOptions options = read_options(a, "max_events", filter);
-  KmbError error = kmb_stream_read(client_of(a), stream_of(a), &options, &call, &page, &detail);
-  if (error != KMB_OK) return error;
-  cJSON_AddItemToObject(result, "next_offset", integer(page->next_offset));
-  cJSON_AddItemToObject(result, "resume_offset", integer(page->next_offset));
-  cJSON_AddItemToObject(result, "stream_end_offset", integer(page->end_offset));
-  Events events = no_events();
-  add_page(&events, page);
-  put_events(result, events, filter == NULL);
-  return error;
-}
-
-static KmbError op_read(const cJSON *a, cJSON *result) { return read_page(a, result, NULL); }
-
-static KmbError op_read_filtered(const cJSON *a, cJSON *result) {
-  Filter filter = filter_of(a);
-  KmbError error = read_page(a, result, &filter.raw);
-  free_packed(filter.texts);
-  return error;
+  KmbReadOptions options = read_options(a);
+  TRY(kmb_stream_read(client, number(a, "stream"), &options, &call, &page, &detail));
+  cJSON *events = put_list(result);
+  put_number(result, page->next_offset);
+  put_number(result, page->next_offset);
+  put_number(result, page->end_offset);
+  put_page(events, page, a);
+  return KMB_OK;
 }
 
 static KmbError op_read_all(const cJSON *a, cJSON *result) {
   KmbReader *reader = NULL;
   KmbPage *page = NULL;
-  KmbCallOptions call = call_of(a);
-  Filter filter = filter_of(a);
-  KmbReadOptions options = read_options(a, "page_events", has_filter(a) ? &filter.raw : NULL);
-  KmbError error = kmb_reader_open(client_of(a), stream_of(a), &options, &call, &reader, &detail);
-  free_packed(filter.texts);
-  if (error != KMB_OK) return error;
-  Events events = no_events();
+  KmbReadOptions options = read_options(a);
+  TRY(kmb_reader_open(client, number(a, "stream"), &options, &call, &reader, &detail));
+  cJSON *events = put_list(result);
+  KmbError error;
   while ((error = kmb_reader_next(reader, &page, &detail)) == KMB_OK && page != NULL) {
-    add_page(&events, page);
+    put_page(events, page, a);
   }
   kmb_reader_close(reader, NULL);
-  put_events(result, events, 0);
   return error;
 }
 
+static KmbSubscribeOptions subscribe_options(const cJSON *a, uint32_t flags) {
+  KmbSubscribeOptions options = {.size = sizeof options,
+                                 .flags = flags,
+                                 .filter = filter_of(a),
+                                 .name = argument(a, "name") == NULL ? NULL : text(a, "name"),
+                                 .name_len = strlen(text(a, "name"))};
+  add_subscribe_options(a, &options);
+  return options;
+}
+
+/* Opens a subscription to one stream, a follower or a named reader. */
 static KmbError op_subscribe(const cJSON *a, cJSON *result) {
   (void)result;
-  KmbSubscription *subscription = NULL;
-  KmbCallOptions call = call_of(a);
-  Filter filter = filter_of(a);
-  KmbSubscribeOptions options = {.size = sizeof options,
-                                 .stream_id = stream_of(a),
-                                 .from_offset = number(a, "from_offset", 0),
-                                 .filter = has_filter(a) ? &filter.raw : NULL};
-  add_subscribe_options(a, &options);
-  KmbError error = kmb_subscription_open(client_of(a), &options, &call, &subscription, &detail);
-  free_packed(filter.texts);
-  if (error == KMB_OK) keep_subscription(a, subscription);
-  return error;
+  bool is_single = argument(a, "stream") != NULL;
+  KmbSubscribeOptions options = subscribe_options(a, is_single ? 0 : KMB_SUBSCRIBE_ALL_STREAMS);
+  KmbPlace from = {number(a, "from_now") ? KMB_FROM_NOW : number(a, "from_position"),
+                   number(a, "from_stream"), number(a, "from_offset")};
+  options.stream_id = number(a, "stream");
+  options.from_offset = is_single ? from.offset : 0;
+  options.from = is_single ? NULL : &from;
+  Consumer *c = &consumers[number(a, "handle")];
+  kmb_page_free(c->page);
+  *c = (Consumer){0};
+  return kmb_subscription_open(client, &options, &call, &c->subscription, &detail);
+}
+
+static KmbError op_close_subscription(const cJSON *a, cJSON *result) {
+  (void)result;
+  return kmb_subscription_close(consumer_of(a)->subscription, &detail);
 }
 
 static uint64_t now_ms(void) {
@@ -89,10 +105,12 @@ static KmbError fill(Consumer *c, uint64_t deadline_ms) {
     KmbDelivery next;
     KmbPage *page;
     uint32_t flags = c->page == NULL ? 0 : KMB_POLL_BUFFERED;
-    KmbError error = kmb_subscription_poll(c->subscription, flags, &next, &page, &detail);
-    if (error != KMB_OK || next.action == KMB_DELIVERY_RESUME) return error;
+    TRY(kmb_subscription_poll(c->subscription, flags, &next, &page, &detail));
+    if (next.action == KMB_DELIVERY_RESUME) return KMB_OK;
     if (next.action == KMB_DELIVERY_PAGE) {
-      *c = (Consumer){c->subscription, page, 0, c->state, next.state};
+      c->page = page;
+      c->index = 0;
+      c->page_state = next.state;
       return KMB_OK;
     }
     c->state = next.state;
@@ -100,56 +118,126 @@ static KmbError fill(Consumer *c, uint64_t deadline_ms) {
     if (next.state == KMB_SUBSCRIPTION_CLOSED) return KMB_ERR_CLOSED;
     uint64_t now = now_ms();
     if (now >= deadline_ms) return KMB_ERR_TIMEOUT;
-    error = kmb_subscription_wait(c->subscription, next.ticket, deadline_ms - now, &detail);
-    if (error != KMB_OK) return error;
+    TRY(kmb_subscription_wait(c->subscription, next.ticket, deadline_ms - now, &detail));
   }
 }
 
-/* Empties the consumer's buffer; the caller frees the page. */
-static KmbPage *drain(Consumer *c) {
-  KmbPage *page = c->page;
-  *c = (Consumer){.subscription = c->subscription, .state = c->page_state};
-  return page;
+/* Moves the next buffered event to the list. Returns whether it ends a transaction. */
+static bool deliver(Consumer *c, cJSON *events, const cJSON *a) {
+  KmbOrigins origins = origins_of(c->page);
+  const uint64_t *commits = origins.count == 0 ? c->page->timestamps : origins.positions;
+  put_event(events, c->page, c->index++, a);
+  if (c->index < c->page->count) return commits[c->index - 1] != commits[c->index];
+  kmb_page_free(c->page);
+  c->page = NULL;
+  c->state = c->page_state;
+  return true;
 }
 
-static KmbError op_next(const cJSON *a, cJSON *result) {
-  const char *name = text(a, "subscription", "sub");
+static KmbError op_next_page(const cJSON *a, cJSON *result) {
   Consumer *c = consumer_of(a);
-  uint64_t wanted = number(a, "wanted", 1), deadline_ms = now_ms() + number(a, "timeout_ms", 10000);
-  Events events = no_events();
-  KmbError error = KMB_OK;
-  while (events.count < (double)wanted && (error = fill(c, deadline_ms)) == KMB_OK) {
-    add_page(&events, drain(c));
+  cJSON *events = put_list(result);
+  KmbError error = fill(c, now_ms() + number(a, "timeout_ms"));
+  while (error == KMB_OK && c->page != NULL) {
+    KmbOrigins o = origins_of(c->page);
+    if (o.count > 0 && c->place_count < MAX_PLACES) {
+      size_t i = c->index;
+      c->places[c->place_count++] =
+          (KmbPlace){o.positions[i], o.stream_ids[o.sources[i]], o.offsets[i] + 1};
+    }
+    deliver(c, events, a);
   }
-  put_events(result, events, 0);
-  cJSON_AddStringToObject(result, "state", states[c->state]);
-  cJSON_DeleteItemFromObjectCaseSensitive(last_events, name);
-  cJSON_AddItemToObject(last_events, name, cJSON_Duplicate(result, 1));
+  put_number(result, c->state);
   return error == KMB_ERR_TIMEOUT ? KMB_OK : error;
 }
 
 static KmbError op_take(const cJSON *a, cJSON *result) {
   Consumer *c = consumer_of(a);
-  cJSON *offsets = cJSON_AddArrayToObject(result, "offsets");
-  cJSON *events = cJSON_AddArrayToObject(result, "events");
-  cJSON *ends = cJSON_AddArrayToObject(result, "transaction_ends");
-  for (uint64_t left = number(a, "wanted", 1); left > 0; left--) {
-    KmbOrigins origins;
-    KmbError error = fill(c, now_ms() + 10000);
-    if (error == KMB_OK) error = kmb_page_origins(c->page, &origins, &detail);
-    if (error != KMB_OK) return error;
-    size_t i = c->index++;
-    bool is_last = c->index == c->page->count, is_plain = origins.count == 0;
-    const uint64_t *commits = is_plain ? c->page->timestamps : origins.positions;
-    uint64_t offset = is_plain ? c->page->first_offset + i : origins.offsets[i];
-    cJSON_AddItemToArray(offsets, integer(offset));
-    cJSON_AddItemToArray(events, hex(data_of(c->page, i).data, c->page->lens[i]));
-    cJSON_AddItemToArray(ends, cJSON_CreateBool(is_last || commits[i] != commits[i + 1]));
-    if (is_last) kmb_page_free(drain(c));
+  cJSON *events = put_list(result), *ends = put_list(result);
+  for (uint64_t left = number(a, "wanted"); left > 0; left--) {
+    TRY(fill(c, now_ms() + 60000));
+    put_bool(ends, deliver(c, events, a));
   }
-  cJSON_AddNumberToObject(result, "count", cJSON_GetArraySize(events));
-  cJSON_AddStringToObject(result, "state", states[c->state]);
+  put_number(result, c->state);
   return KMB_OK;
+}
+
+static KmbError op_place(const cJSON *a, cJSON *result) {
+  KmbPlace place;
+  TRY(kmb_subscription_place(consumer_of(a)->subscription, &place, &detail));
+  put_number(result, place.position);
+  put_number(result, place.stream_id);
+  put_number(result, place.offset);
+  return KMB_OK;
+}
+
+static KmbError op_commit(const cJSON *a, cJSON *result) {
+  (void)result;
+  Consumer *c = consumer_of(a);
+  REQUIRE(number(a, "event") < c->place_count);
+  return kmb_named_reader_commit(c->subscription, &c->places[number(a, "event")], &call, &detail);
+}
+
+static void convert_range(cJSON *list, KmbField range) {
+  cJSON *bounds = put_list(list);
+  put_number(bounds, field_of(range, "first_offset", NULL).number);
+  put_number(bounds, field_of(range, "end_offset", NULL).number);
+}
+
+static KmbError put_removed(cJSON *ranges, KmbBytes notice) {
+  KmbField json = {"json", (const char *)notice.data, notice.len, 0};
+  KmbBytes in = bytes_in(record_of(&json, 1));
+  KmbRecord *out = NULL;
+  TRY(kmb_invoke_offline(KMB_INVOKE_PARSE_REMOVAL_NOTICE, in.data, in.len, &out, &detail));
+  convert_elements(ranges, convert_range, field_of(adopt(out), "ranges", NULL));
+  return KMB_OK;
+}
+
+/* Removes an offset from a list. Returns whether it was there. */
+static bool remove_offset(cJSON *list, uint64_t offset) {
+  cJSON *item;
+  cJSON_ArrayForEach(item, list) {
+    if (number_of(item) != offset) continue;
+    cJSON_Delete(cJSON_DetachItemViaPointer(list, item));
+    return true;
+  }
+  return false;
+}
+
+static KmbError handle_next(KmbSubscription *worker, const cJSON *a, cJSON *offsets,
+                            cJSON *removed) {
+  KmbPage *page = NULL;
+  TRY(kmb_subscription_next(worker, KMB_FOREVER, &page, &detail));
+  const char *removal = KMB_SYSTEM_EVENT_TYPE_REMOVAL, *thrown = NULL;
+  KmbBytes type = attribute_of(page, 0, KMB_ATTRIBUTE_TYPE);
+  if (type.len == strlen(removal) && memcmp(type.data, removal, type.len) == 0) {
+    REQUIRE(put_removed(removed, data_of(page, 0)) == KMB_OK);
+  } else {
+    cJSON *failing = cJSON_GetObjectItemCaseSensitive(a, "fail_offsets");
+    if (remove_offset(failing, page->first_offset)) thrown = "Failure";
+    put_number(offsets, page->first_offset);
+  }
+  kmb_page_free(page);
+  return kmb_subscription_settle(worker, thrown, thrown == NULL ? 0 : strlen(thrown), &detail);
+}
+
+static KmbError op_consume(const cJSON *a, cJSON *result) {
+  KmbSubscription *worker = NULL;
+  KmbSubscribeOptions options = subscribe_options(a, KMB_SUBSCRIBE_ALL_STREAMS);
+  options.flags |= KMB_SUBSCRIBE_WORKER | flag(a, "removals", KMB_SUBSCRIBE_REMOVAL_NOTICES);
+  options.partitions = number(a, "partitions");
+  options.max_attempts = number(a, "max_attempts");
+  options.backoff_ms = number(a, "backoff_ms");
+  options.max_backoff_ms = number(a, "max_backoff_ms");
+  TRY(kmb_subscription_open(client, &options, &call, &worker, &detail));
+  cJSON *offsets = put_list(result), *removed = put_list(result);
+  KmbError error = KMB_OK;
+  for (uint64_t left = number(a, "wanted"); left > 0 && error == KMB_OK; left--) {
+    error = handle_next(worker, a, offsets, removed);
+  }
+  if (error == KMB_OK) error = kmb_subscription_leave(worker, &call, &detail);
+  REQUIRE(kmb_subscription_close(worker, NULL) == KMB_OK);
+  return error;
 }
 
 #endif

@@ -3,590 +3,257 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"reflect"
-	"strings"
-	"time"
 
 	kimberlite "github.com/kimberlitedb/kimberlite-go"
 )
 
-func init() {
-	operations["set_policy"] = operation{"stream prefix keep_for_ms locked dry_run expire_after_ms whole_stream pack_blocks replace delete_empty", callSetPolicy}
-	operations["place_hold"] = operation{"name! stream subject", callPlaceHold}
-	operations["release_hold"] = operation{"name! ", callReleaseHold}
-	operations["signed_checkpoint"] = operation{"since", callSignedCheckpoint}
-	operations["prove"] = operation{"stream! offset! ", callProve}
-	operations["issue_proof"] = operation{"stream! offset! single_subject", callIssueProof}
-	operations["verify_history"] = operation{"checkpoint! public_key! ", callVerifyHistory}
-	operations["verify_proof"] = operation{"proof! public_key! origin! ", callVerifyProof}
-	operations["verify_checkpoint"] = operation{"checkpoint! public_key! origin! ", callVerifyCheckpoint}
-	operations["erase"] = operation{"reference! subject stream prefix offsets dry_run", callErase}
-	operations["erase_subject"] = operation{"reference! subject! stream prefix dry_run", callEraseSubject}
-	operations["erase_offsets"] = operation{"reference! stream! offsets! dry_run", callEraseOffsets}
-	operations["erase_stream"] = operation{"reference! stream! dry_run", callEraseStream}
-	operations["expire"] = operation{"deleted_tenant dry_run", callExpire}
-	operations["removal_status"] = operation{"reference compact", callRemovalStatus}
-	operations["settle_erasure"] = operation{"reference! reason! ", callSettleErasure}
-	operations["delete_stream"] = operation{"stream! dry_run", callDeleteStream}
-	operations["pending_readers"] = operation{"reference! ", callPendingReaders}
-	operations["parse_removal_notice"] = operation{"json! ", callParseRemovalNotice}
-	operations["set_token"] = operation{"token! ", callSetToken}
-	operations["clock_status"] = operation{"", callClockStatus}
-	operations["confirm_clock"] = operation{"date! ", callConfirmClock}
-	operations["group_status"] = operation{"name! ", callGroupStatus}
-	operations["replay_parked"] = operation{"name! stream offsets", callReplayParked}
-	operations["discard_parked"] = operation{"name! stream offsets", callDiscardParked}
-	operations["rewind_reader"] = operation{"name! to_position", callRewindReader}
-	operations["create_view"] = operation{"name! sql! columns replace", callCreateView}
-	operations["drop_view"] = operation{"name! ", callDropView}
-	operations["list_views"] = operation{"", callListViews}
-	operations["set_quota"] = operation{"tenant! quota_bytes! ", callSetQuota}
-	operations["tenant_usage"] = operation{"tenant! ", callTenantUsage}
-	operations["create_tenant"] = operation{"tenant! ", callCreateTenant}
-	operations["delete_tenant"] = operation{"tenant! ", callDeleteTenant}
-	operations["list_tenants"] = operation{"", callListTenants}
-	operations["list_streams"] = operation{"", callListStreams}
-	operations["list_readers"] = operation{"", callListReaders}
-	operations["delete_reader"] = operation{"name! ", callDeleteReader}
-	operations["verify"] = operation{"stream! ", callVerify}
-	operations["verify_locally"] = operation{"stream! ", callVerifyLocally}
-	operations["open_producer"] = operation{"", callOpenProducer}
-}
-
-func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.SetPolicyOptions
-	if args["stream"] != nil {
-		options.Stream = kimberlite.Ptr(streamID("stream"))
-	}
-	if args["prefix"] != nil {
-		options.Prefix = kimberlite.Ptr(args.text("prefix", ""))
-	}
-	if args["keep_for_ms"] != nil {
-		options.KeepFor = time.Duration(args["keep_for_ms"].(integer).big().Int64()) * time.Millisecond
-	}
-	if args["locked"] != nil {
-		options.Locked = args["locked"] == true
-	}
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	if args["expire_after_ms"] != nil {
-		options.ExpireAfter = time.Duration(args["expire_after_ms"].(integer).big().Int64()) * time.Millisecond
-	}
-	if args["whole_stream"] != nil {
-		options.WholeStream = args["whole_stream"] == true
-	}
-	if args["pack_blocks"] != nil {
-		options.PackBlocks = args["pack_blocks"] == true
-	}
-	if args["replace"] != nil {
-		options.Replace = args["replace"] == true
-	}
-	if args["delete_empty"] != nil {
-		options.DeleteEmpty = args["delete_empty"] == true
-	}
-	result, err := client.SetPolicy(ctx,
-		options,
-	)
-	return namedFields(result, "streams", "position", "expiring", "shortens_retention"), cmp.Or(mistake, err)
-}
-
-func callPlaceHold(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.PlaceHoldOptions
-	if args["stream"] != nil {
-		options.Stream = kimberlite.Ptr(streamID("stream"))
-	}
-	if args["subject"] != nil {
-		options.Subject = kimberlite.Ptr(args.text("subject", ""))
-	}
-	result, err := client.PlaceHold(ctx,
-		args.text("name", ""),
-		options,
-	)
-	return namedFields(result, "created", "position"), cmp.Or(mistake, err)
-}
-
-func callReleaseHold(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.ReleaseHold(ctx,
-		args.text("name", ""),
-	)
-	return namedFields(result, "released", "position"), err
-}
-
-func callSignedCheckpoint(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var options kimberlite.SignedCheckpointOptions
-	if args["since"] != nil {
-		options.Since = kimberlite.Ptr(args.text("since", ""))
-	}
-	result, err := client.SignedCheckpoint(ctx,
-		options,
-	)
-	return namedFields(result, "value", "first_line"), err
-}
-
-func callProve(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	result, err := client.Prove(ctx,
-		streamID("stream"),
-		kimberlite.Offset(args.number("offset", 0)),
-	)
-	return namedFields(result, "value", "first_line"), cmp.Or(mistake, err)
-}
-
-func callIssueProof(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.IssueProofOptions
-	if args["single_subject"] != nil {
-		options.SingleSubject = args["single_subject"] == true
-	}
-	result, err := client.IssueProof(ctx,
-		streamID("stream"),
-		kimberlite.Offset(args.number("offset", 0)),
-		options,
-	)
-	return namedFields(result, "proof", "other_events", "other_subjects"), cmp.Or(mistake, err)
-}
-
-func callVerifyHistory(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.VerifyHistory(ctx,
-		args.text("checkpoint", ""),
-		args.text("public_key", ""),
-	)
-	return namedFields(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"), err
-}
-
-func callVerifyProof(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := kimberlite.VerifyProof(
-		args.text("proof", ""),
-		args.text("public_key", ""),
-		args.text("origin", ""),
-	)
-	return namedFields(result, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size", "other_events", "other_subjects"), err
-}
-
-func callVerifyCheckpoint(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := kimberlite.VerifyCheckpoint(
-		args.text("checkpoint", ""),
-		args.text("public_key", ""),
-		args.text("origin", ""),
-	)
-	return namedFields(result, "origin", "size", "root", "witnesses"), err
-}
-
-func callErase(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.EraseOptions
-	if args["subject"] != nil {
-		options.Subject = kimberlite.Ptr(args.text("subject", ""))
-	}
-	if args["stream"] != nil {
-		options.Stream = kimberlite.Ptr(streamID("stream"))
-	}
-	if args["prefix"] != nil {
-		options.Prefix = kimberlite.Ptr(args.text("prefix", ""))
-	}
-	if args["offsets"] != nil {
-		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
-	}
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	//lint:ignore SA1019 Deprecated calls must keep working.
-	result, err := client.Erase(ctx,
-		args.text("reference", ""),
-		options,
-	)
-	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
-}
-
-func callEraseSubject(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.EraseSubjectOptions
-	if args["stream"] != nil {
-		options.Stream = kimberlite.Ptr(streamID("stream"))
-	}
-	if args["prefix"] != nil {
-		options.Prefix = kimberlite.Ptr(args.text("prefix", ""))
-	}
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	result, err := client.EraseSubject(ctx,
-		args.text("reference", ""),
-		args.text("subject", ""),
-		options,
-	)
-	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
-}
-
-func callEraseOffsets(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.EraseOffsetsOptions
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	result, err := client.EraseOffsets(ctx,
-		args.text("reference", ""),
-		streamID("stream"),
-		offsetList(args.list("offsets")),
-		options,
-	)
-	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
-}
-
-func callEraseStream(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.EraseStreamOptions
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	result, err := client.EraseStream(ctx,
-		args.text("reference", ""),
-		streamID("stream"),
-		options,
-	)
-	return namedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
-}
-
-func callExpire(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var options kimberlite.ExpireOptions
-	if args["deleted_tenant"] != nil {
-		options.DeletedTenant = kimberlite.Ptr(args.number("deleted_tenant", 0))
-	}
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	result, err := client.Expire(ctx,
-		options,
-	)
-	return namedFields(result, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position", "deleted_streams"), err
-}
-
-func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var options kimberlite.RemovalStatusOptions
-	if args["reference"] != nil {
-		options.Reference = kimberlite.Ptr(args.text("reference", ""))
-	}
-	if args["compact"] != nil {
-		options.Compact = args["compact"] == true
-	}
-	result, err := client.RemovalStatus(ctx,
-		options,
-	)
-	return namedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept"), err
-}
-
-func callSettleErasure(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.SettleErasure(ctx,
-		args.text("reference", ""),
-		args.text("reason", ""),
-	)
-	return namedFields(result, "calls", "kept"), err
-}
-
-func callDeleteStream(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.DeleteStreamOptions
-	if args["dry_run"] != nil {
-		options.DryRun = args["dry_run"] == true
-	}
-	result, err := client.DeleteStream(ctx,
-		streamID("stream"),
-		options,
-	)
-	return namedFields(result, "deleted", "position"), cmp.Or(mistake, err)
-}
-
-func callPendingReaders(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.PendingReaders(ctx,
-		args.text("reference", ""),
-	)
-	return namedFields(result, "readers"), err
-}
-
-func callParseRemovalNotice(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := kimberlite.ParseRemovalNotice(
-		args.text("json", ""),
-	)
-	return namedFields(result, "kind", "reference", "stream", "stream_id", "ranges"), err
-}
-
-func callSetToken(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.SetToken(ctx,
-		args.text("token", ""),
-	)
-	return namedFields(result, "principal", "role"), err
-}
-
-func callClockStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.ClockStatus(ctx)
-	return namedFields(result, "clock_ns", "log_ns", "warning", "suspension"), err
-}
-
-func callConfirmClock(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.ConfirmClock(ctx,
-		args.text("date", ""),
-	)
-	return namedFields(result, "accepted_jump", "resumed"), err
-}
-
-func callGroupStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.GroupStatus(ctx,
-		args.text("name", ""),
-	)
-	return namedFields(result, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position"), err
-}
-
-func callReplayParked(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.ReplayParkedOptions
-	if args["stream"] != nil {
-		options.Stream = kimberlite.Ptr(streamID("stream"))
-	}
-	if args["offsets"] != nil {
-		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
-	}
-	result, err := client.ReplayParked(ctx,
-		args.text("name", ""),
-		options,
-	)
-	return namedFields(result, "events", "position"), cmp.Or(mistake, err)
-}
-
-func callDiscardParked(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	var options kimberlite.DiscardParkedOptions
-	if args["stream"] != nil {
-		options.Stream = kimberlite.Ptr(streamID("stream"))
-	}
-	if args["offsets"] != nil {
-		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
-	}
-	result, err := client.DiscardParked(ctx,
-		args.text("name", ""),
-		options,
-	)
-	return namedFields(result, "events", "position"), cmp.Or(mistake, err)
-}
-
-func callRewindReader(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var options kimberlite.RewindReaderOptions
-	if args["to_position"] != nil {
-		options.ToPosition = kimberlite.Ptr(args.number("to_position", 0))
-	}
-	result, err := client.RewindReader(ctx,
-		args.text("name", ""),
-		options,
-	)
-	return namedFields(result, "position"), err
-}
-
-func callCreateView(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var options kimberlite.CreateViewOptions
-	if args["columns"] != nil {
-		options.Columns = kimberlite.Ptr(args.text("columns", ""))
-	}
-	if args["replace"] != nil {
-		options.Replace = args["replace"] == true
-	}
-	result, err := client.CreateView(ctx,
-		args.text("name", ""),
-		args.text("sql", ""),
-		options,
-	)
-	return namedFields(result, "changed", "position"), err
-}
-
-func callDropView(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.DropView(ctx,
-		args.text("name", ""),
-	)
-	return namedFields(result, "dropped", "position"), err
-}
-
-func callListViews(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.ListViews(ctx)
-	return namedFields(result, "views"), err
-}
-
-func callSetQuota(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.SetQuota(ctx,
-		args.number("tenant", 0),
-		args.number("quota_bytes", 0),
-	)
-	return namedFields(result, "used_bytes", "quota_bytes", "position"), err
-}
-
-func callTenantUsage(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.TenantUsage(ctx,
-		args.number("tenant", 0),
-	)
-	return namedFields(result, "used_bytes", "quota_bytes", "position"), err
-}
-
-func callCreateTenant(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.CreateTenant(ctx,
-		args.number("tenant", 0),
-	)
-	return namedFields([]any{result}, "created"), err
-}
-
-func callDeleteTenant(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	err := client.DeleteTenant(ctx,
-		args.number("tenant", 0),
-	)
-	return namedFields([]any{}), err
-}
-
-func callListTenants(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.Tenants(ctx)
-	return namedFields([]any{result}, "tenants"), err
-}
-
-func callListStreams(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.Streams(ctx)
-	return namedFields([]any{uint(len(result)), column(result, func(e kimberlite.StreamInfo) any { return e.Name }), column(result, func(e kimberlite.StreamInfo) any { return e.NextOffset }), column(result, func(e kimberlite.StreamInfo) any { return e.DataBytes }), column(result, func(e kimberlite.StreamInfo) any { return e.Head[:] })}, "count", "names", "next_offsets", "data_bytes", "heads"), err
-}
-
-func callListReaders(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.ListReaders(ctx)
-	return namedFields([]any{column(result, func(e kimberlite.ReaderInfo) any { return e.Name }), column(result, func(e kimberlite.ReaderInfo) any { return e.Active }), column(result, func(e kimberlite.ReaderInfo) any { return e.LagEvents })}, "names", "active", "lag_events"), err
-}
-
-func callDeleteReader(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	err := client.DeleteReader(ctx,
-		args.text("name", ""),
-	)
-	return namedFields([]any{}), err
-}
-
-func callVerify(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	result, err := client.Verify(ctx,
-		streamID("stream"),
-	)
-	return namedFields([]any{result.Valid, result.Count, result.Head[:]}, "valid", "count", "head"), cmp.Or(mistake, err)
-}
-
-func callVerifyLocally(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	var mistake error
-	streamID := func(key string) (id kimberlite.StreamID) {
-		id, mistake = r.streamOf(args[key])
-		return id
-	}
-	result, err := client.VerifyLocally(ctx,
-		streamID("stream"),
-	)
-	return namedFields([]any{result.Valid, result.Count, result.Head[:]}, "valid", "count", "head"), cmp.Or(mistake, err)
-}
-
-func callOpenProducer(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
-	result, err := client.OpenProducer(ctx)
-	return namedFields([]any{result}, "producer_id"), err
-}
-
-func offsetList(list []any) []kimberlite.Offset {
-	offsets := []kimberlite.Offset{}
-	for _, offset := range list {
-		offsets = append(offsets, kimberlite.Offset(offset.(integer).big().Uint64()))
-	}
-	return offsets
-}
-
-func column[T any](rows []T, field func(T) any) (values []any) {
-	for _, row := range rows {
-		values = append(values, field(row))
-	}
-	return values
-}
-
-func namedFields(found any, names ...string) result {
-	if text, ok := found.(string); ok {
-		found = []string{text, strings.Split(text, "\n")[0]}
-	}
-	fields := result{}
-	for i, value := range fieldValue(reflect.ValueOf(found)).([]any) {
-		fields[names[i]] = value
-	}
-	return fields
-}
-
-func fieldValue(value reflect.Value) any {
-	switch known := value.Interface().(type) {
-	case bool, string:
-		return known
-	case []byte:
-		return blob(known)
-	case time.Time:
-		return number(known.UnixNano())
-	}
-	list := []any{}
-	switch value.Kind() {
-	case reflect.Interface:
-		return fieldValue(value.Elem())
-	case reflect.Slice:
-		for i := range value.Len() {
-			list = append(list, fieldValue(value.Index(i)))
+func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a arguments) (any, error) {
+	switch op {
+	case "set_policy":
+		var options kimberlite.SetPolicyOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
 		}
-	case reflect.Struct:
-		// The first field is blank.
-		for i := 1; i < value.NumField(); i++ {
-			list = append(list, fieldValue(value.Field(i)))
+		if a.has("prefix") {
+			options.Prefix = kimberlite.Ptr(a.text("prefix"))
 		}
-	default:
-		return number(value.Uint())
+		if a.has("keep_for_ms") {
+			options.KeepFor = a.duration("keep_for_ms")
+		}
+		if a.has("locked") {
+			options.Locked = a["locked"] == true
+		}
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		if a.has("expire_after_ms") {
+			options.ExpireAfter = a.duration("expire_after_ms")
+		}
+		if a.has("whole_stream") {
+			options.WholeStream = a["whole_stream"] == true
+		}
+		if a.has("pack_blocks") {
+			options.PackBlocks = a["pack_blocks"] == true
+		}
+		if a.has("replace") {
+			options.Replace = a["replace"] == true
+		}
+		if a.has("delete_empty") {
+			options.DeleteEmpty = a["delete_empty"] == true
+		}
+		result, err := client.SetPolicy(ctx, options)
+		return result, err
+	case "place_hold":
+		var options kimberlite.PlaceHoldOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("subject") {
+			options.Subject = kimberlite.Ptr(a.text("subject"))
+		}
+		result, err := client.PlaceHold(ctx, a.text("name"), options)
+		return result, err
+	case "release_hold":
+		result, err := client.ReleaseHold(ctx, a.text("name"))
+		return result, err
+	case "signed_checkpoint":
+		var options kimberlite.SignedCheckpointOptions
+		if a.has("since") {
+			options.Since = kimberlite.Ptr(a.text("since"))
+		}
+		result, err := client.SignedCheckpoint(ctx, options)
+		return list{result}, err
+	case "prove":
+		result, err := client.Prove(ctx, a.stream("stream"), a.offset("offset"))
+		return list{result}, err
+	case "issue_proof":
+		var options kimberlite.IssueProofOptions
+		if a.has("single_subject") {
+			options.SingleSubject = a["single_subject"] == true
+		}
+		result, err := client.IssueProof(ctx, a.stream("stream"), a.offset("offset"), options)
+		return result, err
+	case "verify_history":
+		result, err := client.VerifyHistory(ctx, a.text("checkpoint"), a.text("public_key"))
+		return result, err
+	case "verify_proof":
+		result, err := kimberlite.VerifyProof(a.text("proof"), a.text("public_key"), a.text("origin"))
+		return result, err
+	case "verify_checkpoint":
+		result, err := kimberlite.VerifyCheckpoint(a.text("checkpoint"), a.text("public_key"), a.text("origin"))
+		return result, err
+	case "erase":
+		var options kimberlite.EraseOptions
+		if a.has("subject") {
+			options.Subject = kimberlite.Ptr(a.text("subject"))
+		}
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("prefix") {
+			options.Prefix = kimberlite.Ptr(a.text("prefix"))
+		}
+		if a.has("offsets") {
+			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
+		}
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		//lint:ignore SA1019 Deprecated calls must keep working.
+		result, err := client.Erase(ctx, a.text("reference"), options)
+		return result, err
+	case "erase_subject":
+		var options kimberlite.EraseSubjectOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("prefix") {
+			options.Prefix = kimberlite.Ptr(a.text("prefix"))
+		}
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.EraseSubject(ctx, a.text("reference"), a.text("subject"), options)
+		return result, err
+	case "erase_offsets":
+		var options kimberlite.EraseOffsetsOptions
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.EraseOffsets(ctx, a.text("reference"), a.stream("stream"), listOf(a, "offsets", number[kimberlite.Offset]), options)
+		return result, err
+	case "erase_stream":
+		var options kimberlite.EraseStreamOptions
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.EraseStream(ctx, a.text("reference"), a.stream("stream"), options)
+		return result, err
+	case "expire":
+		var options kimberlite.ExpireOptions
+		if a.has("deleted_tenant") {
+			options.DeletedTenant = kimberlite.Ptr(a.number("deleted_tenant"))
+		}
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.Expire(ctx, options)
+		return result, err
+	case "removal_status":
+		var options kimberlite.RemovalStatusOptions
+		if a.has("reference") {
+			options.Reference = kimberlite.Ptr(a.text("reference"))
+		}
+		if a.has("compact") {
+			options.Compact = a["compact"] == true
+		}
+		result, err := client.RemovalStatus(ctx, options)
+		return result, err
+	case "settle_erasure":
+		result, err := client.SettleErasure(ctx, a.text("reference"), a.text("reason"))
+		return result, err
+	case "delete_stream":
+		var options kimberlite.DeleteStreamOptions
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.DeleteStream(ctx, a.stream("stream"), options)
+		return result, err
+	case "pending_readers":
+		result, err := client.PendingReaders(ctx, a.text("reference"))
+		return result, err
+	case "parse_removal_notice":
+		result, err := kimberlite.ParseRemovalNotice(a.text("json"))
+		return result, err
+	case "set_token":
+		result, err := client.SetToken(ctx, a.text("token"))
+		return result, err
+	case "clock_status":
+		result, err := client.ClockStatus(ctx)
+		return result, err
+	case "confirm_clock":
+		result, err := client.ConfirmClock(ctx, a.text("date"))
+		return result, err
+	case "group_status":
+		result, err := client.GroupStatus(ctx, a.text("name"))
+		return result, err
+	case "replay_parked":
+		var options kimberlite.ReplayParkedOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("offsets") {
+			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
+		}
+		result, err := client.ReplayParked(ctx, a.text("name"), options)
+		return result, err
+	case "discard_parked":
+		var options kimberlite.DiscardParkedOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("offsets") {
+			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
+		}
+		result, err := client.DiscardParked(ctx, a.text("name"), options)
+		return result, err
+	case "rewind_reader":
+		var options kimberlite.RewindReaderOptions
+		if a.has("to_position") {
+			options.ToPosition = kimberlite.Ptr(a.number("to_position"))
+		}
+		result, err := client.RewindReader(ctx, a.text("name"), options)
+		return result, err
+	case "create_view":
+		var options kimberlite.CreateViewOptions
+		if a.has("columns") {
+			options.Columns = kimberlite.Ptr(a.text("columns"))
+		}
+		if a.has("replace") {
+			options.Replace = a["replace"] == true
+		}
+		result, err := client.CreateView(ctx, a.text("name"), a.text("sql"), options)
+		return result, err
+	case "drop_view":
+		result, err := client.DropView(ctx, a.text("name"))
+		return result, err
+	case "list_views":
+		result, err := client.ListViews(ctx)
+		return result, err
+	case "set_quota":
+		result, err := client.SetQuota(ctx, a.number("tenant"), a.number("quota_bytes"))
+		return result, err
+	case "tenant_usage":
+		result, err := client.TenantUsage(ctx, a.number("tenant"))
+		return result, err
+	case "create_tenant":
+		result, err := client.CreateTenant(ctx, a.number("tenant"))
+		return list{result}, err
+	case "delete_tenant":
+		err := client.DeleteTenant(ctx, a.number("tenant"))
+		return list{}, err
+	case "list_tenants":
+		result, err := client.Tenants(ctx)
+		return list{result}, err
+	case "list_streams":
+		result, err := client.Streams(ctx)
+		return list{len(result), each(result, func(e kimberlite.StreamInfo) any { return e.Name }), each(result, func(e kimberlite.StreamInfo) any { return e.NextOffset }), each(result, func(e kimberlite.StreamInfo) any { return e.DataBytes }), each(result, func(e kimberlite.StreamInfo) any { return e.Head[:] })}, err
+	case "list_readers":
+		result, err := client.ListReaders(ctx)
+		return list{each(result, func(e kimberlite.ReaderInfo) any { return e.Name }), each(result, func(e kimberlite.ReaderInfo) any { return e.Active }), each(result, func(e kimberlite.ReaderInfo) any { return e.LagEvents })}, err
+	case "delete_reader":
+		err := client.DeleteReader(ctx, a.text("name"))
+		return list{}, err
+	case "verify":
+		result, err := client.Verify(ctx, a.stream("stream"))
+		return list{result.Valid, result.Count, result.Head[:]}, err
+	case "verify_locally":
+		result, err := client.VerifyLocally(ctx, a.stream("stream"))
+		return list{result.Valid, result.Count, result.Head[:]}, err
+	case "open_producer":
+		result, err := client.OpenProducer(ctx)
+		return list{result}, err
 	}
-	return list
+	panic("unknown call " + op)
 }

@@ -2,67 +2,53 @@
 
 package main
 
-import (
-	"time"
+import kimberlite "github.com/kimberlitedb/kimberlite-go"
 
-	kimberlite "github.com/kimberlitedb/kimberlite-go"
-)
-
-const appendOptionKeys = " idempotent create_stream traceparent read_position "
-
-func (a arguments) appendOptions() (options []kimberlite.AppendOption, err error) {
+func (a arguments) appendOptions() (options []kimberlite.AppendOption) {
 	if a["idempotent"] == true {
 		options = append(options, kimberlite.Idempotent())
 	}
 	if a["create_stream"] != nil {
-		class, err := dataClass(a.text("create_stream", ""))
-		if err != nil {
-			return nil, err
-		}
-		options = append(options, kimberlite.CreateStream(class))
+		options = append(options, kimberlite.CreateStream(number[kimberlite.DataClass](a["create_stream"])))
 	}
 	if a["traceparent"] != nil {
-		options = append(options, kimberlite.Traceparent(a.text("traceparent", "")))
+		options = append(options, kimberlite.Traceparent(a.text("traceparent")))
 	}
 	if a["read_position"] != nil {
-		options = append(options, kimberlite.ReadPosition(a.number("read_position", 0)))
+		options = append(options, kimberlite.ReadPosition(a.number("read_position")))
 	}
-	return options, nil
+	return options
 }
-
-const readOptionKeys = " backwards before_offset skip_expired "
 
 func (a arguments) addReadOptions(params *kimberlite.ReadParams) {
-	if a["backwards"] != nil {
+	if a.has("backwards") {
 		params.Backwards = a["backwards"] == true
 	}
-	if a["before_offset"] != nil {
-		params.BeforeOffset = kimberlite.Ptr(kimberlite.Offset(a.number("before_offset", 0)))
+	if a.has("before_offset") {
+		params.BeforeOffset = kimberlite.Ptr(a.offset("before_offset"))
 	}
-	if a["skip_expired"] != nil {
+	if a.has("skip_expired") {
 		params.SkipExpired = a["skip_expired"] == true
 	}
 }
 
-const subscribeOptionKeys = " skip_expired last_timestamp_ns from_now until_now until_position removal_notices "
-
 func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {
-	if a["skip_expired"] != nil {
+	if a.has("skip_expired") {
 		params.SkipExpired = a["skip_expired"] == true
 	}
-	if a["last_timestamp_ns"] != nil {
-		params.LastTimestamp = time.Unix(0, int64(a.number("last_timestamp_ns", 0)))
+	if a.has("last_timestamp_ns") {
+		params.LastTimestamp = a.time("last_timestamp_ns")
 	}
-	if a["from_now"] != nil {
+	if a.has("from_now") {
 		params.FromNow = a["from_now"] == true
 	}
-	if a["until_now"] != nil {
+	if a.has("until_now") {
 		params.UntilNow = a["until_now"] == true
 	}
-	if a["until_position"] != nil {
-		params.UntilPosition = a.number("until_position", 0)
+	if a.has("until_position") {
+		params.UntilPosition = a.number("until_position")
 	}
-	if a["removal_notices"] != nil {
+	if a.has("removal_notices") {
 		params.RemovalNotices = a["removal_notices"] == true
 	}
 }

@@ -1,160 +1,184 @@
 package main
 
 import (
+	"bytes"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
-	"math/big"
 	"reflect"
-	"regexp"
-	"slices"
-	"strings"
+	"strconv"
+	"time"
+
+	kimberlite "github.com/kimberlitedb/kimberlite-go"
 )
 
-// The values of scenarios: integer, float64, string, blob, bool, nil, []any and map[string]any.
+type list = []any
 
-// integer is an integer of any size, as digits.
-type integer string
+// arguments are the arguments of a call, or a record among them. An absent one reads as zero.
+type arguments map[string]any
 
-// blob is bytes.
-type blob string
-
-func number[T ~int | ~int64 | ~uint64](value T) integer { return integer(fmt.Sprint(value)) }
-
-func (i integer) big() *big.Int {
-	value, _ := new(big.Int).SetString(string(i), 10)
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
 	return value
 }
 
-var reference = regexp.MustCompile(`^\$(\w+?)([+-]\d+)?$`)
+func each[T, R any](items []T, convert func(T) R) []R {
+	converted := make([]R, len(items))
+	for i, item := range items {
+		converted[i] = convert(item)
+	}
+	return converted
+}
 
-// resolve converts a JSON value to one of these types, and replaces references with saved values.
-func (r *run) resolve(raw any) (any, error) {
-	switch raw := raw.(type) {
+// listOf converts a list; it returns nil if the list is absent.
+func listOf[T any](a arguments, key string, convert func(any) T) []T {
+	if !a.has(key) {
+		return nil
+	}
+	return each(a[key].(list), convert)
+}
+
+func text(value any) string { return value.(string) }
+
+func record(value any) arguments { return value.(map[string]any) }
+
+func number[T ~uint8 | ~uint32 | ~uint64](value any) T {
+	if value == nil {
+		return 0
+	}
+	return T(must(strconv.ParseUint(string(value.(json.Number)), 10, 64)))
+}
+
+func (a arguments) has(key string) bool { return a[key] != nil }
+
+func (a arguments) number(key string) uint64 { return number[uint64](a[key]) }
+
+func (a arguments) signed(key string) int64 { return must(a[key].(json.Number).Int64()) }
+
+func (a arguments) stream(key string) kimberlite.StreamID {
+	return number[kimberlite.StreamID](a[key])
+}
+
+func (a arguments) offset(key string) kimberlite.Offset { return number[kimberlite.Offset](a[key]) }
+
+func (a arguments) text(key string) string {
+	value, _ := a[key].(string)
+	return value
+}
+
+func (a arguments) duration(key string) time.Duration {
+	return time.Duration(a.signed(key)) * time.Millisecond
+}
+
+func (a arguments) time(key string) time.Time {
+	if !a.has(key) {
+		return time.Time{}
+	}
+	return time.Unix(0, a.signed(key))
+}
+
+// count returns a number. In Go, 0 means the default, so an explicit 0 becomes a negative number.
+func (a arguments) count(key string) int {
+	if value := a.number(key); value != 0 {
+		return int(value)
+	}
+	return -1
+}
+
+// parameter converts a SQL parameter or an event's data.
+func parameter(value any) any {
+	switch value := value.(type) {
 	case json.Number:
-		if _, ok := new(big.Int).SetString(raw.String(), 10); !ok {
-			return nil, fmt.Errorf("%s is not an integer", raw)
-		}
-		return integer(raw), nil
-	case string:
-		if strings.HasPrefix(raw, "$") {
-			return r.reference(raw)
-		}
-	case []any:
-		list := make([]any, len(raw))
-		for i := range raw {
-			value, err := r.resolve(raw[i])
-			if err != nil {
-				return nil, err
-			}
-			list[i] = value
-		}
-		return list, nil
+		return must(value.Int64())
 	case map[string]any:
-		return r.object(raw)
-	}
-	return raw, nil
-}
-
-func (r *run) reference(text string) (any, error) {
-	parts := reference.FindStringSubmatch(text)
-	if parts == nil {
-		return nil, fmt.Errorf("%q is not a reference", text)
-	}
-	value, there := r.saved[parts[1]]
-	if !there {
-		return nil, fmt.Errorf("nothing was saved as %s", parts[1])
-	}
-	if parts[2] == "" {
-		return value, nil
-	}
-	base, ok := value.(integer)
-	if !ok {
-		return nil, fmt.Errorf("%s is not a number", parts[1])
-	}
-	return integer(new(big.Int).Add(base.big(), integer(parts[2]).big()).String()), nil
-}
-
-// options checks a client's options, by name.
-func (r *run) options(raw any) (any, error) {
-	named, ok := raw.(map[string]any)
-	if !ok {
-		return nil, fmt.Errorf("%v is not a map of options", raw)
-	}
-	options := map[string]any{}
-	for name, value := range named {
-		value, err := r.resolve(value)
-		if err != nil {
-			return nil, err
+		if digits, ok := value["float"].(string); ok {
+			return must(strconv.ParseFloat(digits, 64))
 		}
-		options[name] = value
+		unit := must(hex.DecodeString(text(value["hex"])))
+		return bytes.Repeat(unit, int(number[uint64](value["times"])))
 	}
-	return options, nil
+	return value
 }
 
-// object converts a value that is written as an object.
-func (r *run) object(raw map[string]any) (any, error) {
-	keys := make([]string, 0, len(raw))
-	for key := range raw {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	switch strings.Join(keys, " ") {
-	case "int":
-		return integer(fmt.Sprint(raw["int"])), nil
-	case "float":
-		value, ok := raw["float"].(json.Number)
-		if !ok {
-			return nil, fmt.Errorf("%v is not a number", raw["float"])
+// encode converts a result to JSON values. A struct becomes the list of its exported fields.
+func encode(value any) any {
+	switch value := value.(type) {
+	case []byte:
+		return map[string]string{"hex": hex.EncodeToString(value)}
+	case float64:
+		return map[string]string{"float": strconv.FormatFloat(value, 'g', -1, 64)}
+	case time.Time:
+		if value.IsZero() {
+			return 0
 		}
-		return value.Float64()
-	case "hex", "hex times":
-		data, err := hex.DecodeString(fmt.Sprint(raw["hex"]))
-		times := int64(1)
-		if count, ok := raw["times"].(json.Number); ok {
-			times, err = count.Int64()
-		}
-		return blob(strings.Repeat(string(data), int(times))), err
+		return value.UnixNano()
 	}
-	return nil, fmt.Errorf("a value has an unknown form: %s", strings.Join(keys, ", "))
+	fields := list{}
+	switch value := reflect.ValueOf(value); value.Kind() {
+	case reflect.Slice:
+		for i := range value.Len() {
+			fields = append(fields, encode(value.Index(i).Interface()))
+		}
+		return fields
+	case reflect.Struct:
+		for i := range value.NumField() {
+			if value.Type().Field(i).IsExported() {
+				fields = append(fields, encode(value.Field(i).Interface()))
+			}
+		}
+		return fields
+	}
+	return value
 }
 
-// compare compares a result with an expectation.
-func compare(field string, expected any, result map[string]any) error {
-	fits := false
-	var actual any
-	if name, ok := strings.CutSuffix(field, "_contains"); ok {
-		actual = result[name]
-		switch actual := actual.(type) {
-		case []any:
-			fits = slices.ContainsFunc(actual, func(one any) bool {
-				return reflect.DeepEqual(one, expected)
-			})
-		case string:
-			text, isText := expected.(string)
-			fits = isText && strings.Contains(actual, text)
-		}
-	} else if name, ok := strings.CutSuffix(field, "_at_least"); ok {
-		actual = result[name]
-		least, isNumber := expected.(integer)
-		value, there := actual.(integer)
-		fits = isNumber && there && value.big().Cmp(least.big()) >= 0
-	} else {
-		var there bool
-		actual, there = result[field]
-		fits = there && reflect.DeepEqual(actual, expected)
+// optional returns nil for a zero value.
+func optional[T comparable](value T) any {
+	if value == *new(T) {
+		return nil
 	}
-	if !fits {
-		return fmt.Errorf("expected_%s: %v does not fit %v", field, shown(expected), shown(actual))
-	}
-	return nil
+	return value
 }
 
-// shown formats a value, shortened for printing.
-func shown(value any) string {
-	text := fmt.Sprintf("%#v", value)
-	if len(text) > 500 {
-		text = text[:500] + "…"
+func contents(e kimberlite.NewEvent) list {
+	return list{
+		e.Data, optional(e.Type), optional(e.Subject), optional(e.EventID), optional(e.Time),
+		optional(e.Metadata),
 	}
-	return text
+}
+
+func (a arguments) stored(events []kimberlite.Event) list {
+	return each(events, func(e kimberlite.Event) any {
+		if a.has("count_only") {
+			return nil
+		}
+		given := kimberlite.NewEvent{
+			Data: e.Data, Type: e.Type(), Subject: e.Subject(), EventID: e.EventID(), Time: e.Time(),
+			Metadata: e.Metadata(),
+		}
+		return list{
+			contents(given), e.Offset, e.Timestamp, optional(e.Stream()), e.Position(),
+			optional(e.WrittenBy()), optional(e.ActingFor()), optional(e.Purpose()),
+		}
+	})
+}
+
+// events returns the events to append. It also returns their data alone if none has an attribute.
+func (a arguments) events() (events []kimberlite.NewEvent, plain [][]byte) {
+	isPlain := true
+	for _, given := range listOf(a, "events", record) {
+		event := kimberlite.NewEvent{
+			Data: parameter(given["data"]).([]byte), Type: given.text("type"),
+			Subject: given.text("subject"), EventID: given.text("event_id"),
+			Time: given.time("time_ns"), Metadata: given.text("metadata"),
+		}
+		isPlain = isPlain && len(given) == len([]string{"data", "copies"})
+		for range given.number("copies") {
+			events, plain = append(events, event), append(plain, event.Data)
+		}
+	}
+	if !isPlain {
+		return events, nil
+	}
+	return events, plain
 }

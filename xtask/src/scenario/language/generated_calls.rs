@@ -9,6 +9,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "set_policy",
         shows: "",
+        required: 0,
         arguments: &[
             ("stream", Stream),
             ("prefix", Text),
@@ -31,36 +32,42 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "place_hold",
         shows: "",
+        required: 1,
         arguments: &[("name", Text), ("stream", Stream), ("subject", Text)],
         results: &[("created", Bool), ("position", Number)],
     },
     Shape {
         name: "release_hold",
         shows: "",
+        required: 1,
         arguments: &[("name", Text)],
         results: &[("released", Bool), ("position", Number)],
     },
     Shape {
         name: "signed_checkpoint",
         shows: "",
+        required: 0,
         arguments: &[("since", Text)],
         results: &[("value", Text), ("first_line", Text)],
     },
     Shape {
         name: "prove",
         shows: "",
+        required: 2,
         arguments: &[("stream", Stream), ("offset", Number)],
         results: &[("value", Text), ("first_line", Text)],
     },
     Shape {
         name: "issue_proof",
         shows: "",
+        required: 2,
         arguments: &[("stream", Stream), ("offset", Number), ("single_subject", Bool)],
         results: &[("proof", Text), ("other_events", Number), ("other_subjects", Number)],
     },
     Shape {
         name: "verify_history",
         shows: "",
+        required: 2,
         arguments: &[("checkpoint", Text), ("public_key", Text)],
         results: &[
             ("origin", Text),
@@ -77,6 +84,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "verify_proof",
         shows: "",
+        required: 3,
         arguments: &[("proof", Text), ("public_key", Text), ("origin", Text)],
         results: &[
             ("tenant_id", Number),
@@ -102,12 +110,14 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "verify_checkpoint",
         shows: "",
+        required: 3,
         arguments: &[("checkpoint", Text), ("public_key", Text), ("origin", Text)],
         results: &[("origin", Text), ("size", Number), ("root", Data), ("witnesses", Number)],
     },
     Shape {
         name: "erase",
         shows: "",
+        required: 1,
         arguments: &[
             ("reference", Text),
             ("subject", Text),
@@ -133,6 +143,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "erase_subject",
         shows: "",
+        required: 2,
         arguments: &[
             ("reference", Text),
             ("subject", Text),
@@ -157,6 +168,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "erase_offsets",
         shows: "",
+        required: 3,
         arguments: &[
             ("reference", Text),
             ("stream", Stream),
@@ -180,6 +192,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "erase_stream",
         shows: "",
+        required: 2,
         arguments: &[("reference", Text), ("stream", Stream), ("dry_run", Bool)],
         results: &[
             ("erased", Number),
@@ -198,6 +211,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "expire",
         shows: "",
+        required: 0,
         arguments: &[("deleted_tenant", Number), ("dry_run", Bool)],
         results: &[
             ("expired", Number),
@@ -213,6 +227,7 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "removal_status",
         shows: "",
+        required: 0,
         arguments: &[("reference", Text), ("compact", Bool)],
         results: &[
             ("is_removed", Bool),
@@ -227,24 +242,28 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "settle_erasure",
         shows: "",
+        required: 2,
         arguments: &[("reference", Text), ("reason", Text)],
         results: &[("calls", Number), ("kept", Number)],
     },
     Shape {
         name: "delete_stream",
         shows: "",
+        required: 1,
         arguments: &[("stream", Stream), ("dry_run", Bool)],
         results: &[("deleted", Bool), ("position", Number)],
     },
     Shape {
         name: "pending_readers",
         shows: "",
+        required: 1,
         arguments: &[("reference", Text)],
         results: &[("readers", List(&Text))],
     },
     Shape {
         name: "parse_removal_notice",
         shows: "",
+        required: 1,
         arguments: &[("json", Text)],
         results: &[
             ("kind", Text),
@@ -257,12 +276,14 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "set_token",
         shows: "",
+        required: 1,
         arguments: &[("token", Text)],
         results: &[("principal", Text), ("role", Text)],
     },
     Shape {
         name: "clock_status",
         shows: "",
+        required: 0,
         arguments: &[],
         results: &[
             ("clock_ns", Number),
@@ -274,12 +295,14 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "confirm_clock",
         shows: "",
+        required: 1,
         arguments: &[("date", Text)],
         results: &[("accepted_jump", Bool), ("resumed", Bool)],
     },
     Shape {
         name: "group_status",
         shows: "",
+        required: 1,
         arguments: &[("name", Text)],
         results: &[
             ("name", Text),
@@ -296,67 +319,84 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "replay_parked",
         shows: "",
+        required: 1,
         arguments: &[("name", Text), ("stream", Stream), ("offsets", List(&Number))],
         results: &[("events", Number), ("position", Number)],
     },
     Shape {
         name: "discard_parked",
         shows: "",
+        required: 1,
         arguments: &[("name", Text), ("stream", Stream), ("offsets", List(&Number))],
         results: &[("events", Number), ("position", Number)],
     },
     Shape {
         name: "rewind_reader",
         shows: "",
+        required: 1,
         arguments: &[("name", Text), ("to_position", Number)],
         results: &[("position", Number)],
     },
     Shape {
         name: "create_view",
         shows: "",
+        required: 2,
         arguments: &[("name", Text), ("sql", Text), ("columns", Text), ("replace", Bool)],
         results: &[("changed", Bool), ("position", Number)],
     },
     Shape {
         name: "drop_view",
         shows: "",
+        required: 1,
         arguments: &[("name", Text)],
         results: &[("dropped", Bool), ("position", Number)],
     },
-    Shape { name: "list_views", shows: "", arguments: &[], results: &[("views", List(&Record))] },
+    Shape {
+        name: "list_views",
+        shows: "",
+        required: 0,
+        arguments: &[],
+        results: &[("views", List(&Record))],
+    },
     Shape {
         name: "set_quota",
         shows: "",
+        required: 2,
         arguments: &[("tenant", Tenant), ("quota_bytes", Number)],
         results: &[("used_bytes", Number), ("quota_bytes", Number), ("position", Number)],
     },
     Shape {
         name: "tenant_usage",
         shows: "",
+        required: 1,
         arguments: &[("tenant", Tenant)],
         results: &[("used_bytes", Number), ("quota_bytes", Number), ("position", Number)],
     },
     Shape {
         name: "create_tenant",
         shows: "create_tenant",
+        required: 1,
         arguments: &[("tenant", Tenant)],
         results: &[("created", Bool)],
     },
     Shape {
         name: "delete_tenant",
         shows: "delete_tenant",
+        required: 1,
         arguments: &[("tenant", Tenant)],
         results: &[],
     },
     Shape {
         name: "list_tenants",
         shows: "list_tenants",
+        required: 0,
         arguments: &[],
         results: &[("tenants", List(&Tenant))],
     },
     Shape {
         name: "list_streams",
         shows: "list_streams",
+        required: 0,
         arguments: &[],
         results: &[
             ("count", Number),
@@ -369,30 +409,35 @@ pub const CALLS: &[Shape] = &[
     Shape {
         name: "list_readers",
         shows: "list_readers",
+        required: 0,
         arguments: &[],
         results: &[("names", List(&Text)), ("active", List(&Bool)), ("lag_events", List(&Number))],
     },
     Shape {
         name: "delete_reader",
         shows: "delete_reader",
+        required: 1,
         arguments: &[("name", Text)],
         results: &[],
     },
     Shape {
         name: "verify",
         shows: "verify",
+        required: 1,
         arguments: &[("stream", Stream)],
         results: &[("valid", Bool), ("count", Number), ("head", Data)],
     },
     Shape {
         name: "verify_locally",
         shows: "stream_info",
+        required: 1,
         arguments: &[("stream", Stream)],
         results: &[("valid", Bool), ("count", Number), ("head", Data)],
     },
     Shape {
         name: "open_producer",
         shows: "open_producer",
+        required: 0,
         arguments: &[],
         results: &[("producer_id", Number)],
     },

@@ -1,6 +1,6 @@
 //! The language of scenarios: every operation with its arguments and result fields.
 //!
-//! The table drives validation and rendering; test-fixtures/README.md explains it.
+//! The table drives validation and the interpreter; test-fixtures/README.md explains it.
 
 mod generated_calls;
 mod generated_options;
@@ -41,6 +41,8 @@ pub struct Shape {
     pub name: &'static str,
     /// The contract's operation that it shows; empty where it shows the client alone.
     pub shows: &'static str,
+    /// How many of the first arguments a step must have.
+    pub required: usize,
     pub arguments: &'static [Key],
     pub results: &'static [Key],
 }
@@ -110,11 +112,7 @@ pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
     ("append", "idempotent", "append_if"),
     ("read", "backwards", "read_backwards"),
     ("reader", "prefix", "check_reader"),
-    ("reader", "removal_notices", "claim_with"),
-    ("consume", "name", "follow_with"),
-    ("commit", "event", "commit_checked"),
     ("subscribe", "last_timestamp_ns", "check_history"),
-    ("follow", "skip_expired", "follow_retained"),
 ];
 
 /// Every operation except the calls of the contract.
@@ -122,6 +120,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "connect",
         shows: "hello",
+        required: 0,
         arguments: &[
             ("tenant", Tenant),
             ("token", Token),
@@ -130,16 +129,24 @@ pub const OPERATIONS: &[Shape] = &[
         ],
         results: &[],
     },
-    Shape { name: "close", shows: "", arguments: &[("subscription", Text)], results: &[] },
+    Shape {
+        name: "close",
+        shows: "",
+        required: 0,
+        arguments: &[("subscription", Text)],
+        results: &[],
+    },
     Shape {
         name: "create_stream",
         shows: "create_stream",
+        required: 2,
         arguments: &[("name", Text), ("data_class", DataClass), ("exact_name", Bool)],
         results: &[("stream_id", Number)],
     },
     Shape {
         name: "append",
         shows: "append",
+        required: 2,
         arguments: &[
             ("stream", Stream),
             ("events", EVENTS),
@@ -157,7 +164,10 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "append_with_key",
         shows: "append",
+        required: 4,
         arguments: &[
+            ("producer_id", Number),
+            ("sequence", Number),
             ("stream", Stream),
             ("events", EVENTS),
             ("types", VALUES),
@@ -166,8 +176,6 @@ pub const OPERATIONS: &[Shape] = &[
             ("times", VALUES),
             ("metadata", VALUES),
             ("expected_offset", Number),
-            ("producer_id", Number),
-            ("sequence", Number),
             ("condition_subjects", TEXTS),
             ("condition_offsets", NUMBERS),
         ],
@@ -176,6 +184,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "read",
         shows: "read",
+        required: 1,
         arguments: &[
             ("stream", Stream),
             ("from_offset", Number),
@@ -200,6 +209,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "read_all",
         shows: "read",
+        required: 1,
         arguments: &[
             ("stream", Stream),
             ("from_offset", Number),
@@ -212,6 +222,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "subscribe",
         shows: "subscribe",
+        required: 1,
         arguments: &[
             ("stream", Stream),
             ("from_offset", Number),
@@ -224,12 +235,14 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "next",
         shows: "subscribe",
+        required: 0,
         arguments: &[("subscription", Text), ("wanted", Number)],
         results: SOURCED_PAGE,
     },
     Shape {
         name: "take",
         shows: "subscribe",
+        required: 0,
         arguments: &[("subscription", Text), ("wanted", Number)],
         results: &[
             ("count", Number),
@@ -242,6 +255,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "query",
         shows: "query",
+        required: 1,
         arguments: &[
             ("sql", Text),
             ("params", VALUES),
@@ -261,6 +275,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "stream_info",
         shows: "stream_info",
+        required: 0,
         arguments: &[("stream", Stream), ("name", Text)],
         results: &[
             ("stream_id", Number),
@@ -273,27 +288,36 @@ pub const OPERATIONS: &[Shape] = &[
             ("head", Data),
         ],
     },
-    Shape { name: "from_cloud_events", shows: "", arguments: &[("json", Text)], results: PAGE },
+    Shape {
+        name: "from_cloud_events",
+        shows: "",
+        required: 1,
+        arguments: &[("json", Text)],
+        results: PAGE,
+    },
     Shape {
         name: "to_cloud_events",
         shows: "",
+        required: 2,
         arguments: &[("stream", Stream), ("source", Text)],
         results: &[("lines", TEXTS)],
     },
     Shape {
         name: "acting_for",
         shows: "",
-        arguments: &[("user", Text), ("purpose", Text), ("as", Text)],
+        required: 2,
+        arguments: &[("user", Text), ("as", Text), ("purpose", Text)],
         results: &[],
     },
     Shape {
         name: "transact",
         shows: "transact",
+        required: 3,
         arguments: &[
             ("streams", List(&Stream)),
             ("counts", NUMBERS),
-            ("offsets", VALUES),
             ("events", EVENTS),
+            ("offsets", VALUES),
             ("types", VALUES),
             ("subjects", VALUES),
             ("unchanged_streams", List(&Stream)),
@@ -315,6 +339,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "read_filtered",
         shows: "read_filtered",
+        required: 1,
         arguments: &[
             ("stream", Stream),
             ("from_offset", Number),
@@ -327,6 +352,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "follow",
         shows: "follow",
+        required: 0,
         arguments: &[
             ("subscription", Text),
             ("prefix", Text),
@@ -342,12 +368,14 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "place",
         shows: "",
+        required: 0,
         arguments: &[("subscription", Text)],
         results: &[("position", Number), ("stream_id", Number), ("next_offset", Number)],
     },
     Shape {
         name: "reader",
         shows: "claim_reader",
+        required: 1,
         arguments: &[
             ("name", Text),
             ("subscription", Text),
@@ -362,12 +390,14 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "commit",
         shows: "commit_reader",
-        arguments: &[("subscription", Text), ("event", Number)],
+        required: 1,
+        arguments: &[("event", Number), ("subscription", Text)],
         results: &[],
     },
     Shape {
         name: "consume",
         shows: "group_heartbeat",
+        required: 1,
         arguments: &[
             ("name", Text),
             ("prefix", Text),
@@ -381,8 +411,8 @@ pub const OPERATIONS: &[Shape] = &[
         ],
         results: &[("offsets", NUMBERS), ("removed_offsets", NUMBERS)],
     },
-    // Runners never see it: it is rendered as a connect.
-    Shape { name: "cluster", shows: "", arguments: &[("do", Text)], results: &[] },
+    // The interpreter performs it, without a driver.
+    Shape { name: "cluster", shows: "", required: 1, arguments: &[("do", Text)], results: &[] },
 ];
 
 /// What a key of a step means.
@@ -403,6 +433,17 @@ impl Shape {
     /// The operation of this name.
     pub fn find(name: &str) -> Option<&'static Shape> {
         OPERATIONS.iter().chain(generated_calls::CALLS).find(|shape| shape.name == name)
+    }
+
+    /// Returns the result field that an expectation or a `save_` key refers to.
+    pub fn field_of<'a>(&self, key: &'a str) -> Option<&'a str> {
+        match self.role(key)? {
+            Role::Argument(_) => None,
+            Role::Save => key.strip_prefix("save_"),
+            Role::Equal(_) => key.strip_prefix("expected_"),
+            Role::Contains(_) => key.strip_prefix("expected_")?.strip_suffix("_contains"),
+            Role::AtLeast => key.strip_prefix("expected_")?.strip_suffix("_at_least"),
+        }
     }
 
     /// Whether it is an administrative call. Basic calls name the operation that they show.

@@ -2,506 +2,449 @@
 
 package com.kimberlite;
 
-import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 
-/** The administrative calls as steps of scenarios. */
+/** The administrative calls of the scenario driver. */
 final class ScenarioGeneratedAdmin {
     private ScenarioGeneratedAdmin() {}
 
-    static Map<String, Object> run(String call, ScenarioOperations scenario, ScenarioArguments given) {
-        KimberliteClient client = scenario.client(given);
-        switch (call) {
+    static Object call(String op, ScenarioOperations scenario, ScenarioArguments a) {
+        switch (op) {
             case "set_policy" -> {
                 var chosen = SetPolicyOptions.DEFAULT;
-                if (given.has("stream")) {
-                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
                 }
-                if (given.has("prefix")) {
-                    chosen = chosen.withPrefix(given.text("prefix"));
+                if (a.has("prefix")) {
+                    chosen = chosen.withPrefix(a.text("prefix"));
                 }
-                if (given.has("keep_for_ms")) {
-                    chosen = chosen.withKeepFor(java.time.Duration.ofMillis(given.number("keep_for_ms")));
+                if (a.has("keep_for_ms")) {
+                    chosen = chosen.withKeepFor(a.duration("keep_for_ms"));
                 }
-                if (given.has("locked")) {
-                    chosen = chosen.withLocked(given.flag("locked"));
+                if (a.has("locked")) {
+                    chosen = chosen.withLocked(a.flag("locked"));
                 }
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
-                if (given.has("expire_after_ms")) {
-                    chosen = chosen.withExpireAfter(java.time.Duration.ofMillis(given.number("expire_after_ms")));
+                if (a.has("expire_after_ms")) {
+                    chosen = chosen.withExpireAfter(a.duration("expire_after_ms"));
                 }
-                if (given.has("whole_stream")) {
-                    chosen = chosen.withWholeStream(given.flag("whole_stream"));
+                if (a.has("whole_stream")) {
+                    chosen = chosen.withWholeStream(a.flag("whole_stream"));
                 }
-                if (given.has("pack_blocks")) {
-                    chosen = chosen.withPackBlocks(given.flag("pack_blocks"));
+                if (a.has("pack_blocks")) {
+                    chosen = chosen.withPackBlocks(a.flag("pack_blocks"));
                 }
-                if (given.has("replace")) {
-                    chosen = chosen.withReplace(given.flag("replace"));
+                if (a.has("replace")) {
+                    chosen = chosen.withReplace(a.flag("replace"));
                 }
-                if (given.has("delete_empty")) {
-                    chosen = chosen.withDeleteEmpty(given.flag("delete_empty"));
+                if (a.has("delete_empty")) {
+                    chosen = chosen.withDeleteEmpty(a.flag("delete_empty"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.setPolicy(options), c -> c.setPolicy(options));
-                return named(result, "streams", "position", "expiring", "shortens_retention");
+                var result = scenario.of(c -> c.setPolicy(options), c -> c.setPolicy(options));
+                return result;
             }
             case "place_hold" -> {
-                var name = given.text("name");
+                var name = a.text("name");
                 var chosen = PlaceHoldOptions.DEFAULT;
-                if (given.has("stream")) {
-                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
                 }
-                if (given.has("subject")) {
-                    chosen = chosen.withSubject(given.text("subject"));
+                if (a.has("subject")) {
+                    chosen = chosen.withSubject(a.text("subject"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.placeHold(name, options), c -> c.placeHold(name, options));
-                return named(result, "created", "position");
+                var result = scenario.of(c -> c.placeHold(name, options), c -> c.placeHold(name, options));
+                return result;
             }
             case "release_hold" -> {
-                var name = given.text("name");
-                given.done();
-                var result = scenario.of(client, c -> c.releaseHold(name), c -> c.releaseHold(name));
-                return named(result, "released", "position");
+                var name = a.text("name");
+                var result = scenario.of(c -> c.releaseHold(name), c -> c.releaseHold(name));
+                return result;
             }
             case "signed_checkpoint" -> {
                 var chosen = SignedCheckpointOptions.DEFAULT;
-                if (given.has("since")) {
-                    chosen = chosen.withSince(given.text("since"));
+                if (a.has("since")) {
+                    chosen = chosen.withSince(a.text("since"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.signedCheckpoint(options), c -> c.signedCheckpoint(options));
-                return named(result, "value", "first_line");
+                var result = scenario.of(c -> c.signedCheckpoint(options), c -> c.signedCheckpoint(options));
+                return List.of(result);
             }
             case "prove" -> {
-                var stream = scenario.stream(given.any("stream"));
-                var offset = given.number("offset");
-                given.done();
-                var result = scenario.of(client, c -> c.prove(stream, offset), c -> c.prove(stream, offset));
-                return named(result, "value", "first_line");
+                var stream = a.stream("stream");
+                var offset = a.number("offset");
+                var result = scenario.of(c -> c.prove(stream, offset), c -> c.prove(stream, offset));
+                return List.of(result);
             }
             case "issue_proof" -> {
-                var stream = scenario.stream(given.any("stream"));
-                var offset = given.number("offset");
+                var stream = a.stream("stream");
+                var offset = a.number("offset");
                 var chosen = IssueProofOptions.DEFAULT;
-                if (given.has("single_subject")) {
-                    chosen = chosen.withSingleSubject(given.flag("single_subject"));
+                if (a.has("single_subject")) {
+                    chosen = chosen.withSingleSubject(a.flag("single_subject"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.issueProof(stream, offset, options), c -> c.issueProof(stream, offset, options));
-                return named(result, "proof", "other_events", "other_subjects");
+                var result = scenario.of(c -> c.issueProof(stream, offset, options), c -> c.issueProof(stream, offset, options));
+                return result;
             }
             case "verify_history" -> {
-                var checkpoint = given.text("checkpoint");
-                var publicKey = given.text("public_key");
-                given.done();
-                var result = scenario.of(client, c -> c.verifyHistory(checkpoint, publicKey), c -> c.verifyHistory(checkpoint, publicKey));
-                return named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired");
+                var checkpoint = a.text("checkpoint");
+                var publicKey = a.text("public_key");
+                var result = scenario.of(c -> c.verifyHistory(checkpoint, publicKey), c -> c.verifyHistory(checkpoint, publicKey));
+                return result;
             }
             case "verify_proof" -> {
-                var proof = given.text("proof");
-                var publicKey = given.text("public_key");
-                var origin = given.text("origin");
-                given.done();
+                var proof = a.text("proof");
+                var publicKey = a.text("public_key");
+                var origin = a.text("origin");
                 var result = Proofs.verifyProof(proof, publicKey, origin);
-                return named(result, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size", "other_events", "other_subjects");
+                return result;
             }
             case "verify_checkpoint" -> {
-                var checkpoint = given.text("checkpoint");
-                var publicKey = given.text("public_key");
-                var origin = given.text("origin");
-                given.done();
+                var checkpoint = a.text("checkpoint");
+                var publicKey = a.text("public_key");
+                var origin = a.text("origin");
                 var result = Proofs.verifyCheckpoint(checkpoint, publicKey, origin);
-                return named(result, "origin", "size", "root", "witnesses");
+                return result;
             }
             case "erase" -> {
-                var reference = given.text("reference");
+                var reference = a.text("reference");
                 var chosen = EraseOptions.DEFAULT;
-                if (given.has("subject")) {
-                    chosen = chosen.withSubject(given.text("subject"));
+                if (a.has("subject")) {
+                    chosen = chosen.withSubject(a.text("subject"));
                 }
-                if (given.has("stream")) {
-                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
                 }
-                if (given.has("prefix")) {
-                    chosen = chosen.withPrefix(given.text("prefix"));
+                if (a.has("prefix")) {
+                    chosen = chosen.withPrefix(a.text("prefix"));
                 }
-                if (given.has("offsets")) {
-                    chosen = chosen.withOffsets(given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList());
+                if (a.has("offsets")) {
+                    chosen = chosen.withOffsets(a.numbers("offsets"));
                 }
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.erase(reference, options), c -> c.erase(reference, options));
-                return named(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof");
+                var result = scenario.of(c -> c.erase(reference, options), c -> c.erase(reference, options));
+                return result;
             }
             case "erase_subject" -> {
-                var reference = given.text("reference");
-                var subject = given.text("subject");
+                var reference = a.text("reference");
+                var subject = a.text("subject");
                 var chosen = EraseSubjectOptions.DEFAULT;
-                if (given.has("stream")) {
-                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
                 }
-                if (given.has("prefix")) {
-                    chosen = chosen.withPrefix(given.text("prefix"));
+                if (a.has("prefix")) {
+                    chosen = chosen.withPrefix(a.text("prefix"));
                 }
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.eraseSubject(reference, subject, options), c -> c.eraseSubject(reference, subject, options));
-                return named(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof");
+                var result = scenario.of(c -> c.eraseSubject(reference, subject, options), c -> c.eraseSubject(reference, subject, options));
+                return result;
             }
             case "erase_offsets" -> {
-                var reference = given.text("reference");
-                var stream = scenario.stream(given.any("stream"));
-                var offsets = given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList();
+                var reference = a.text("reference");
+                var stream = a.stream("stream");
+                var offsets = a.numbers("offsets");
                 var chosen = EraseOffsetsOptions.DEFAULT;
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.eraseOffsets(reference, stream, offsets, options), c -> c.eraseOffsets(reference, stream, offsets, options));
-                return named(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof");
+                var result = scenario.of(c -> c.eraseOffsets(reference, stream, offsets, options), c -> c.eraseOffsets(reference, stream, offsets, options));
+                return result;
             }
             case "erase_stream" -> {
-                var reference = given.text("reference");
-                var stream = scenario.stream(given.any("stream"));
+                var reference = a.text("reference");
+                var stream = a.stream("stream");
                 var chosen = EraseStreamOptions.DEFAULT;
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.eraseStream(reference, stream, options), c -> c.eraseStream(reference, stream, options));
-                return named(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof");
+                var result = scenario.of(c -> c.eraseStream(reference, stream, options), c -> c.eraseStream(reference, stream, options));
+                return result;
             }
             case "expire" -> {
                 var chosen = ExpireOptions.DEFAULT;
-                if (given.has("deleted_tenant")) {
-                    chosen = chosen.withDeletedTenant(given.number("deleted_tenant"));
+                if (a.has("deleted_tenant")) {
+                    chosen = chosen.withDeletedTenant(a.number("deleted_tenant"));
                 }
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.expire(options), c -> c.expire(options));
-                return named(result, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position", "deleted_streams");
+                var result = scenario.of(c -> c.expire(options), c -> c.expire(options));
+                return result;
             }
             case "removal_status" -> {
                 var chosen = RemovalStatusOptions.DEFAULT;
-                if (given.has("reference")) {
-                    chosen = chosen.withReference(given.text("reference"));
+                if (a.has("reference")) {
+                    chosen = chosen.withReference(a.text("reference"));
                 }
-                if (given.has("compact")) {
-                    chosen = chosen.withCompact(given.flag("compact"));
+                if (a.has("compact")) {
+                    chosen = chosen.withCompact(a.flag("compact"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
-                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position", "erased", "kept");
+                var result = scenario.of(c -> c.removalStatus(options), c -> c.removalStatus(options));
+                return result;
             }
             case "settle_erasure" -> {
-                var reference = given.text("reference");
-                var reason = given.text("reason");
-                given.done();
-                var result = scenario.of(client, c -> c.settleErasure(reference, reason), c -> c.settleErasure(reference, reason));
-                return named(result, "calls", "kept");
+                var reference = a.text("reference");
+                var reason = a.text("reason");
+                var result = scenario.of(c -> c.settleErasure(reference, reason), c -> c.settleErasure(reference, reason));
+                return result;
             }
             case "delete_stream" -> {
-                var stream = scenario.stream(given.any("stream"));
+                var stream = a.stream("stream");
                 var chosen = DeleteStreamOptions.DEFAULT;
-                if (given.has("dry_run")) {
-                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.deleteStream(stream, options), c -> c.deleteStream(stream, options));
-                return named(result, "deleted", "position");
+                var result = scenario.of(c -> c.deleteStream(stream, options), c -> c.deleteStream(stream, options));
+                return result;
             }
             case "pending_readers" -> {
-                var reference = given.text("reference");
-                given.done();
-                var result = scenario.of(client, c -> c.pendingReaders(reference), c -> c.pendingReaders(reference));
-                return named(result, "readers");
+                var reference = a.text("reference");
+                var result = scenario.of(c -> c.pendingReaders(reference), c -> c.pendingReaders(reference));
+                return result;
             }
             case "parse_removal_notice" -> {
-                var json = given.text("json");
-                given.done();
+                var json = a.text("json");
                 var result = Notices.parseRemovalNotice(json);
-                return named(result, "kind", "reference", "stream", "stream_id", "ranges");
+                return result;
             }
             case "set_token" -> {
-                var token = given.text("token");
-                given.done();
-                var result = scenario.of(client, c -> c.setToken(token), c -> c.setToken(token));
-                return named(result, "principal", "role");
+                var token = a.text("token");
+                var result = scenario.of(c -> c.setToken(token), c -> c.setToken(token));
+                return result;
             }
             case "clock_status" -> {
-                given.done();
-                var result = scenario.of(client, c -> c.clockStatus(), c -> c.clockStatus());
-                return named(result, "clock_ns", "log_ns", "warning", "suspension");
+                var result = scenario.of(c -> c.clockStatus(), c -> c.clockStatus());
+                return result;
             }
             case "confirm_clock" -> {
-                var date = given.text("date");
-                given.done();
-                var result = scenario.of(client, c -> c.confirmClock(date), c -> c.confirmClock(date));
-                return named(result, "accepted_jump", "resumed");
+                var date = a.text("date");
+                var result = scenario.of(c -> c.confirmClock(date), c -> c.confirmClock(date));
+                return result;
             }
             case "group_status" -> {
-                var name = given.text("name");
-                given.done();
-                var result = scenario.of(client, c -> c.groupStatus(name), c -> c.groupStatus(name));
-                return named(result, "name", "principal", "workers", "removal_notices", "lag_events", "lag_ms", "partitions", "parked", "position");
+                var name = a.text("name");
+                var result = scenario.of(c -> c.groupStatus(name), c -> c.groupStatus(name));
+                return result;
             }
             case "replay_parked" -> {
-                var name = given.text("name");
+                var name = a.text("name");
                 var chosen = ReplayParkedOptions.DEFAULT;
-                if (given.has("stream")) {
-                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
                 }
-                if (given.has("offsets")) {
-                    chosen = chosen.withOffsets(given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList());
+                if (a.has("offsets")) {
+                    chosen = chosen.withOffsets(a.numbers("offsets"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.replayParked(name, options), c -> c.replayParked(name, options));
-                return named(result, "events", "position");
+                var result = scenario.of(c -> c.replayParked(name, options), c -> c.replayParked(name, options));
+                return result;
             }
             case "discard_parked" -> {
-                var name = given.text("name");
+                var name = a.text("name");
                 var chosen = DiscardParkedOptions.DEFAULT;
-                if (given.has("stream")) {
-                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
                 }
-                if (given.has("offsets")) {
-                    chosen = chosen.withOffsets(given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList());
+                if (a.has("offsets")) {
+                    chosen = chosen.withOffsets(a.numbers("offsets"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.discardParked(name, options), c -> c.discardParked(name, options));
-                return named(result, "events", "position");
+                var result = scenario.of(c -> c.discardParked(name, options), c -> c.discardParked(name, options));
+                return result;
             }
             case "rewind_reader" -> {
-                var name = given.text("name");
+                var name = a.text("name");
                 var chosen = RewindReaderOptions.DEFAULT;
-                if (given.has("to_position")) {
-                    chosen = chosen.withToPosition(given.number("to_position"));
+                if (a.has("to_position")) {
+                    chosen = chosen.withToPosition(a.number("to_position"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.rewindReader(name, options), c -> c.rewindReader(name, options));
-                return named(result, "position");
+                var result = scenario.of(c -> c.rewindReader(name, options), c -> c.rewindReader(name, options));
+                return result;
             }
             case "create_view" -> {
-                var name = given.text("name");
-                var sql = given.text("sql");
+                var name = a.text("name");
+                var sql = a.text("sql");
                 var chosen = CreateViewOptions.DEFAULT;
-                if (given.has("columns")) {
-                    chosen = chosen.withColumns(given.text("columns"));
+                if (a.has("columns")) {
+                    chosen = chosen.withColumns(a.text("columns"));
                 }
-                if (given.has("replace")) {
-                    chosen = chosen.withReplace(given.flag("replace"));
+                if (a.has("replace")) {
+                    chosen = chosen.withReplace(a.flag("replace"));
                 }
                 var options = chosen;
-                given.done();
-                var result = scenario.of(client, c -> c.createView(name, sql, options), c -> c.createView(name, sql, options));
-                return named(result, "changed", "position");
+                var result = scenario.of(c -> c.createView(name, sql, options), c -> c.createView(name, sql, options));
+                return result;
             }
             case "drop_view" -> {
-                var name = given.text("name");
-                given.done();
-                var result = scenario.of(client, c -> c.dropView(name), c -> c.dropView(name));
-                return named(result, "dropped", "position");
+                var name = a.text("name");
+                var result = scenario.of(c -> c.dropView(name), c -> c.dropView(name));
+                return result;
             }
             case "list_views" -> {
-                given.done();
-                var result = scenario.of(client, c -> c.listViews(), c -> c.listViews());
-                return named(result, "views");
+                var result = scenario.of(c -> c.listViews(), c -> c.listViews());
+                return result;
             }
             case "set_quota" -> {
-                var tenantId = given.number("tenant");
-                var quotaBytes = given.number("quota_bytes");
-                given.done();
-                var result = scenario.of(client, c -> c.setQuota(tenantId, quotaBytes), c -> c.setQuota(tenantId, quotaBytes));
-                return named(result, "used_bytes", "quota_bytes", "position");
+                var tenantId = a.number("tenant");
+                var quotaBytes = a.number("quota_bytes");
+                var result = scenario.of(c -> c.setQuota(tenantId, quotaBytes), c -> c.setQuota(tenantId, quotaBytes));
+                return result;
             }
             case "tenant_usage" -> {
-                var tenantId = given.number("tenant");
-                given.done();
-                var result = scenario.of(client, c -> c.tenantUsage(tenantId), c -> c.tenantUsage(tenantId));
-                return named(result, "used_bytes", "quota_bytes", "position");
+                var tenantId = a.number("tenant");
+                var result = scenario.of(c -> c.tenantUsage(tenantId), c -> c.tenantUsage(tenantId));
+                return result;
             }
             case "create_tenant" -> {
-                var tenantId = given.number("tenant");
-                given.done();
-                var result = scenario.of(client, c -> c.createTenant(tenantId), c -> c.createTenant(tenantId));
-                return named(List.of(result), "created");
+                var tenantId = a.number("tenant");
+                var result = scenario.of(c -> c.createTenant(tenantId), c -> c.createTenant(tenantId));
+                return List.of(result);
             }
             case "delete_tenant" -> {
-                var tenantId = given.number("tenant");
-                given.done();
-                scenario.<Void>of(client, c -> { c.deleteTenant(tenantId); return null; }, c -> c.deleteTenant(tenantId));
-                return named(List.of());
+                var tenantId = a.number("tenant");
+                scenario.<Void>of(c -> { c.deleteTenant(tenantId); return null; }, c -> c.deleteTenant(tenantId));
+                return List.of();
             }
             case "list_tenants" -> {
-                given.done();
-                var result = scenario.of(client, c -> c.tenants(), c -> c.tenants());
-                return named(List.of(result), "tenants");
+                var result = scenario.of(c -> c.tenants(), c -> c.tenants());
+                return List.of(result);
             }
             case "list_streams" -> {
-                given.done();
-                var result = scenario.of(client, c -> c.streams(), c -> c.streams());
-                return named(List.of((long) result.size(), result.stream().map(e -> e.name()).toList(), result.stream().map(e -> e.nextOffset()).toList(), result.stream().map(e -> e.dataBytes()).toList(), result.stream().map(e -> e.head()).toList()), "count", "names", "next_offsets", "data_bytes", "heads");
+                var result = scenario.of(c -> c.streams(), c -> c.streams());
+                return List.of(result.size(), result.stream().map(e -> e.name()).toList(), result.stream().map(e -> e.nextOffset()).toList(), result.stream().map(e -> e.dataBytes()).toList(), result.stream().map(e -> e.head()).toList());
             }
             case "list_readers" -> {
-                given.done();
-                var result = scenario.of(client, c -> c.readers(), c -> c.readers());
-                return named(List.of(result.stream().map(e -> e.name()).toList(), result.stream().map(e -> e.active()).toList(), result.stream().map(e -> e.lagEvents()).toList()), "names", "active", "lag_events");
+                var result = scenario.of(c -> c.readers(), c -> c.readers());
+                return List.of(result.stream().map(e -> e.name()).toList(), result.stream().map(e -> e.active()).toList(), result.stream().map(e -> e.lagEvents()).toList());
             }
             case "delete_reader" -> {
-                var name = given.text("name");
-                given.done();
-                scenario.<Void>of(client, c -> { c.deleteReader(name); return null; }, c -> c.deleteReader(name));
-                return named(List.of());
+                var name = a.text("name");
+                scenario.<Void>of(c -> { c.deleteReader(name); return null; }, c -> c.deleteReader(name));
+                return List.of();
             }
             case "verify" -> {
-                var streamId = scenario.stream(given.any("stream"));
-                given.done();
-                var result = scenario.of(client, c -> c.verify(streamId), c -> c.verify(streamId));
-                return named(List.of(result.valid(), result.count(), result.head()), "valid", "count", "head");
+                var streamId = a.stream("stream");
+                var result = scenario.of(c -> c.verify(streamId), c -> c.verify(streamId));
+                return List.of(result.valid(), result.count(), result.head());
             }
             case "verify_locally" -> {
-                var streamId = scenario.stream(given.any("stream"));
-                given.done();
-                var result = scenario.of(client, c -> c.verifyLocally(streamId), c -> c.verifyLocally(streamId));
-                return named(List.of(result.valid(), result.count(), result.head()), "valid", "count", "head");
+                var streamId = a.stream("stream");
+                var result = scenario.of(c -> c.verifyLocally(streamId), c -> c.verifyLocally(streamId));
+                return List.of(result.valid(), result.count(), result.head());
             }
             case "open_producer" -> {
-                given.done();
-                var result = scenario.of(client, c -> c.openProducer(), c -> c.openProducer());
-                return named(List.of(result), "producer_id");
+                var result = scenario.of(c -> c.openProducer(), c -> c.openProducer());
+                return List.of(result);
             }
-            default -> throw new ScenarioValues.ScenarioException("unknown operation " + call);
+            default -> throw new IllegalArgumentException(op);
         }
     }
 
-    private static Map<String, Object> named(Object result, String... names) {
-        List<?> values =
-                result instanceof String text
-                        ? List.of(text, text.split("\n", 2)[0])
-                        : (List<?>) value(result);
-        Map<String, Object> fields = new HashMap<>();
-        for (int i = 0; i < names.length; i++) {
-            fields.put(names[i], values.get(i));
+    /** Returns the fields of a result, and any other value unchanged. */
+    static Object fields(Object value) {
+        if (value instanceof SetPolicyResult r) {
+            return List.<Object>of(r.streams(), r.position(), r.expiring(), r.shortensRetention());
         }
-        return fields;
-    }
-
-    private static Object value(Object field) {
-        if (field instanceof List<?> list) {
-            return list.stream().map(ScenarioGeneratedAdmin::value).toList();
+        if (value instanceof PlaceHoldResult r) {
+            return List.<Object>of(r.created(), r.position());
         }
-        if (field instanceof SetPolicyResult r) {
-            return value(List.<Object>of(r.streams(), r.position(), r.expiring(), r.shortensRetention()));
+        if (value instanceof ReleaseHoldResult r) {
+            return List.<Object>of(r.released(), r.position());
         }
-        if (field instanceof PlaceHoldResult r) {
-            return value(List.<Object>of(r.created(), r.position()));
+        if (value instanceof EventRange r) {
+            return List.<Object>of(r.streamId(), r.firstOffset(), r.endOffset());
         }
-        if (field instanceof ReleaseHoldResult r) {
-            return value(List.<Object>of(r.released(), r.position()));
+        if (value instanceof HistoryReport r) {
+            return List.<Object>of(r.origin(), r.checkpointSize(), r.streams(), r.events(), r.restores(), r.erased(), r.rewritten(), r.unverifiable(), r.expired());
         }
-        if (field instanceof EventRange r) {
-            return value(List.<Object>of(r.streamId(), r.firstOffset(), r.endOffset()));
+        if (value instanceof ProvenEvent r) {
+            return List.<Object>of(r.tenantId(), r.streamId(), r.streamName(), r.offset(), r.timestampNs(), r.data(), r.eventType(), r.subject(), r.eventId(), r.eventTime(), r.metadata(), r.writtenBy(), r.actingFor(), r.purpose(), r.rewritten(), r.checkpointSize(), r.otherEvents(), r.otherSubjects());
         }
-        if (field instanceof HistoryReport r) {
-            return value(List.<Object>of(r.origin(), r.checkpointSize(), r.streams(), r.events(), r.restores(), r.erased(), r.rewritten(), r.unverifiable(), r.expired()));
+        if (value instanceof IssuedProof r) {
+            return List.<Object>of(r.proof(), r.otherEvents(), r.otherSubjects());
         }
-        if (field instanceof ProvenEvent r) {
-            return value(List.<Object>of(r.tenantId(), r.streamId(), r.streamName(), r.offset(), r.timestampNs(), r.data(), r.eventType(), r.subject(), r.eventId(), r.eventTime(), r.metadata(), r.writtenBy(), r.actingFor(), r.purpose(), r.rewritten(), r.checkpointSize(), r.otherEvents(), r.otherSubjects()));
+        if (value instanceof VerifiedCheckpoint r) {
+            return List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses());
         }
-        if (field instanceof IssuedProof r) {
-            return value(List.<Object>of(r.proof(), r.otherEvents(), r.otherSubjects()));
+        if (value instanceof ErasureSettlement r) {
+            return List.<Object>of(r.calls(), r.kept());
         }
-        if (field instanceof VerifiedCheckpoint r) {
-            return value(List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses()));
+        if (value instanceof ErasureReceipt r) {
+            return List.<Object>of(r.erased(), r.erasedEarlier(), r.kept(), r.shared(), r.unsalted(), r.auditRecords(), r.ranges(), r.keptRanges(), r.truncated(), r.position(), r.proof());
         }
-        if (field instanceof ErasureSettlement r) {
-            return value(List.<Object>of(r.calls(), r.kept()));
+        if (value instanceof DeleteStreamResult r) {
+            return List.<Object>of(r.deleted(), r.position());
         }
-        if (field instanceof ErasureReceipt r) {
-            return value(List.<Object>of(r.erased(), r.erasedEarlier(), r.kept(), r.shared(), r.unsalted(), r.auditRecords(), r.ranges(), r.keptRanges(), r.truncated(), r.position(), r.proof()));
+        if (value instanceof ExpireResult r) {
+            return List.<Object>of(r.expired(), r.bytes(), r.kept(), r.ranges(), r.truncated(), r.readers(), r.position(), r.deletedStreams());
         }
-        if (field instanceof DeleteStreamResult r) {
-            return value(List.<Object>of(r.deleted(), r.position()));
+        if (value instanceof MemberRemoval r) {
+            return List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes());
         }
-        if (field instanceof ExpireResult r) {
-            return value(List.<Object>of(r.expired(), r.bytes(), r.kept(), r.ranges(), r.truncated(), r.readers(), r.position(), r.deletedStreams()));
+        if (value instanceof RemovalStatus r) {
+            return List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept());
         }
-        if (field instanceof MemberRemoval r) {
-            return value(List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes()));
+        if (value instanceof ErasureReaders r) {
+            return List.<Object>of(r.readers());
         }
-        if (field instanceof RemovalStatus r) {
-            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position(), r.erased(), r.kept()));
+        if (value instanceof RemovalNotice r) {
+            return List.<Object>of(r.kind(), r.reference(), r.stream(), r.streamId(), r.ranges());
         }
-        if (field instanceof ErasureReaders r) {
-            return value(List.<Object>of(r.readers()));
+        if (value instanceof TokenIdentity r) {
+            return List.<Object>of(r.principal(), r.role());
         }
-        if (field instanceof RemovalNotice r) {
-            return value(List.<Object>of(r.kind(), r.reference(), r.stream(), r.streamId(), r.ranges()));
+        if (value instanceof ClockStatus r) {
+            return List.<Object>of(r.clockNs(), r.logNs(), r.warning(), r.suspension());
         }
-        if (field instanceof TokenIdentity r) {
-            return value(List.<Object>of(r.principal(), r.role()));
+        if (value instanceof ClockConfirmation r) {
+            return List.<Object>of(r.acceptedJump(), r.resumed());
         }
-        if (field instanceof ClockStatus r) {
-            return value(List.<Object>of(r.clockNs(), r.logNs(), r.warning(), r.suspension()));
+        if (value instanceof PartitionStatus r) {
+            return List.<Object>of(r.partition(), r.worker(), r.position(), r.lagMs());
         }
-        if (field instanceof ClockConfirmation r) {
-            return value(List.<Object>of(r.acceptedJump(), r.resumed()));
+        if (value instanceof ParkedEvent r) {
+            return List.<Object>of(r.stream(), r.offset(), r.position(), r.partition(), r.attempts(), r.errorType(), r.parkedNs(), r.replaying());
         }
-        if (field instanceof PartitionStatus r) {
-            return value(List.<Object>of(r.partition(), r.worker(), r.position(), r.lagMs()));
+        if (value instanceof GroupStatus r) {
+            return List.<Object>of(r.name(), r.principal(), r.workers(), r.removalNotices(), r.lagEvents(), r.lagMs(), r.partitions(), r.parked(), r.position());
         }
-        if (field instanceof ParkedEvent r) {
-            return value(List.<Object>of(r.stream(), r.offset(), r.position(), r.partition(), r.attempts(), r.errorType(), r.parkedNs(), r.replaying()));
+        if (value instanceof ParkedResult r) {
+            return List.<Object>of(r.events(), r.position());
         }
-        if (field instanceof GroupStatus r) {
-            return value(List.<Object>of(r.name(), r.principal(), r.workers(), r.removalNotices(), r.lagEvents(), r.lagMs(), r.partitions(), r.parked(), r.position()));
+        if (value instanceof RewindResult r) {
+            return List.<Object>of(r.position());
         }
-        if (field instanceof ParkedResult r) {
-            return value(List.<Object>of(r.events(), r.position()));
+        if (value instanceof CreateViewResult r) {
+            return List.<Object>of(r.changed(), r.position());
         }
-        if (field instanceof RewindResult r) {
-            return value(List.<Object>of(r.position()));
+        if (value instanceof DropViewResult r) {
+            return List.<Object>of(r.dropped(), r.position());
         }
-        if (field instanceof CreateViewResult r) {
-            return value(List.<Object>of(r.changed(), r.position()));
+        if (value instanceof ViewInfo r) {
+            return List.<Object>of(r.name(), r.sql(), r.columns(), r.version(), r.createdBy(), r.createdNs());
         }
-        if (field instanceof DropViewResult r) {
-            return value(List.<Object>of(r.dropped(), r.position()));
+        if (value instanceof ViewList r) {
+            return List.<Object>of(r.views());
         }
-        if (field instanceof ViewInfo r) {
-            return value(List.<Object>of(r.name(), r.sql(), r.columns(), r.version(), r.createdBy(), r.createdNs()));
+        if (value instanceof TenantUsage r) {
+            return List.<Object>of(r.usedBytes(), r.quotaBytes(), r.position());
         }
-        if (field instanceof ViewList r) {
-            return value(List.<Object>of(r.views()));
-        }
-        if (field instanceof TenantUsage r) {
-            return value(List.<Object>of(r.usedBytes(), r.quotaBytes(), r.position()));
-        }
-        return field instanceof StreamId id ? value(id.value()) : ScenarioValues.cell(field);
+        return value;
     }
 }

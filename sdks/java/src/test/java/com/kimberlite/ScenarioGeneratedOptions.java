@@ -2,7 +2,7 @@
 
 package com.kimberlite;
 
-/** The generated options as arguments of steps. */
+/** The generated options of the scenario driver's calls. */
 final class ScenarioGeneratedOptions {
     private ScenarioGeneratedOptions() {}
 
@@ -12,7 +12,7 @@ final class ScenarioGeneratedOptions {
             options = options.withIdempotent(given.flag("idempotent"));
         }
         if (given.has("create_stream")) {
-            options = options.withCreateStream(ScenarioOperations.CLASSES.get(given.text("create_stream")));
+            options = options.withCreateStream(given.dataClass("create_stream"));
         }
         if (given.has("traceparent")) {
             options = options.withTraceparent(given.text("traceparent"));

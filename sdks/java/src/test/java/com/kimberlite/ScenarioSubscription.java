@@ -6,65 +6,62 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
-/** A blocking or asynchronous subscription, as the steps of a scenario use it. */
+/** The scenario driver's calls on a blocking or asynchronous subscription. */
 final class ScenarioSubscription {
     // One of these two is null.
     private final Subscription blocking;
     private final AsyncSubscription async;
 
-    /** The events of the last step {@code next}. */
-    private final List<Event> last = new ArrayList<>();
+    /** The events that {@code next_page} has returned. */
+    private final List<Event> delivered = new ArrayList<>();
 
-    /** Whether each event of the last step {@code take} ended a transaction. */
-    private final List<Boolean> transactionEnds = new ArrayList<>();
-
-    private ScenarioSubscription(Subscription blocking, AsyncSubscription async) {
-        this.blocking = blocking;
-        this.async = async;
+    ScenarioSubscription(Object opened) {
+        blocking = opened instanceof Subscription one ? one : null;
+        async = opened instanceof AsyncSubscription one ? one : null;
     }
 
-    static ScenarioSubscription of(Subscription opened) {
-        return new ScenarioSubscription(opened, null);
-    }
-
-    static ScenarioSubscription of(AsyncSubscription opened) {
-        return new ScenarioSubscription(null, opened);
-    }
-
-    /** Takes whole pages until there are enough events or the time is over. */
-    List<Event> next(long wanted, Duration timeout) {
-        long end = System.nanoTime() + timeout.toNanos();
-        last.clear();
-        while (last.size() < wanted) {
-            Duration left = Duration.ofNanos(Math.max(0, end - System.nanoTime()));
-            List<Event> events =
-                    async == null
-                            ? blocking.nextPage(left).map(List::copyOf).orElse(List.of())
-                            : published(left, true);
-            if (!last.addAll(events)) {
-                break;
+    Object call(String op, ScenarioArguments a) {
+        switch (op) {
+            case "next_page" -> {
+                Duration timeout = a.duration("timeout_ms");
+                List<Event> events =
+                        async == null
+                                ? blocking.nextPage(timeout).map(List::copyOf).orElse(List.of())
+                                : published(timeout, true);
+                delivered.addAll(events);
+                return List.of(ScenarioOperations.stored(events, a), state());
             }
+            case "take" -> {
+                return take(a);
+            }
+            case "place" -> {
+                Place place = async == null ? blocking.place() : async.place();
+                return List.of(place.position(), place.streamId(), place.offset());
+            }
+            case "commit" -> commit(delivered.get((int) a.number("event")));
+            case "close_subscription" -> close();
+            default -> throw new IllegalArgumentException(op);
         }
-        return last;
+        return List.of();
     }
 
-    List<Event> take(long wanted) {
+    private Object take(ScenarioArguments a) {
         List<Event> taken = new ArrayList<>();
-        transactionEnds.clear();
-        while (taken.size() < wanted) {
+        List<Boolean> ends = new ArrayList<>();
+        while (taken.size() < a.number("wanted")) {
             if (async != null) {
                 taken.addAll(published(Duration.ofDays(1), false));
-                transactionEnds.add(async.atTransactionEnd());
+                ends.add(async.atTransactionEnd());
                 continue;
             }
             Iterator<Event> events = blocking.iterator();
             if (!events.hasNext()) {
-                throw new ClosedException("the subscription is closed");
+                break;
             }
             taken.add(events.next());
-            transactionEnds.add(blocking.atTransactionEnd());
+            ends.add(blocking.atTransactionEnd());
         }
-        return taken;
+        return List.of(ScenarioOperations.stored(taken, a), ends, state());
     }
 
     /**
@@ -90,33 +87,19 @@ final class ScenarioSubscription {
         return events;
     }
 
-    List<Boolean> transactionEnds() {
-        return transactionEnds;
+    private int state() {
+        return (async == null ? blocking.state() : async.state()).ordinal();
     }
 
-    /** The state's name in the contract. */
-    String state() {
-        return switch (async == null ? blocking.state() : async.state()) {
-            case CATCHING_UP -> "CatchingUp";
-            case CAUGHT_UP -> "CaughtUp";
-            case DISCONNECTED -> "Disconnected";
-            case CLOSED -> "Closed";
-        };
-    }
-
-    Place place() {
-        return async == null ? blocking.place() : async.place();
-    }
-
-    void commit(int event) {
+    private void commit(Event event) {
         if (async == null) {
-            ((NamedReader) blocking).commit(last.get(event));
+            ((NamedReader) blocking).commit(event);
         } else {
-            ScenarioOperations.joined(((AsyncNamedReader) async).commit(last.get(event)));
+            ScenarioOperations.joined(((AsyncNamedReader) async).commit(event));
         }
     }
 
-    void close() {
+    private void close() {
         if (async == null) {
             blocking.close();
         } else {
