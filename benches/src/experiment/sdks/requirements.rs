@@ -50,9 +50,9 @@ pub const THROUGHPUT: Requirement = Requirement {
 const CONCURRENT_THROUGHPUT: Requirement = Requirement { title: "with 4 in flight", ..THROUGHPUT };
 const MEMORY_THROUGHPUT: Requirement = Requirement { title: "throughput, `memory:`", ..THROUGHPUT };
 const LIBRARY: Requirement = Requirement {
-    title: "library",
-    bound: Bound::Below,
-    limit: 10.0,
+    title: "client library",
+    bound: Bound::AtMost,
+    limit: 5.0,
     unit: "MB",
     decimals: 1,
     is_checked: |_| true,
@@ -198,8 +198,9 @@ mod tests {
         assert_eq!(THROUGHPUT.cell(90.0), "90 %");
         assert_eq!(THROUGHPUT.cell(89.7), "**89.7 %, missed**");
         assert_eq!(MEMORY.cell(1.052), "**1.052 ×, missed**");
-        assert_eq!(LIBRARY.cell(9.99), "9.99 MB");
-        assert_eq!(LIBRARY.cell(10.0), "**10.0 MB, missed**");
+        assert_eq!(LIBRARY.cell(5.01), "**5.01 MB, missed**");
+        assert_eq!(LATENCY.cell(9.999), "9.999 ms");
+        assert_eq!(LATENCY.cell(10.0), "**10.00 ms, missed**");
     }
 
     /// Noisy figures get a verdict only if their whole interval is on one side of the limit.
