@@ -38,12 +38,12 @@ export default defineConfig(
   },
   {
     // Only `require` loads addons.
-    files: ['**/src/generated-addons.ts'],
+    files: ['**/src/generated-addons.ts', '**/addon.cjs', '**/bun.mjs'],
     rules: { '@typescript-eslint/no-require-imports': 'off' },
   },
   {
     // JavaScript has no types.
-    files: ['**/*.mjs'],
+    files: ['**/*.mjs', '**/*.cjs'],
     extends: [tseslint.configs.disableTypeChecked],
     rules: { '@typescript-eslint/explicit-module-boundary-types': 'off' },
   },

@@ -8,8 +8,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import built
 import pytest
+
+import built
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="uses /proc and ELF libraries")
 

@@ -36,7 +36,7 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
         let native = stage(root, folder, &target.node)?;
         builds.copy_libraries(target, Artifact::Addon, &native.join("kimberlite.node"))?;
         licences(root, Artifact::Addon, target, &native)?;
-        for name in ["bun.mjs", "bundled.mjs"] {
+        for name in ["addon.cjs", "bun.mjs", "bundled.mjs"] {
             let text = files::read(&root.join("sdks/typescript").join(name))?;
             let text = text.replace("libkimberlite_embedded.so", &target.engine());
             files::write(&native.join(name), &text)?;
@@ -48,10 +48,10 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
             "license": manifest["license"],
             "repository": manifest["repository"],
             "engines": manifest["engines"],
-            "main": "kimberlite.node",
+            "main": "addon.cjs",
             // Only bundlers know the condition `module`. The first known condition wins.
             "exports": {
-                ".": {"bun": "./bun.mjs", "module": "./bundled.mjs", "require": "./kimberlite.node"},
+                ".": {"bun": "./bun.mjs", "module": "./bundled.mjs", "require": "./addon.cjs"},
                 "./*": "./*",
             },
         });

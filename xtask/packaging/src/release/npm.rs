@@ -35,7 +35,7 @@ pub fn steps(release: &Release) -> Result<Vec<Step<'_>>, String> {
 }
 
 /// A built package names the platforms' packages as optional peers, which users install from files.
-/// From a registry, the package manager installs the matching one if they are optional dependencies.
+/// From a registry, a package manager installs the matching one only as an optional dependency.
 fn with_addons_as_dependencies(manifest: &[u8], scope: &str) -> Result<String, String> {
     let mut manifest: Json = serde_json::from_slice(manifest).map_err(|e| e.to_string())?;
     let peers = manifest["peerDependencies"].as_object().cloned().unwrap_or_default();
