@@ -2002,3 +2002,122 @@ scenarios:
     steps:
       - consume: {client: reader, name: g, expected_offsets: [0]}
       - consume: {client: writer, name: g, expected_error: PERMISSION_DENIED}
+
+  # --- Aggregates -------------------------------------------------------------------------------------
+  # The snapshots below have the false total 1000, which survives only if the aggregate uses them.
+  - name: aggregate_loads_and_executes
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, expected_total: 0, expected_event_count: 0, expected_decided_on: []}
+      - aggregate: {stream: s, add: [1, 2], expected_total: 3, expected_decided_on: [0], expected_resume_offset: 2, expected_last_offset: 1, save_last_timestamp_ns: t}
+      - read: {stream: s, expected_types: [added, added], expected_timestamps: [$t, $t]}
+      - aggregate: {stream: s, add: [], expected_total: 3, expected_decided_on: [3]}
+      - stream_info: {stream: s, expected_next_offset: 2}
+      - append: {stream: s, events: ['{"amount": 4}'], types: [added]}
+      - aggregate: {stream: s, expected_total: 7, expected_event_count: 3}
+      - aggregate: {stream: s, subject: "", expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, max_attempts: 0, expected_error: INVALID_ARGUMENT}
+      - append: {stream: s, events: ["{}"], types: [unknown]}
+      - aggregate: {stream: s, expected_error: INVALID_ARGUMENT}
+
+  - name: aggregate_resumes_from_a_snapshot
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, add: [1, 2]}
+      - aggregate: {stream: s, save_snapshot: saved, save_position: p, save_last_timestamp_ns: t}
+    steps:
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_total: 1000}
+      - aggregate: {stream: s, add: [4]}
+      - aggregate: {stream: s, snapshot: $saved, expected_total: 7}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], add: [8], expected_decided_on: [1004], expected_total: 1012, expected_event_count: 4, expected_resume_offset: 4}
+
+  - name: aggregate_discards_a_snapshot_after_an_erasure
+    doc: Only an erasure of offsets that the snapshot covers invalidates it.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - create_stream: {name: other, data_class: NonPHI}
+      - append: {stream: other, events: [a]}
+      - aggregate: {stream: s, add: [1, 2]}
+      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, add: [4, 8]}
+    steps:
+      - erase_offsets: {reference: r1, stream: other, offsets: [0]}
+      - erase_offsets: {reference: r2, stream: s, offsets: [2]}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], skip_removed: true, expected_total: 1008}
+      - erase_offsets: {reference: r3, stream: s, offsets: [0]}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], skip_removed: true, expected_total: 10}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_error: REMOVED}
+      - aggregate: {stream: s, expected_error: REMOVED}
+
+  - name: aggregate_discards_a_snapshot_after_expiry
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, add: [1, 2]}
+      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      # The events reach that age while this waits for nothing.
+      - subscribe: {stream: s, from_offset: 2}
+      - next: {timeout_ms: 20, expected_count: 0}
+      - expire: {expected_expired: 2}
+    steps:
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_error: REMOVED}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], skip_removed: true, add: [4], expected_decided_on: [0], expected_total: 4, expected_resume_offset: 3}
+
+  - name: aggregate_discards_a_snapshot_of_another_history
+    doc: After a restore, the snapshot's last event is missing or has another commit time.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, add: [1, 2]}
+      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+    steps:
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_total: 1000}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t+1], expected_total: 3}
+      - aggregate: {stream: s, snapshot: [1000, 3, $p+1, 3, 2, $t], expected_total: 3}
+      - aggregate: {stream: s, snapshot: [1000, 9, $p+100, 9, 8, $t], add: [4], expected_total: 7, expected_event_count: 3}
+
+  - name: aggregate_finds_a_gap_in_a_subject
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1]}
+      - aggregate: {stream: s, subject: b, add: [10]}
+      - aggregate: {stream: s, subject: a, add: [2, 4], expected_total: 7, expected_event_count: 3}
+    steps:
+      - query: {sql: "SELECT subject, metadata ->> 'subjectsequence' FROM s ORDER BY id", expected_values: [[a, 0], [b, 0], [a, 1], [a, 2]]}
+      - erase_offsets: {reference: r1, stream: s, offsets: [2]}
+      - aggregate: {stream: s, subject: a, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, skip_removed: true, expected_total: 5}
+      - aggregate: {stream: s, subject: b, expected_total: 10}
+      - erase_subject: {reference: r2, subject: a}
+      - aggregate: {stream: s, subject: a, expected_total: 0, expected_event_count: 0}
+
+  - name: aggregate_retries_after_a_conflict
+    doc: A retry keeps the state and reads only the new events. Other subjects do not conflict.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1]}
+      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+    steps:
+      - aggregate:
+          stream: s
+          snapshot: [1000, 1, $p, 1, 0, $t]
+          add: [2]
+          during_decide:
+            - &add_to_a {append: {stream: s, events: ['{"amount": 10}'], types: [added], subjects: [a]}}
+            - &add_to_b {append: {stream: s, events: ['{"amount": 100}'], types: [added], subjects: [b]}}
+          expected_decided_on: [1000, 1010, 1110]
+          expected_total: 1112
+      - aggregate: {stream: s, subject: a, add: [4], during_decide: [*add_to_a, *add_to_b], expected_decided_on: [11, 21], expected_total: 25}
+      - aggregate: {stream: s, expected_total: 227}
+
+  - name: aggregate_reloads_after_an_erasure_during_decide
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {aggregate: {stream: s, subject: a, add: [1, 2]}}]
+    steps:
+      - aggregate: {stream: s, subject: a, add: [4], during_decide: [{erase_subject: {reference: r1, subject: a}}], expected_decided_on: [3, 0], expected_total: 4}
+      - aggregate: {stream: s, skip_removed: true, add: [8], during_decide: [{erase_offsets: {reference: r2, stream: s, offsets: [2]}}], expected_decided_on: [4, 0], expected_total: 8}
+
+  - name: aggregate_gives_up_after_its_attempts
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, add: [1], max_attempts: 2, during_decide: [*add_to_a, *add_to_a, *add_to_a], expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, expected_total: 20}
+      - aggregate: {stream: s, add: [1], max_attempts: 3, during_decide: [*add_to_a, *add_to_a], expected_decided_on: [20, 30, 40], expected_total: 41}

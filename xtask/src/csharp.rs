@@ -100,7 +100,7 @@ fn program(root: &Path, project: &str) -> Result<PathBuf, String> {
     Ok(target(root).join(format!("csharp/bin/{name}/Release/{name}.dll")))
 }
 
-/// The scenario runner is a part of the tests' program.
+/// The scenario driver is a part of the tests' program.
 pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     native::build_library(root)?;
     let tests = program(root, TESTS)?;

@@ -100,9 +100,13 @@ pub fn stand_in(root: &Path, programs: &Path, end: &str) -> Result<PathBuf, Stri
     }
     files::write(&all.join("package.json"), MODULE_MANIFEST)?;
     let client = files::fresh(all.join("node_modules/@kimberlite/client"))?;
-    files::write(&client.join("package.json"), MODULE_MANIFEST)?;
-    let own = package(root).join("dist/index.js").display().to_string();
-    files::write(&client.join("index.js"), &format!("export * from {own:?};\n"))?;
+    let exports = r#"{".": "./index.js", "./typed": "./typed.js"}"#;
+    let manifest = format!(r#"{{"type": "module", "exports": {exports}}}"#);
+    files::write(&client.join("package.json"), &manifest)?;
+    for name in ["index.js", "typed.js"] {
+        let own = package(root).join("dist").join(name).display().to_string();
+        files::write(&client.join(name), &format!("export * from {own:?};\n"))?;
+    }
     Ok(to)
 }
 

@@ -1,5 +1,6 @@
 //! The scenario driver for the Rust client. test-fixtures/README.md describes its protocol.
 
+mod aggregate;
 mod generated_admin;
 mod generated_options;
 mod steps;

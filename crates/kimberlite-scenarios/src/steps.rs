@@ -16,7 +16,7 @@ use serde_json::{Value as Json, json};
 use crate::values::{
     Argument, call_options, cell, contents, data_class, filter, hex, new_events, parameter, stored,
 };
-use crate::{generated_admin, generated_options};
+use crate::{aggregate, generated_admin, generated_options};
 
 const CLOSE_TIMEOUT_MS: u64 = 60_000;
 const NS_IN_SECOND: i64 = 1_000_000_000;
@@ -62,6 +62,7 @@ impl Driver {
                 let place = self.live(a).subscription.place();
                 return Ok(json!([place.position, place.stream_id, place.offset]));
             }
+            "aggregate" => return aggregate::call(facade(self.client(a), a), self, a),
             "next_page" => return self.live(a).next_page(a),
             "take" => return self.live(a).take(a),
             _ => return call(self.client(a), op, a),
@@ -270,6 +271,12 @@ fn query(client: &Client, a: &Json) -> Result<Json, Error> {
     Ok(json!([rows, columns, result.position(), times]))
 }
 
+/// Workers and aggregates belong to the crate `kimberlite`.
+fn facade(core: &Client, a: &Json) -> kimberlite::blocking::Client {
+    let client = kimberlite::blocking::Client::from(kimberlite::Client::from(core.to_async()));
+    client.with_options(call_options(a))
+}
+
 fn consume(core: &Client, a: &Json) -> Result<Json, Error> {
     let options = SubscribeOptions::group(a["name"].text())
         .filter(filter(&a["filter"])?)
@@ -281,8 +288,7 @@ fn consume(core: &Client, a: &Json) -> Result<Json, Error> {
     let (consumer, mut left) = (Consumer::new(options), a["wanted"].number());
     let mut failing = a["fail_offsets"].items().to_vec();
     let (mut offsets, mut removed) = (Vec::new(), Vec::new());
-    let client = kimberlite::blocking::Client::from(kimberlite::Client::from(core.to_async()));
-    client.with_options(call_options(a)).consume(&consumer, |message| {
+    facade(core, a).consume(&consumer, |message| {
         left = left.saturating_sub(1);
         if left == 0 {
             consumer.stop();

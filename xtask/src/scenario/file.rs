@@ -126,7 +126,7 @@ pub fn parse(text: &str) -> Result<Vec<Scenario>, String> {
     Ok(scenarios)
 }
 
-fn parse_step(step: Mapping, backends: &[Backend]) -> Result<Step, String> {
+pub fn parse_step(step: Mapping, backends: &[Backend]) -> Result<Step, String> {
     let mut entries = step.into_iter();
     let (Some((operation, keys)), None) = (entries.next(), entries.next()) else {
         return Err("a step is a map with one key, the operation".into());

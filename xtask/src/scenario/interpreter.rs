@@ -8,7 +8,7 @@ use serde_yaml_ng::Value as Yaml;
 
 use super::check::Names;
 use super::driver::{Driver, Response};
-use super::file::{Backend, Step};
+use super::file::{Backend, Step, parse_step};
 use super::language::{Kind, Role, Shape};
 use super::response::{self, Fields};
 use super::values::{Scope, abbreviated, expanded, fixture, meets};
@@ -148,7 +148,25 @@ impl Interpreter<'_> {
     }
 
     fn value(&self, key: &str, kind: Kind, value: &Yaml) -> Result<Json, String> {
-        self.scope.value(kind, value).map_err(|e| format!("{key}: {e}"))
+        let value = match (kind, value) {
+            (Kind::List(Kind::Step), Yaml::Sequence(steps)) => {
+                steps.iter().map(|step| self.nested_call(step)).collect()
+            }
+            _ => self.scope.value(kind, value),
+        };
+        value.map_err(|e| format!("{key}: {e}"))
+    }
+
+    /// Converts a step to a call that the driver performs by itself, and whose result it discards.
+    fn nested_call(&self, step: &Yaml) -> Result<Json, String> {
+        let step = parse_step(step.as_mapping().ok_or("a step is a map")?.clone(), &[])?;
+        let mut args = self.arguments(&step)?;
+        let call = request::normalize(step.shape.name, &mut args)?;
+        let opens = self.resolve_handles(call, &mut args)?.is_some();
+        if opens || step.keys.iter().any(|(key, _)| step.shape.field_of(key).is_some()) {
+            return Err("a nested step cannot open, expect or save anything".into());
+        }
+        Ok(json!({ "op": call, "args": args }))
     }
 
     fn arguments(&self, step: &Step) -> Result<Json, String> {
@@ -206,7 +224,8 @@ impl Interpreter<'_> {
             Backend::Embedded => {
                 let mut address = format!("memory:{}_{index}", scenario.name);
                 // All other scenarios keep testing the default settings.
-                if scenario.steps.iter().any(|step| step.shape.is_administrative()) {
+                let is_administrative = scenario.steps.iter().any(|s| s.shape.is_administrative());
+                if is_administrative || self.case.uses("aggregate") {
                     let key = fixture(SIGNING_KEY);
                     address += &format!("?allow_removal=true&signing_key_file={}", key.display());
                 }

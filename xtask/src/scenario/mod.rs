@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 use check::Names;
 use file::{Backend, Scenario};
+use runners::Sdk;
 
 use crate::contract::Contract;
 
@@ -62,11 +63,20 @@ struct Case<'a> {
 }
 
 impl Case<'_> {
-    /// The backend's name in reports. WebAssembly has no worker groups, so their server scenarios
-    /// are counted separately.
-    fn label(&self) -> &'static str {
-        let has_worker = self.scenario.steps.iter().any(|step| step.shape.name == "consume");
-        if has_worker && self.backend == Backend::Server { "workers" } else { self.backend.name() }
+    fn uses(&self, operation: &str) -> bool {
+        self.scenario.steps.iter().any(|step| step.shape.name == operation)
+    }
+
+    fn runs_in(&self, sdk: Sdk) -> bool {
+        let is_native = self.backend == Backend::Embedded || self.uses("consume");
+        (sdk.embeds() || !is_native) && (sdk.has_aggregates() || !self.uses("aggregate"))
+    }
+
+    /// The backend's name in reports. Scenarios that some SDKs skip are counted separately.
+    fn label(&self) -> String {
+        let group = [("consume", "/workers"), ("aggregate", "/aggregates")];
+        let group = group.iter().filter(|(operation, _)| self.uses(operation));
+        [self.backend.name()].into_iter().chain(group.map(|(_, name)| *name)).collect()
     }
 }
 

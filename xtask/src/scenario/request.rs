@@ -66,6 +66,9 @@ pub fn normalize<'a>(operation: &'a str, args: &mut Json) -> Result<&'a str, Str
             });
             (operation, defaults)
         }
+        "aggregate" => {
+            (operation, json!({ "skip_removed": false, "max_attempts": 100, "during_decide": [] }))
+        }
         "query" => (operation, json!({ "params": [], "times": [], "min_position": 0 })),
         "close" if args["subscription"].is_null() => ("close_client", json!({})),
         "close" => ("close_subscription", json!({})),

@@ -24,6 +24,10 @@ const STORED: [&str; 8] = [
     "purposes",
 ];
 
+/// The fields of an aggregate's snapshot.
+const SNAPSHOT: [&str; 6] =
+    ["total", "resume_offset", "position", "event_count", "last_offset", "last_timestamp_ns"];
+
 /// Whether a field needs more than the number of events.
 pub fn needs_events(field: &str) -> bool {
     CONTENTS.contains(&field) || STORED.contains(&field)
@@ -49,6 +53,7 @@ pub fn success(
         "next" => vec!["stored", "state"],
         "take" => vec!["stored", "transaction_ends", "state"],
         "from_cloud_events" => vec!["contents"],
+        "aggregate" => vec!["snapshot", "decided_on"],
         "consume" => vec!["offsets", "removed_ranges"],
         "query" => vec!["values", "columns", "position", "first_times"],
         _ => shape.results.iter().map(|key| key.0).filter(|name| *name != "first_line").collect(),
@@ -75,6 +80,9 @@ pub fn success(
         fields.insert("count".into(), count.into());
         fields.entry("offsets").or_insert_with(|| (0..count).collect());
         fields.extend(columns(&CONTENTS, &contents)?);
+    }
+    if let Some(snapshot) = fields.get("snapshot") {
+        fields.extend(named(&SNAPSHOT, list(snapshot)?.clone())?);
     }
     if let Some(ranges) = fields.remove("removed_ranges") {
         let ranges: Vec<(u64, u64)> = serde_json::from_value(ranges).map_err(|e| e.to_string())?;

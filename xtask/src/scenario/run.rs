@@ -40,7 +40,7 @@ pub struct ScenarioOptions {
 }
 
 /// One SDK's counts by backend.
-type Report = BTreeMap<&'static str, Counts>;
+type Report = BTreeMap<String, Counts>;
 
 /// Runs the scenarios, prints the table and fails on any failure.
 pub fn run(root: &Path, options: &ScenarioOptions, selection: Selection) -> Result<(), String> {
@@ -64,11 +64,11 @@ pub fn run(root: &Path, options: &ScenarioOptions, selection: Selection) -> Resu
         });
         (report, result)
     });
-    println!("SDK            backend    executed   steps  checks  failed");
+    println!("SDK            backend              executed   steps  checks  failed");
     let mut errors = Vec::new();
     for (sdk, (report, result)) in sdks.iter().map(|sdk| sdk.name()).zip(results) {
         for (backend, Counts { executed, steps, checks, failed }) in report {
-            println!("{sdk:14} {backend:9} {executed:>9} {steps:>7} {checks:>7} {failed:>7}");
+            println!("{sdk:14} {backend:19} {executed:>9} {steps:>7} {checks:>7} {failed:>7}");
         }
         errors.extend(result.err().map(|error| format!("{sdk}: {error}")));
     }
@@ -88,7 +88,7 @@ fn run_sdk(
     let program = native::build_server(root)?;
     let folder = process::target(root).join("scenarios").join(&name);
     let mut cases = plan.cases();
-    cases.retain(|case| sdk.embeds() || !matches!(case.label(), "embedded" | "workers"));
+    cases.retain(|case| case.runs_in(sdk));
     // Unoptimized members use much CPU time even when idle, so they start only when needed.
     cases.sort_by_key(|case| case.backend == Backend::Cluster);
     let tenants = |backend: Backend| {

@@ -32,6 +32,10 @@ impl Sdk {
         self != Sdk::Wasm
     }
 
+    pub fn has_aggregates(self) -> bool {
+        !matches!(self, Sdk::C | Sdk::Cpp)
+    }
+
     /// Whether its JSON library reads every number as a float.
     pub fn rounds_integers(self) -> bool {
         matches!(self, Sdk::C | Sdk::Typescript | Sdk::Wasm)

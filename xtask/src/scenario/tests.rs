@@ -95,6 +95,10 @@ fn names_invalid_arguments() {
         ("{read: {stream: 1, max_events: many}}", "max_events"),
         ("{read: {stream: s}}", "the stream \"s\""),
         ("{read: {stream: 1, client: c}}", "the client \"c\""),
+        (
+            "{aggregate: {stream: 1, during_decide: [{verify: {stream: 1, expected_count: 0}}]}}",
+            "a nested step cannot",
+        ),
         ("{next: {}}", "the subscription \"sub\""),
         ("{connect: {client: c, tenant: 100}}", "0 to 99"),
     ] {

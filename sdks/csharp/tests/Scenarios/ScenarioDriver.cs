@@ -118,6 +118,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "append" => AppendAsync(c, a),
                 "transact" => TransactAsync(c, a),
                 "query" => QueryAsync(c, a),
+                "aggregate" => AggregateAsync(c, a),
                 "consume" => ConsumeAsync(c, a),
                 _ => CallAdminAsync(c, op, a),
             });
@@ -236,6 +237,42 @@ namespace Kimberlite.Client.Tests.Scenarios
             var times = result.Take(a.Numbers("times").Count > 0 ? result.Count : 0)
                 .Select(row => (row.GetDateTimeOffset(0) - DateTimeOffset.UnixEpoch).Ticks * 100);
             return Row(rows, result.Columns.Select(column => column.Name), result.Position, times);
+        }
+
+        private sealed record Added(long Amount);
+
+        private static async Task<object> AggregateAsync(KimberliteClient c, ScenarioArguments a)
+        {
+            var codec = new EventCodec<Added>(JsonEventFormat.FromReflection());
+            var sum = new Aggregate<long, Added>(
+                codec.WithType<Added>("added"), () => 0, (total, e) => total + e.Amount,
+                total => total, (int)a.Number("max_attempts"), a.Flag("skip_removed"));
+            AggregateId id = a.Has("subject")
+                ? AggregateId.OfSubject(a.Stream("stream"), a.Text("subject"))
+                : AggregateId.OfStream(a.Stream("stream"));
+            List<long>? n = a.Has("snapshot") ? a.Numbers("snapshot") : null;
+            Snapshot<long>? saved = n == null ? null : new()
+            {
+                State = n[0], Stream = id.Stream, Subject = id.Subject, ResumeOffset = n[1],
+                Position = n[2], EventCount = n[3], LastOffset = n[4], LastTimestampNs = n[5],
+            };
+            var decidedOn = new List<long>();
+            IEnumerable<Added> Decide(long total)
+            {
+                var calls = a.List("during_decide", one => one);
+                if (calls.ElementAtOrDefault(decidedOn.Count) is { } nested)
+                {
+                    CallAsync(nested.Text("op"), nested["args"]).GetAwaiter().GetResult();
+                }
+                decidedOn.Add(total);
+                return a.Numbers("add").Select(amount => new Added(amount));
+            }
+            Snapshot<long> s = a.Has("add")
+                ? await sum.ExecuteAsync(c, id, Decide, saved)
+                : await sum.LoadAsync(c, id, saved);
+            object fields = Row(
+                s.State, s.ResumeOffset, s.Position, s.EventCount, s.LastOffset, s.LastTimestampNs);
+            return Row(fields, decidedOn);
         }
 
         private static async Task<object> ConsumeAsync(KimberliteClient c, ScenarioArguments a)

@@ -106,6 +106,8 @@ func callClient(ctx context.Context, c *kimberlite.Client, op string, a argument
 		}, err
 	case "query":
 		return query(ctx, c, a)
+	case "aggregate":
+		return aggregate(ctx, c, a)
 	case "consume":
 		return consume(ctx, c, a)
 	}
@@ -316,4 +318,46 @@ func consume(ctx context.Context, c *kimberlite.Client, a arguments) (any, error
 		return nil
 	}, params)
 	return list{offsets, removed}, err
+}
+
+type added struct {
+	Amount uint64 `json:"amount"`
+}
+
+func aggregate(ctx context.Context, c *kimberlite.Client, a arguments) (_ any, err error) {
+	types := kimberlite.EventTypes[any]{Types: map[string]any{"added": added{}}}
+	sum := kimberlite.Aggregate[uint64, any]{
+		Codec:       must(kimberlite.NewEventCodec(types)),
+		Evolve:      func(total uint64, event any) uint64 { return total + event.(added).Amount },
+		Copy:        func(total uint64) uint64 { return total },
+		MaxAttempts: a.count("max_attempts"), SkipRemoved: a["skip_removed"] == true,
+	}
+	id := kimberlite.OfStream(a.stream("stream"))
+	if a.has("subject") {
+		id = kimberlite.OfSubject(a.stream("stream"), a.text("subject"))
+	}
+	var saved *kimberlite.Snapshot[uint64]
+	if n := listOf(a, "snapshot", number[uint64]); n != nil {
+		saved = &kimberlite.Snapshot[uint64]{
+			State: n[0], Stream: a.stream("stream"), Subject: a.text("subject"),
+			ResumeOffset: kimberlite.Offset(n[1]), Position: kimberlite.Position(n[2]),
+			EventCount: n[3], LastOffset: kimberlite.Offset(n[4]), LastTimestampNS: int64(n[5]),
+		}
+	}
+	var decidedOn list
+	decide := func(total uint64) (_ []any, err error) {
+		if nested, i := listOf(a, "during_decide", record), len(decidedOn); i < len(nested) {
+			_, err = call(ctx, nested[i].text("op"), record(nested[i]["args"]))
+		}
+		decidedOn = append(decidedOn, total)
+		return listOf(a, "add", func(amount any) any { return added{number[uint64](amount)} }), err
+	}
+	var s kimberlite.Snapshot[uint64]
+	if a.has("add") {
+		s, err = sum.Execute(ctx, c, id, saved, decide)
+	} else {
+		s, err = sum.Load(ctx, c, id, saved)
+	}
+	fields := list{s.State, s.ResumeOffset, s.Position, s.EventCount, s.LastOffset, s.LastTimestampNS}
+	return list{fields, decidedOn}, err
 }

@@ -15,6 +15,7 @@ import {
   fromCloudEvents,
   toCloudEvent,
 } from '@kimberlite/client';
+import { Aggregate, EventCodec } from '@kimberlite/client/typed';
 import { callAdmin } from './generated-admin.mjs';
 import { appendOptions, readOptions, subscribeOptions } from './generated-options.mjs';
 import { type Arguments, Float } from './values.mjs';
@@ -139,6 +140,8 @@ async function callClient(client: Client, op: string, a: Arguments): Promise<unk
     }
     case 'query':
       return query(client, a);
+    case 'aggregate':
+      return aggregate(client, a);
     case 'consume':
       return consume(client, a);
     default:
@@ -232,4 +235,40 @@ async function consume(client: Client, a: Arguments): Promise<unknown> {
     maxBackoffMs: a.number('max_backoff_ms'),
   });
   return [offsets, removed];
+}
+
+interface Added {
+  type: 'added';
+  data: { amount: number };
+}
+
+async function aggregate(client: Client, a: Arguments): Promise<unknown> {
+  const sum = new Aggregate({
+    codec: new EventCodec<Added>({ added: null }),
+    initial: () => 0,
+    evolve: (total: number, { data }: Added) => total + data.amount,
+    copy: (total: number) => total,
+    maxAttempts: a.number('max_attempts'),
+    skipRemoved: a.flag('skip_removed'),
+  });
+  const [stream, subject] = [a.stream('stream'), a.text('subject')];
+  const [state = 0, resumeOffset = 0, position = 0, eventCount = 0, lastOffset = 0, time] = a.has(
+    'snapshot',
+  )
+    ? a.numbers('snapshot')
+    : [];
+  const saved = { state, stream, subject, resumeOffset, position, eventCount, lastOffset };
+  const snapshot = time === undefined ? undefined : { ...saved, lastTimestampNs: String(time) };
+  const decidedOn: number[] = [];
+  const decide = async (total: number): Promise<Added[]> => {
+    const nested = a.records('during_decide')[decidedOn.push(total) - 1];
+    if (nested) await call(nested.text('op'), nested.record('args'));
+    return a.numbers('add').map((amount) => ({ type: 'added', data: { amount } }));
+  };
+  const options = { ...a.call, subject, snapshot };
+  const s = await (a.has('add')
+    ? sum.execute(client, stream, decide, options)
+    : sum.load(client, stream, options));
+  const last = [s.lastOffset, BigInt(s.lastTimestampNs)];
+  return [[s.state, s.resumeOffset, s.position, s.eventCount, ...last], decidedOn];
 }

@@ -39,6 +39,10 @@ export class Arguments {
     return this.all[key] as number[];
   }
 
+  record(key: string): Arguments {
+    return new Arguments(this.all[key] as Record<string, unknown>);
+  }
+
   records(key: string): Arguments[] {
     return (this.all[key] as Record<string, unknown>[]).map((one) => new Arguments(one));
   }

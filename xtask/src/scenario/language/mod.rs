@@ -29,6 +29,8 @@ pub enum Kind {
     Value,
     /// A nested result of an administrative call, as the list of its fields.
     Record,
+    /// A step that the driver performs within a call.
+    Step,
     /// Several of a kind.
     List(&'static Kind),
 }
@@ -410,6 +412,30 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_backoff_ms", Number),
         ],
         results: &[("offsets", NUMBERS), ("removed_offsets", NUMBERS)],
+    },
+    Shape {
+        name: "aggregate",
+        shows: "",
+        required: 1,
+        arguments: &[
+            ("stream", Stream),
+            ("subject", Text),
+            ("add", NUMBERS),
+            ("snapshot", NUMBERS),
+            ("skip_removed", Bool),
+            ("max_attempts", Number),
+            ("during_decide", List(&Step)),
+        ],
+        results: &[
+            ("total", Number),
+            ("resume_offset", Number),
+            ("position", Number),
+            ("event_count", Number),
+            ("last_offset", Number),
+            ("last_timestamp_ns", Number),
+            ("snapshot", NUMBERS),
+            ("decided_on", NUMBERS),
+        ],
     },
     // The interpreter performs it, without a driver.
     Shape { name: "cluster", shows: "", required: 1, arguments: &[("do", Text)], results: &[] },

@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import com.google.gson.Gson;
 import com.google.gson.JsonElement;
 
 import java.util.ArrayList;
@@ -35,7 +36,9 @@ final class ScenarioOperations {
         switch (op) {
             case "connect" -> clients.put(a.number("handle"), client);
             case "acting_for" ->
-                    clients.put(a.number("handle"), client.actingFor(a.text("user"), a.text("purpose")));
+                    clients.put(
+                            a.number("handle"),
+                            client.actingFor(a.text("user"), a.text("purpose")));
             case "subscribe", "follow", "reader" ->
                     subscriptions.put(a.number("handle"), new ScenarioSubscription(open(op, a)));
             case "close_client" -> client.close();
@@ -75,6 +78,7 @@ final class ScenarioOperations {
             }
             case "stream_info" -> streamInfo(a.text("name"), stream);
             case "query" -> query(a);
+            case "aggregate" -> aggregate(client, a);
             case "consume" -> consume(a);
             default -> ScenarioGeneratedAdmin.call(op, this, a);
         };
@@ -105,10 +109,13 @@ final class ScenarioOperations {
     }
 
     private static List<Object> stored(Event e) {
-        var fields = new ArrayList<Object>(List.of(contents(e.toNewEvent()), e.offset(), e.timestampNs()));
+        var fields =
+                new ArrayList<Object>(
+                        List.of(contents(e.toNewEvent()), e.offset(), e.timestampNs()));
         fields.addAll(
                 e.hasOrigin()
-                        ? List.of(e.stream(), e.position(), e.writtenBy(), e.actingFor(), e.purpose())
+                        ? List.of(
+                                e.stream(), e.position(), e.writtenBy(), e.actingFor(), e.purpose())
                         : Arrays.asList(null, null, null, null, null));
         return fields;
     }
@@ -130,8 +137,11 @@ final class ScenarioOperations {
         String name = a.text("name");
         return switch (op) {
             case "follow" -> this.<Object>of(c -> c.follow(options), c -> c.follow(options));
-            case "reader" -> this.<Object>of(c -> c.reader(name, options), c -> c.reader(name, options));
-            default -> this.<Object>of(c -> c.subscribe(stream, options), c -> c.subscribe(stream, options));
+            case "reader" ->
+                    this.<Object>of(c -> c.reader(name, options), c -> c.reader(name, options));
+            default ->
+                    this.<Object>of(
+                            c -> c.subscribe(stream, options), c -> c.subscribe(stream, options));
         };
     }
 
@@ -140,10 +150,12 @@ final class ScenarioOperations {
         DataClass kind = a.dataClass("data_class");
         if (kind == null) {
             // The enum has no such class, so this calls the method below it.
-            return Waiting.run(client.operations().createStream(name, (int) a.number("data_class")));
+            return Waiting.run(
+                    client.operations().createStream(name, (int) a.number("data_class")));
         }
         var options = CreateStreamOptions.DEFAULT.withExactName(a.flag("exact_name"));
-        return of(c -> c.createStream(name, kind, options), c -> c.createStream(name, kind, options));
+        return of(
+                c -> c.createStream(name, kind, options), c -> c.createStream(name, kind, options));
     }
 
     private Object append(ScenarioArguments a) {
@@ -155,17 +167,24 @@ final class ScenarioOperations {
         AppendResult r =
                 name == null
                         ? of(c -> c.append(id, events, options), c -> c.append(id, events, options))
-                        : of(c -> c.append(name, events, options), c -> c.append(name, events, options));
-        return List.of(r.firstOffset(), r.count(), r.timestampNs(), r.position(), report.repeated());
+                        : of(
+                                c -> c.append(name, events, options),
+                                c -> c.append(name, events, options));
+        return List.of(
+                r.firstOffset(), r.count(), r.timestampNs(), r.position(), report.repeated());
     }
 
     private Object transact(ScenarioArguments a) {
         var appends = a.records("appends", ScenarioArguments::streamAppend);
-        var unchanged = a.records("unchanged", u -> new StreamOffset(u.stream("stream"), u.number("offset")));
+        var unchanged =
+                a.records(
+                        "unchanged", u -> new StreamOffset(u.stream("stream"), u.number("offset")));
         var report = new RepeatReport();
         AppendOptions options = a.appendOptions(report);
         TransactResult r =
-                of(c -> c.transact(appends, unchanged, options), c -> c.transact(appends, unchanged, options));
+                of(
+                        c -> c.transact(appends, unchanged, options),
+                        c -> c.transact(appends, unchanged, options));
         return List.of(r.firstOffsets(), report.repeated(), r.timestampNs(), r.position());
     }
 
@@ -175,7 +194,14 @@ final class ScenarioOperations {
                         ? of(c -> c.stream(id), c -> c.stream(id))
                         : of(c -> c.stream(name), c -> c.stream(name));
         return List.of(
-                s.id(), s.name(), s.dataClass().number(), s.nextOffset(), s.dataBytes(), s.createdNs(), s.lastTimestampNs(), s.head());
+                s.id(),
+                s.name(),
+                s.dataClass().number(),
+                s.nextOffset(),
+                s.dataBytes(),
+                s.createdNs(),
+                s.lastTimestampNs(),
+                s.head());
     }
 
     private Object query(ScenarioArguments a) {
@@ -185,7 +211,9 @@ final class ScenarioOperations {
         At at =
                 a.has("at_position")
                         ? At.position(a.number("at_position"))
-                        : a.has("at_timestamp_ns") ? At.timestampNs(a.number("at_timestamp_ns")) : null;
+                        : a.has("at_timestamp_ns")
+                                ? At.timestampNs(a.number("at_timestamp_ns"))
+                                : null;
         QueryResult<Row> result =
                 at == null
                         ? of(c -> c.query(sql, params), c -> c.query(sql, params))
@@ -200,6 +228,54 @@ final class ScenarioOperations {
             }
         }
         return List.of(rows, columns, result.position(), times);
+    }
+
+    record Added(long amount) {}
+
+    /** Aggregates have only blocking calls. */
+    private Object aggregate(KimberliteClient target, ScenarioArguments a) {
+        var format = EventFormat.records(new Gson()::fromJson, new Gson()::toJson);
+        var codec = new EventCodec<Added>(format).withType("added", Added.class);
+        var sum =
+                new Aggregate<Long, Added>(codec, () -> 0L, (total, e) -> total + e.amount())
+                        .withCopy(total -> total)
+                        .withMaxAttempts((int) a.number("max_attempts"))
+                        .withSkipRemoved(a.flag("skip_removed"));
+        StreamId stream = a.stream("stream");
+        String subject = a.text("subject");
+        var id =
+                subject == null
+                        ? AggregateId.ofStream(stream)
+                        : AggregateId.ofSubject(stream, subject);
+        Snapshot<Long> saved = null;
+        if (a.has("snapshot")) {
+            List<Long> n = a.numbers("snapshot");
+            saved =
+                    new Snapshot<>(
+                            n.get(0), stream, null, subject, n.get(1), n.get(2), n.get(3), n.get(4),
+                            n.get(5));
+        }
+        List<Long> decidedOn = new ArrayList<>();
+        var nested = a.records("during_decide", one -> one).iterator();
+        Function<Long, List<? extends Added>> decide =
+                total -> {
+                    if (nested.hasNext()) {
+                        ScenarioArguments request = nested.next();
+                        call(request.text("op"), request.object("args"));
+                    }
+                    decidedOn.add(total);
+                    return a.numbers("add").stream().map(Added::new).toList();
+                };
+        var s = a.has("add") ? sum.execute(target, id, saved, decide) : sum.load(target, id, saved);
+        return List.of(
+                List.of(
+                        s.state(),
+                        s.resumeOffset(),
+                        s.position(),
+                        s.eventCount(),
+                        s.lastOffset(),
+                        s.lastTimestampNs()),
+                decidedOn);
     }
 
     private Object consume(ScenarioArguments a) {
