@@ -96,9 +96,11 @@ fn run_sdk(
         cases.flat_map(|case| [1, 2].map(|number| tenant(case.index, number))).collect()
     };
     let single = setup(tenants(Backend::Server), None);
-    let server = Server::start(&program, &folder, &single)?;
+    let is_needed = !single.tenants.is_empty();
+    let server = is_needed.then(|| Server::start(&program, &folder, &single)).transpose()?;
+    let address = server.as_ref().map(|server| server.address.clone()).unwrap_or_default();
     let tokens = single.tokens.into_iter().map(|t| (t.name.to_string(), t.text)).collect();
-    let mut servers = Servers { address: server.address.clone(), tokens, cluster: None };
+    let mut servers = Servers { address, tokens, cluster: None };
     for case in &cases {
         if case.backend == Backend::Cluster && servers.cluster.is_none() {
             let members = setup(tenants(Backend::Cluster), Some(folder.clone()));
