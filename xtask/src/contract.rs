@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::calls::{Call, CallResult};
 use crate::files;
-use crate::operations::{self, Operation, TaggedField};
+use crate::operations::{self, Field, Operation, TaggedField};
 use crate::request_options::{OptionType, RequestOption};
 
 /// The whole contract.
@@ -82,15 +82,6 @@ pub struct Struct {
     pub name: String,
     pub doc: String,
     pub fields: Vec<Field>,
-}
-
-#[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Field {
-    pub name: String,
-    #[serde(rename = "type")]
-    pub kind: String,
-    pub doc: String,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -351,4 +342,47 @@ fn unique(what: &str, items: impl Iterator<Item: std::fmt::Display>) -> Result<(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The error for the contract with one change.
+    fn rejection(old: &str, new: &str) -> String {
+        let text = files::read(&crate::root().join("spec/api.toml")).unwrap();
+        assert!(text.contains(old), "{old}");
+        Contract::parse(&text.replacen(old, new, 1)).err().unwrap_or_default()
+    }
+
+    /// An operation cannot omit a decision about access, or the stream that its denials report.
+    #[test]
+    fn traits_must_be_declared() {
+        for (old, new, expected) in [
+            ("needs_actor = true\n", "", "needs_actor"),
+            ("grant = \"read\"\n", "", "grant"),
+            ("routing = \"direct\"", "routing = \"anywhere\"", "anywhere"),
+            ("stream_field = \"stream_id\"\n", "", "declare stream_field"),
+            ("tenant_field = \"tenant_id\"", "tenant_field = \"other\"", "names other"),
+            ("since = 4\ntwin_of", "since = 5\ntwin_of", "instead of a twin"),
+        ] {
+            let error = rejection(old, new);
+            assert!(error.contains(expected), "{old}: {error}");
+        }
+    }
+
+    /// A tagged field has its own tag and known operations, and says whether it is required.
+    #[test]
+    fn tagged_fields_are_validated() {
+        for (old, new, expected) in [
+            ("tag = 2\n", "tag = 1\n", "duplicate tag"),
+            ("tag = 2\n", "tag = 32768\n", "from 1 to 32767"),
+            ("tag = 2\nsince = 5", "tag = 2\nsince = 99", "protocol version"),
+            ("requests = [\"read\"]", "requests = [\"read_stored\"]", "is a twin"),
+            ("[\"read\"]\nrequired = true", "[\"read\"]", "must set required"),
+        ] {
+            let error = rejection(old, new);
+            assert!(error.contains(expected), "{old}: {error}");
+        }
+    }
 }

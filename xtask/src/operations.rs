@@ -5,8 +5,6 @@
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::contract::Field;
-
 /// The keys that a twin declares itself. It inherits all others.
 const OWN_KEYS: [&str; 6] = ["name", "number", "since", "doc", "request", "response"];
 
@@ -83,6 +81,16 @@ pub enum SentTwice {
     Same,
     Producer,
     No,
+}
+
+/// A fixed field of a message or a struct.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Field {
+    pub name: String,
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub doc: String,
 }
 
 /// An optional field at the end of a body.
@@ -172,50 +180,6 @@ impl TaggedField {
         match self.requests.iter().chain(&self.responses).find(|name| !is_known(name)) {
             Some(name) => Err(format!("{name} is not an operation, or is a twin")),
             None => Ok(()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::contract::Contract;
-    use crate::files;
-
-    /// The error for the contract with one change.
-    fn rejection(old: &str, new: &str) -> String {
-        let text = files::read(&crate::root().join("spec/api.toml")).unwrap();
-        assert!(text.contains(old), "{old}");
-        Contract::parse(&text.replacen(old, new, 1)).err().unwrap_or_default()
-    }
-
-    /// An operation cannot omit a decision about access, or the stream that its denials report.
-    #[test]
-    fn traits_must_be_declared() {
-        for (old, new, expected) in [
-            ("needs_actor = true\n", "", "needs_actor"),
-            ("grant = \"read\"\n", "", "grant"),
-            ("routing = \"direct\"", "routing = \"anywhere\"", "anywhere"),
-            ("stream_field = \"stream_id\"\n", "", "declare stream_field"),
-            ("tenant_field = \"tenant_id\"", "tenant_field = \"other\"", "names other"),
-            ("since = 4\ntwin_of", "since = 5\ntwin_of", "instead of a twin"),
-        ] {
-            let error = rejection(old, new);
-            assert!(error.contains(expected), "{old}: {error}");
-        }
-    }
-
-    /// A tagged field has its own tag and known operations, and says whether it is required.
-    #[test]
-    fn tagged_fields_are_validated() {
-        for (old, new, expected) in [
-            ("tag = 2\n", "tag = 1\n", "duplicate tag"),
-            ("tag = 2\n", "tag = 32768\n", "from 1 to 32767"),
-            ("tag = 2\nsince = 5", "tag = 2\nsince = 99", "protocol version"),
-            ("requests = [\"read\"]", "requests = [\"read_stored\"]", "is a twin"),
-            ("[\"read\"]\nrequired = true", "[\"read\"]", "must set required"),
-        ] {
-            let error = rejection(old, new);
-            assert!(error.contains(expected), "{old}: {error}");
         }
     }
 }

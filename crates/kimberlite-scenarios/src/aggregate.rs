@@ -6,7 +6,6 @@ use kimberlite_client::Error;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::steps::Driver;
 use crate::values::Argument;
 
 #[derive(Serialize, Deserialize)]
@@ -15,7 +14,12 @@ enum Change {
     Added { amount: u64 },
 }
 
-pub fn call(client: Client, driver: &mut Driver, a: &Json) -> Result<Json, Error> {
+/// `nested_call` makes the calls that compete with a decision.
+pub fn call(
+    client: Client,
+    a: &Json,
+    mut nested_call: impl FnMut(&str, &Json) -> Result<Json, Error>,
+) -> Result<Json, Error> {
     let evolve = |total: &mut u64, Change::Added { amount }| *total += amount;
     let sum = Aggregate::new(EventCodec::new()?, || 0, evolve);
     let sum = sum.max_attempts(a["max_attempts"].number() as u32)?;
@@ -37,7 +41,7 @@ pub fn call(client: Client, driver: &mut Driver, a: &Json) -> Result<Json, Error
     let mut decided_on = Vec::new();
     let decide = |total: &u64| {
         if let Some(nested) = a["during_decide"].get(decided_on.len()) {
-            driver.call(nested["op"].text(), &nested["args"])?;
+            nested_call(nested["op"].text(), &nested["args"])?;
         }
         decided_on.push(*total);
         let amounts = a["add"].items().iter().map(Json::number);

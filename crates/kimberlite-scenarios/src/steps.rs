@@ -62,7 +62,10 @@ impl Driver {
                 let place = self.live(a).subscription.place();
                 return Ok(json!([place.position, place.stream_id, place.offset]));
             }
-            "aggregate" => return aggregate::call(facade(self.client(a), a), self, a),
+            "aggregate" => {
+                let client = facade(self.client(a), a);
+                return aggregate::call(client, a, |op, nested| self.call(op, nested));
+            }
             "next_page" => return self.live(a).next_page(a),
             "take" => return self.live(a).take(a),
             _ => return call(self.client(a), op, a),

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-use xtask::contract::{Contract, Field};
+use xtask::contract::Contract;
+use xtask::operations::Field;
 
 use super::c_abi::Abi;
 

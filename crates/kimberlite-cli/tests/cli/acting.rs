@@ -124,7 +124,7 @@ fn a_refused_write_is_recorded_with_its_person() {
     let sql = "SELECT group_concat(acting_for || ' ' || operation || ' ' || (stream_id > 0 IS 1)) \
                FROM _audit WHERE event = 'access_refused' AND acting_for IS NOT NULL";
     wait_until("the audit records", || {
-        home.ok(&["query", sql]).contains("ann append 1,bo append 1,cy transact 0")
+        home.ok(&["query", sql]).contains("ann append 1,bo append 1,cy transact 1")
     });
 }
 

@@ -209,7 +209,7 @@ fn versions_are_negotiated() {
         raw.call(&Request::Hello(HelloRequest { protocol_version, ..request }))
     };
     assert_error(with_version(0), ErrorCode::VersionMismatch, "up to 0");
-    assert_error(with_version(0), ErrorCode::VersionMismatch, "versions 1 to 4");
+    assert_error(with_version(0), ErrorCode::VersionMismatch, "versions 1 to 5");
     with_version(9).unwrap();
 }
 

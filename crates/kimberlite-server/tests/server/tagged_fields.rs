@@ -17,7 +17,7 @@ fn call(client: &mut Client, request: Tagged<Request>, payload: &[u8]) -> Result
     let (operation, len) = (request.body.operation().number(), payload.len() as u32);
     encode_frame_head(FrameKind::Request, 0, operation, id, 0, &body, len, &mut frame);
     client.send_bytes(&[&frame, payload].concat());
-    let frame = client.receive_for(id);
+    let frame = client.receive().expect("a response");
     if frame.header.has(flag::ERROR) { Err(error_of(&frame)) } else { Ok(frame.body.to_vec()) }
 }
 
