@@ -4,7 +4,7 @@ import {
   Client,
   type FollowedEvent,
   type Moment,
-  type NamedReader,
+  NamedReader,
   type NewEvent,
   type ParsedEvent,
   type RangeOptions,
@@ -47,7 +47,8 @@ export async function call(op: string, a: Arguments): Promise<unknown> {
       source.close();
       return [];
     case 'commit':
-      await (source as NamedReader).commit(earlier[a.number('event')] as FollowedEvent, a.call);
+      if (!(source instanceof NamedReader)) throw new TypeError('commit needs a named reader');
+      await source.commit(earlier[a.number('event')] as FollowedEvent, a.call);
       return [];
     case 'place':
       return [source.place.position, source.place.streamId, source.place.offset];
