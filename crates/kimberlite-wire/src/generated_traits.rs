@@ -433,27 +433,19 @@ impl Request {
         }
     }
 
-    /// The field that [`Request::stream_id`] returns.
+    /// The stream id of a request that reads or appends events, which a name can replace.
     pub(crate) fn stream_id_mut(&mut self) -> Option<&mut u64> {
         match self {
             Request::Append(body) => Some(&mut body.stream_id),
             Request::Read(body) => Some(&mut body.stream_id),
             Request::Subscribe(body) => Some(&mut body.stream_id),
-            Request::Verify(body) => Some(&mut body.stream_id),
-            Request::StreamInfo(body) => Some(&mut body.stream_id),
             Request::ReadFiltered(body) => Some(&mut body.stream_id),
             Request::Follow(body) => Some(&mut body.stream_id),
             Request::ReadBackwards(body) => Some(&mut body.stream_id),
             Request::Prove(body) => Some(&mut body.stream_id),
-            Request::SetPolicy(body) => Some(&mut body.stream_id),
-            Request::PlaceHold(body) => Some(&mut body.stream_id),
-            Request::Erase(body) => Some(&mut body.stream_id),
             Request::FollowRetained(body) => Some(&mut body.stream_id),
-            Request::CheckHistory(body) => Some(&mut body.place.stream_id),
             Request::ReadStored(body) => Some(&mut body.stream_id),
             Request::FollowWith(body) => Some(&mut body.stream_id),
-            Request::ResolveParked(body) => Some(&mut body.stream_id),
-            Request::DeleteStream(body) => Some(&mut body.stream_id),
             Request::AppendIf(body) => body.stream_id_mut(),
             _ => None,
         }

@@ -3,9 +3,10 @@
 mod reference;
 
 use kimberlite_wire::codec::DecodeError;
+use kimberlite_wire::older_peers::{LAST_UNTAGGED_VERSION, decode_request, decode_response};
 use kimberlite_wire::{
-    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, Request, Response, StreamInfo,
-    Value,
+    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, PROTOCOL_VERSION, Request,
+    Response, StreamInfo, Tagged, Value,
 };
 
 use crate::INJECTED;
@@ -30,6 +31,7 @@ pub fn run(input: &[u8]) {
     let [choice, operation, body @ ..] = input else { return };
     let (kind, again) = KINDS[usize::from(*choice) % KINDS.len()];
     let operation = Operation::ALL[usize::from(*operation) % Operation::ALL.len()];
+    tagged(operation, body);
     let Ok(written) = again(operation, body) else { return };
     let twice = again(operation, &written).expect("what was written can be read");
     assert_eq!(twice, written, "a message changes when it is read and written again");
@@ -43,6 +45,21 @@ pub fn run(input: &[u8]) {
     };
     let expected = reference::canonical(fields, body).expect("a malformed body was accepted");
     assert_eq!(written, expected, "the codec and the specification disagree");
+}
+
+/// Whatever form a request or response arrives in, protocol 5 carries it unchanged.
+fn tagged(sent: Operation, body: &[u8]) {
+    for version in [LAST_UNTAGGED_VERSION, PROTOCOL_VERSION] {
+        if let Ok(request) = decode_request(version, sent, body, &mut Default::default()) {
+            let bytes = written(|out| request.encode(out));
+            let again = Tagged::<Request>::decode(sent.base(), &bytes).expect("a valid request");
+            assert_eq!(written(|out| again.encode(out)), bytes);
+        }
+        if let Ok(response) = decode_response(version, sent, body) {
+            let bytes = written(|out| response.encode(out));
+            assert_eq!(Tagged::<Response>::decode(sent.base(), &bytes), Ok(response));
+        }
+    }
 }
 
 fn request(operation: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {

@@ -5,7 +5,7 @@
 //! no other use. On the wire and in the C ABI, the two are separate.
 
 use super::Error;
-use crate::codec::{DecodeError, Field, Reader};
+use crate::codec::{DecodeError, Field};
 use crate::generated_contract::{ErrorCode, ErrorReason};
 use crate::generated_messages::ErrorBody;
 use crate::generated_traits::tag;
@@ -96,26 +96,26 @@ impl Error {
 
     /// Reads the body of an error frame. An error with code 0 becomes PROTOCOL.
     pub fn decode(bytes: &[u8]) -> Result<Error, DecodeError> {
-        Error::from_frame(ErrorBody::decode(bytes)?, bytes)
+        ErrorBody::decode(bytes).map(|body| Error::from_frame(body, bytes))
     }
 
     /// [`Error::decode`], where `body` was already decoded from `bytes`.
-    pub(crate) fn from_frame(body: ErrorBody, bytes: &[u8]) -> Result<Error, DecodeError> {
+    pub(crate) fn from_frame(body: ErrorBody, bytes: &[u8]) -> Error {
         /// The encoded length of an [`ErrorBody`] with an empty detail.
         const FIXED_BYTES: usize = 25;
         let rest = bytes.get(FIXED_BYTES + body.detail.len()..).unwrap_or_default();
         let mut error = Error::from_body(body);
         // A peer's delay must not be mistaken for a reason.
         error.retry_after_ms = error.retry_delay_ms();
-        let reader = &mut Reader::new(rest);
-        let Ok(number) = u32::take(reader) else {
+        let Some((number, tags)) = rest.split_first_chunk() else {
             let reason = ErrorReason::of_released_message(&error);
-            return Ok(error.with_reason(reason));
+            return error.with_reason(reason);
         };
-        if let Some(stream_id) = Tags::decode(reader.take(reader.len())?)?.get(tag::STREAM_ID) {
+        // Malformed tags must not hide the error, which may say that a write had no effect.
+        if let Some(stream_id) = Tags::decode(tags).ok().and_then(|tags| tags.get(tag::STREAM_ID)) {
             error.set_stream_id(stream_id);
         }
-        Ok(error.with_reason(ErrorReason::of_number(number)))
+        error.with_reason(ErrorReason::of_number(u32::from_le_bytes(*number)))
     }
 }
 

@@ -137,10 +137,8 @@ impl Session {
             Ok(body) if body.code == ErrorCode::Ok.number() => {
                 return self.invalid_response(id, Error::from_body(body));
             }
-            decoded => match decoded.and_then(|decoded| Error::from_frame(decoded, body)) {
-                Ok(error) => error,
-                Err(e) => return self.invalid_response(id, e.into()),
-            },
+            Ok(decoded) => Error::from_frame(decoded, body),
+            Err(e) => return self.invalid_response(id, e.into()),
         };
         let mut served = self.calls.get(&id.0).map(|call| call.request.operation());
         if error.code == ErrorCode::ClusterUnavailable {
