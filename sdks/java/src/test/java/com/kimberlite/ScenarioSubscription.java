@@ -88,7 +88,12 @@ final class ScenarioSubscription {
     }
 
     private int state() {
-        return (async == null ? blocking.state() : async.state()).ordinal();
+        return switch (async == null ? blocking.state() : async.state()) {
+            case CATCHING_UP -> 0;
+            case CAUGHT_UP -> 1;
+            case DISCONNECTED -> 2;
+            case CLOSED -> 3;
+        };
     }
 
     private void commit(Event event) {
