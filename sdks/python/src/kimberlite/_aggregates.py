@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 S = TypeVar("S")
 E = TypeVar("E")
 
+MAX_ATTEMPTS = AGGREGATE_MAX_ATTEMPTS
+
 
 @dataclass
 class Snapshot(Generic[S]):
@@ -68,7 +70,7 @@ class Aggregate(Generic[S, E]):
     """Returns the state after an event. It may modify its argument, and should not raise."""
     copy: Callable[[S], S] = deepcopy
     """Copies the state of a snapshot, so that a call never modifies it."""
-    max_attempts: int = AGGREGATE_MAX_ATTEMPTS
+    max_attempts: int = MAX_ATTEMPTS
     """How often a command may decide before it raises OffsetMismatchError."""
     skip_removed: bool = False
     """Whether to skip erased and expired events instead of raising RemovedError."""
