@@ -2,8 +2,8 @@
 //! addon and the JNI library load it when they first open an embedded database.
 
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, Wake, Waker};
+use std::sync::OnceLock;
+use std::task::{Context, Poll};
 
 use kimberlite_local::abi::encoding::Message;
 use kimberlite_local::abi::{
@@ -24,7 +24,7 @@ pub extern "C" fn kimberlite_engine_table() -> *const EngineTable {
 }
 
 fn empty(status: Status) -> Outcome {
-    Outcome { status, bytes: Buffer::EMPTY }
+    Outcome { status, bytes: Buffer::empty() }
 }
 
 fn encoded(status: Status, message: &impl Message) -> Outcome {
@@ -61,7 +61,7 @@ extern "C" fn open(options: Buffer, database: &mut Owner) -> Outcome {
     boundary(|| {
         let options = OpenOptions::from_bytes(options)?;
         let (opened, identity) = Database::open_linked(options, KeySources::default())?;
-        *database = Owner::new(opened);
+        *database = Owner::new(Box::new(opened));
         Ok(encoded(Status::Body, &identity))
     })
 }
@@ -69,29 +69,12 @@ extern "C" fn open(options: Buffer, database: &mut Owner) -> Outcome {
 unsafe extern "C" fn close(database: &Owner) -> Outcome {
     boundary(|| {
         // SAFETY: the client passes what `open` created.
-        unsafe { database.get() }.map_or(Ok(()), Database::close)?;
+        unsafe { database.get::<Box<Database>>() }.map_or(Ok(()), |database| database.close())?;
         Ok(empty(Status::End))
     })
 }
 
-struct ClientWaker(WakeHandle);
-
-impl Wake for ClientWaker {
-    fn wake(self: Arc<ClientWaker>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<ClientWaker>) {
-        // SAFETY: the client made the function for this argument.
-        unsafe { (self.0.wake)(&self.0.task) }
-    }
-}
-
-struct RunningCall {
-    stage: Stage,
-    waker: Waker,
-}
-
+/// The progress of a call.
 enum Stage {
     Rejected(Error),
     Body(PendingReply),
@@ -99,11 +82,10 @@ enum Stage {
     Ended,
 }
 
-impl RunningCall {
-    fn poll(&mut self) -> Result<Outcome, Error> {
-        let context = &mut Context::from_waker(&self.waker);
+impl Stage {
+    fn poll(&mut self, context: &mut Context<'_>) -> Result<Outcome, Error> {
         // An error or a panic leaves the call ended.
-        let (next, outcome) = match std::mem::replace(&mut self.stage, Stage::Ended) {
+        let (next, outcome) = match std::mem::replace(self, Stage::Ended) {
             Stage::Rejected(error) => return Err(error),
             Stage::Body(mut pending) => match Pin::new(&mut pending).poll(context)? {
                 Poll::Pending => (Stage::Body(pending), empty(Status::Pending)),
@@ -124,33 +106,30 @@ impl RunningCall {
             },
             Stage::Ended => (Stage::Ended, empty(Status::End)),
         };
-        self.stage = next;
+        *self = next;
         Ok(outcome)
     }
 }
 
-/// Returns [`Owner::NONE`] after a panic, which `poll` then reports.
-unsafe extern "C" fn handle(
-    database: &Owner,
-    call: Buffer,
-    payload: Buffer,
-    waker: WakeHandle,
-) -> Owner {
+/// Returns [`Owner::none`] after a panic, which `poll` then reports.
+unsafe extern "C" fn handle(database: &Owner, call: Buffer, payload: Buffer) -> Owner {
     let started = contain_panic(|| {
         // SAFETY: the client passes what `open` created.
-        let database = unsafe { database.get::<Database>() }?;
-        let stage = match Call::from_bytes(call) {
+        let database = unsafe { database.get::<Box<Database>>() }?;
+        Some(Owner::new(Box::new(match Call::from_bytes(call) {
             Ok(call) => Stage::Body(database.handle(call, payload.into_bytes())),
             Err(error) => Stage::Rejected(error),
-        };
-        Some(Owner::new(RunningCall { stage, waker: Arc::new(ClientWaker(waker)).into() }))
+        })))
     });
-    started.flatten().unwrap_or(Owner::NONE)
+    started.flatten().unwrap_or(Owner::none())
 }
 
-unsafe extern "C" fn poll(call: &mut Owner) -> Outcome {
-    // SAFETY: the client passes what `handle` created.
-    boundary(|| unsafe { call.get_mut::<RunningCall>() }.ok_or_else(panicked)?.poll())
+unsafe extern "C" fn poll(call: &mut Owner, waker: &WakeHandle) -> Outcome {
+    boundary(|| {
+        // SAFETY: the client passes what `handle` created.
+        let stage = unsafe { call.get_mut::<Box<Stage>>() }.ok_or_else(panicked)?;
+        waker.with_context(|context| stage.poll(context))
+    })
 }
 
 #[cfg(unix)]

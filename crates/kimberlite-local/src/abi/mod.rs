@@ -4,14 +4,19 @@
 //! through an [`Owner`], and no function unwinds. Messages cross in their [`encoding`].
 
 pub mod encoding;
+mod waker;
 
+use std::cell::UnsafeCell;
 use std::ffi::{c_char, c_void};
+use std::mem::MaybeUninit;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 
+pub use self::waker::WakeHandle;
+
 /// Increase this with every change to this module or to [`encoding`].
-pub const INTERFACE_VERSION: u32 = 1;
+pub const INTERFACE_VERSION: u32 = 2;
 
 /// The engine library's only export: `extern "C" fn() -> *const EngineTable`.
 pub const ENTRY_POINT: &str = "kimberlite_engine_table";
@@ -50,15 +55,10 @@ pub struct EngineTable {
     /// with the encoded identity, and sets `database`.
     pub open: extern "C" fn(options: Buffer, database: &mut Owner) -> Outcome,
     /// Starts an encoded call on a database from `open`. Releasing the result cancels the call.
-    pub handle: unsafe extern "C" fn(
-        database: &Owner,
-        call: Buffer,
-        payload: Buffer,
-        waker: WakeHandle,
-    ) -> Owner,
+    pub handle: unsafe extern "C" fn(database: &Owner, call: Buffer, payload: Buffer) -> Owner,
     /// Polls a call from `handle`: first for the body, then for each chunk of the payload. After
-    /// [`Status::Pending`], the call's waker is invoked when polling again is worthwhile.
-    pub poll: unsafe extern "C" fn(call: &mut Owner) -> Outcome,
+    /// [`Status::Pending`], the waker is invoked when polling again is worthwhile.
+    pub poll: unsafe extern "C" fn(call: &mut Owner, waker: &WakeHandle) -> Outcome,
     /// Closes a database from `open`, and blocks. Returns [`Status::End`] on success.
     pub close: unsafe extern "C" fn(database: &Owner) -> Outcome,
     /// Returns the descriptor of the lock at `index`, or -1 after the last one. A fork handler may
@@ -74,15 +74,6 @@ pub struct LogSink {
     pub max_level: extern "C" fn() -> u8,
     /// Receives the number of a record's level, and its target and text in UTF-8.
     pub write: extern "C" fn(level: u8, target: Buffer, text: Buffer),
-}
-
-/// Wakes the task that waits for a call.
-#[repr(C)]
-pub struct WakeHandle {
-    /// The argument of `wake`.
-    pub task: Owner,
-    /// Any thread may call this, any number of times.
-    pub wake: unsafe extern "C" fn(task: &Owner),
 }
 
 /// The meaning of an [`Outcome`]'s bytes.
@@ -113,9 +104,10 @@ pub struct Outcome {
 }
 
 /// An object that only the side which created it can read. Dropping it calls that side's code.
+/// The object is stored inline, so that passing a buffer needs no allocation.
 #[repr(C)]
 pub struct Owner {
-    object: *mut c_void,
+    object: UnsafeCell<MaybeUninit<[usize; 4]>>,
     release: Option<unsafe extern "C" fn(*mut c_void)>,
 }
 
@@ -126,33 +118,43 @@ unsafe impl Sync for Owner {}
 
 impl Owner {
     /// Owns nothing.
-    pub const NONE: Owner = Owner { object: std::ptr::null_mut(), release: None };
-
-    /// Moves `object` to the heap.
-    pub fn new<T: Send + 'static>(object: T) -> Owner {
-        unsafe extern "C" fn release<T>(object: *mut c_void) {
-            // SAFETY: `new` made the pointer from a box of this type, and `drop` runs once.
-            contain_panic(|| drop(unsafe { Box::from_raw(object.cast::<T>()) }));
-        }
-        Owner { object: Box::into_raw(Box::new(object)).cast(), release: Some(release::<T>) }
+    pub const fn none() -> Owner {
+        Owner { object: UnsafeCell::new(MaybeUninit::uninit()), release: None }
     }
 
-    /// Returns the object, or `None` for [`Owner::NONE`].
+    /// Stores an object of at most four words. A larger one must be boxed.
+    pub fn new<T: Send + 'static>(object: T) -> Owner {
+        unsafe extern "C" fn release<T>(object: *mut c_void) {
+            // SAFETY: `new` stored an object of this type, and `drop` runs once.
+            contain_panic(|| unsafe { object.cast::<T>().drop_in_place() });
+        }
+        const {
+            assert!(size_of::<T>() <= size_of::<[usize; 4]>());
+            assert!(align_of::<T>() <= align_of::<usize>());
+        }
+        let mut owner = Owner::none();
+        // SAFETY: the size and the alignment were checked.
+        unsafe { owner.object.get().cast::<T>().write(object) };
+        owner.release = Some(release::<T>);
+        owner
+    }
+
+    /// Returns the object, or `None` for [`Owner::none`].
     ///
     /// # Safety
     /// This side must have created it from a `T`.
     pub unsafe fn get<T: Sync>(&self) -> Option<&T> {
         // SAFETY: the caller's promise.
-        unsafe { self.object.cast::<T>().as_ref() }
+        self.release.map(|_| unsafe { &*self.object.get().cast::<T>() })
     }
 
-    /// Returns the object, or `None` for [`Owner::NONE`].
+    /// Returns the object, or `None` for [`Owner::none`].
     ///
     /// # Safety
     /// This side must have created it from a `T`.
     pub unsafe fn get_mut<T>(&mut self) -> Option<&mut T> {
         // SAFETY: the caller's promise.
-        unsafe { self.object.cast::<T>().as_mut() }
+        self.release.map(|_| unsafe { &mut *self.object.get().cast::<T>() })
     }
 }
 
@@ -160,7 +162,7 @@ impl Drop for Owner {
     fn drop(&mut self) {
         if let Some(release) = self.release {
             // SAFETY: `new` set both fields, and neither library is ever unloaded.
-            unsafe { release(self.object) }
+            unsafe { release(self.object.get().cast()) }
         }
     }
 }
@@ -178,7 +180,9 @@ unsafe impl Send for Buffer {}
 
 impl Buffer {
     /// No bytes.
-    pub const EMPTY: Buffer = Buffer { data: [].as_ptr(), len: 0, owner: Owner::NONE };
+    pub const fn empty() -> Buffer {
+        Buffer { data: [].as_ptr(), len: 0, owner: Owner::none() }
+    }
 
     /// Converts the buffer without a copy.
     pub fn into_bytes(self) -> Bytes {
@@ -192,7 +196,7 @@ macro_rules! buffer_from {
         impl From<$kind> for Buffer {
             fn from(bytes: $kind) -> Buffer {
                 match bytes.len() {
-                    0 => Buffer::EMPTY,
+                    0 => Buffer::empty(),
                     len => Buffer { data: bytes.as_ptr(), len, owner: Owner::new(bytes) },
                 }
             }

@@ -3,14 +3,13 @@
 pub(crate) mod library;
 mod own_file;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use kimberlite_wire::{Error, ErrorCode, Response, Tagged};
 
 use crate::abi::encoding::Message;
-use crate::abi::{EngineTable, Outcome, Owner, Status, WakeHandle, contain_panic};
+use crate::abi::{EngineTable, Outcome, Owner, Status, WakeHandle};
 use crate::options::{Call, DatabaseIdentity, OpenOptions};
 
 pub(crate) struct LoadedDatabase {
@@ -21,7 +20,7 @@ pub(crate) struct LoadedDatabase {
 impl LoadedDatabase {
     pub(crate) fn open(options: &OpenOptions) -> Result<(LoadedDatabase, DatabaseIdentity), Error> {
         let engine = library::engine()?;
-        let mut database = Owner::NONE;
+        let mut database = Owner::none();
         match (engine.open)(options.to_bytes().into(), &mut database) {
             Outcome { status: Status::Body, bytes } => {
                 Ok((LoadedDatabase { engine, database }, DatabaseIdentity::from_bytes(bytes)?))
@@ -31,12 +30,10 @@ impl LoadedDatabase {
     }
 
     pub(crate) fn handle(&self, call: &Call, payload: Bytes) -> LoadedCall {
-        let task = Arc::new(WaitingTask::default());
-        let waker = WakeHandle { task: Owner::new(Arc::clone(&task)), wake };
         let (call, payload) = (call.to_bytes().into(), payload.into());
         // SAFETY: the database is from this engine's `open`.
-        let call = unsafe { (self.engine.handle)(&self.database, call, payload, waker) };
-        LoadedCall { engine: self.engine, call, task }
+        let call = unsafe { (self.engine.handle)(&self.database, call, payload) };
+        LoadedCall { engine: self.engine, call }
     }
 
     pub(crate) fn close(&self) -> Result<(), Error> {
@@ -46,40 +43,17 @@ impl LoadedDatabase {
     }
 }
 
-/// The waker of a call's latest poll. The engine keeps one handle to this for the whole call.
-#[derive(Default)]
-struct WaitingTask(Mutex<Option<Waker>>);
-
-impl WaitingTask {
-    fn waker(&self) -> MutexGuard<'_, Option<Waker>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-unsafe extern "C" fn wake(task: &Owner) {
-    contain_panic(|| {
-        // SAFETY: `handle` created the owner with this type.
-        let task = unsafe { task.get::<Arc<WaitingTask>>() };
-        // The lock is released first, because a waker may poll the call.
-        let waker = task.and_then(|task| task.waker().take());
-        waker.map(Waker::wake)
-    });
-}
-
 /// A request in progress, and then its payload.
 pub(crate) struct LoadedCall {
     engine: &'static EngineTable,
     call: Owner,
-    task: Arc<WaitingTask>,
 }
 
 impl LoadedCall {
     fn poll(&mut self, context: &Context<'_>) -> Poll<Outcome> {
-        // The waker is stored before the poll, so that a concurrent wake-up finds it.
-        let previous = self.task.waker().replace(context.waker().clone());
-        drop(previous);
+        let waker = WakeHandle::new(context.waker().clone());
         // SAFETY: the call is from this engine's `handle`.
-        let outcome = unsafe { (self.engine.poll)(&mut self.call) };
+        let outcome = unsafe { (self.engine.poll)(&mut self.call, &waker) };
         if outcome.status == Status::Pending { Poll::Pending } else { Poll::Ready(outcome) }
     }
 
