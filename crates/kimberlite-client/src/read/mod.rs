@@ -5,6 +5,7 @@
 
 pub(crate) mod block_assembler;
 pub(crate) mod blocks;
+mod buffer_pool;
 pub(crate) mod fetch;
 pub(crate) mod options;
 pub(crate) mod page;

@@ -1,7 +1,6 @@
 //! Pages of events: their data in one piece and a few columns, in recycled buffers.
 
 use std::fmt;
-use std::sync::PoisonError;
 
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::BlockView;
@@ -10,31 +9,27 @@ use kimberlite_wire::runs::RawRun;
 use kimberlite_wire::{Attributes, Error, EventBatch, limit};
 
 use super::block_assembler::check_stream;
-use super::page_attributes::{AttributeColumns, ColumnsBuilder, reverse_values};
+use super::buffer_pool::{BufferPool, Reusable};
+use super::page_attributes::{AttributeColumns, ColumnsBuilder, reverse_values, trim_column_pool};
 use super::page_origins::{EventSource, OriginColumns, OriginsBuilder};
 use super::request::RequestedEvents;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::flow_control::PageCredit;
 use crate::process;
-use crate::sync::Mutex;
 use crate::types::StreamId;
 
 #[cfg(all(test, shuttle))]
 #[path = "page_schedules.rs"]
 pub(crate) mod schedules;
 
-/// At most this many sets of buffers are kept for reuse.
-const POOLED_PAGES: usize = 8;
-/// At most this many bytes are kept for reuse in total.
-const POOLED_BYTES: usize = 32 << 20;
+static POOL: BufferPool<PageBuffers> = BufferPool::new(28 << 20);
 
 /// Events in order: their data in one piece, and columns for where each ends, how long it is and
 /// when it was committed. Every slice lives as long as the page; dropping the page recycles its
 /// buffers.
 pub struct Page {
     buffers: PageBuffers,
-    attributes: AttributeColumns,
     origins: OriginColumns,
     first_offset: u64,
     next_offset: u64,
@@ -91,11 +86,11 @@ impl Page {
 
     /// The same page of runs, newest event first.
     pub(super) fn reversed(mut self) -> Page {
-        let PageBuffers { data, ends, lens, timestamps } = &mut self.buffers;
+        let PageBuffers { data, ends, lens, timestamps, attributes } = &mut self.buffers;
         reverse_values(data, ends, 0);
         lens.reverse();
         timestamps.reverse();
-        self.attributes.reverse(lens.len());
+        attributes.reverse(lens.len());
         self.origins.reverse();
         self.first_offset = self.origins.offsets().first().copied().unwrap_or(0);
         self.next_offset = self.origins.offsets().last().copied().unwrap_or(0);
@@ -105,15 +100,15 @@ impl Page {
     /// A copy of one event of a page that has origins.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn select(&self, index: usize) -> Page {
-        let (mut buffers, data) = (take_buffers(), self.data_of(index));
+        let (mut buffers, data) = (POOL.take(), self.data_of(index));
         buffers.data.extend_from_slice(data);
         buffers.ends.push(data.len() as u32);
         buffers.lens.push(data.len() as u32);
         buffers.timestamps.push(self.buffers.timestamps[index]);
+        buffers.attributes = self.buffers.attributes.select(index, self.count());
         let first_offset = self.origins.offsets()[index];
         Page {
             buffers,
-            attributes: self.attributes.select(index, self.count()),
             origins: self.origins.select(index),
             first_offset,
             next_offset: first_offset + 1,
@@ -177,19 +172,19 @@ impl Page {
 
     /// The attributes of one event of the page, counted from 0; `None` if there is no such event.
     pub fn attributes(&self, index: usize) -> Option<Attributes<'_>> {
-        (index < self.count()).then(|| self.attributes.of(index))
+        (index < self.count()).then(|| self.buffers.attributes.of(index))
     }
 
     /// Each event in order, with its attributes.
     pub fn events_with_attributes(
         &self,
     ) -> impl ExactSizeIterator<Item = (Event<'_>, Attributes<'_>)> {
-        self.events().enumerate().map(|(index, event)| (event, self.attributes.of(index)))
+        self.events().enumerate().map(|(index, event)| (event, self.buffers.attributes.of(index)))
     }
 
     /// The attributes of all events.
     pub fn attribute_columns(&self) -> &AttributeColumns {
-        &self.attributes
+        &self.buffers.attributes
     }
 
     /// Where one event of the page is and who wrote it; `None` if there is no such event, or if the
@@ -298,7 +293,7 @@ impl Drop for Page {
         if process::is_forked() {
             return;
         }
-        recycle(std::mem::take(&mut self.buffers));
+        POOL.recycle(std::mem::take(&mut self.buffers));
         if let Some(credit) = self.credit.take() {
             credit.release();
         }
@@ -331,7 +326,7 @@ impl PageBuilder {
             max_events: usize::try_from(requested.max_events).unwrap_or(usize::MAX),
             max_bytes: max_bytes as usize,
             full: false,
-            buffers: take_buffers(),
+            buffers: POOL.take(),
             attributes: ColumnsBuilder::default(),
             origins: OriginsBuilder::default(),
         }
@@ -439,11 +434,16 @@ impl PageBuilder {
         Ok(())
     }
 
-    pub(crate) fn build(self, position: u64, end_offset: u64, credit: Option<PageCredit>) -> Page {
+    pub(crate) fn build(
+        mut self,
+        position: u64,
+        end_offset: u64,
+        credit: Option<PageCredit>,
+    ) -> Page {
         let origins = self.origins.build();
         let position = position.max(origins.positions().last().copied().unwrap_or(0));
+        self.attributes.build(self.buffers.ends.len(), &mut self.buffers.attributes);
         Page {
-            attributes: self.attributes.build(self.buffers.ends.len()),
             origins,
             buffers: self.buffers,
             first_offset: self.from_offset,
@@ -462,13 +462,15 @@ struct PageBuffers {
     ends: Vec<u32>,
     lens: Vec<u32>,
     timestamps: Vec<u64>,
+    attributes: AttributeColumns,
 }
 
-impl PageBuffers {
+impl Reusable for PageBuffers {
     fn capacity_bytes(&self) -> usize {
         self.data.capacity()
             + 4 * (self.ends.capacity() + self.lens.capacity())
             + 8 * self.timestamps.capacity()
+            + self.attributes.capacity_bytes()
     }
 
     fn clear(&mut self) {
@@ -476,69 +478,12 @@ impl PageBuffers {
         self.ends.clear();
         self.lens.clear();
         self.timestamps.clear();
+        self.attributes.clear();
     }
-}
-
-/// Buffers kept for reuse, and their bytes in total. To free a page of 100 KB costs several times
-/// as much as to fill it, because the system's allocator then trims the heap at every read.
-struct PagePool {
-    free: Vec<PageBuffers>,
-    bytes: usize,
-}
-
-static POOL: Mutex<PagePool> = Mutex::new(PagePool { free: Vec::new(), bytes: 0 });
-
-fn take_buffers() -> PageBuffers {
-    let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    match pool.free.pop() {
-        Some(buffers) => {
-            pool.bytes -= buffers.capacity_bytes();
-            buffers
-        }
-        None => PageBuffers::default(),
-    }
-}
-
-fn recycle(mut buffers: PageBuffers) {
-    let bytes = buffers.capacity_bytes();
-    if bytes == 0 {
-        return;
-    }
-    buffers.clear();
-    let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    if pool.free.len() < POOLED_PAGES && pool.bytes + bytes <= POOLED_BYTES {
-        pool.bytes += bytes;
-        pool.free.push(buffers);
-    }
-    // Otherwise the buffers are freed here, after the lock.
 }
 
 /// Frees the buffers that are kept for reuse (at most 32 MiB in the whole process).
 pub fn trim_page_pool() {
-    let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    pool.bytes = 0;
-    let free = std::mem::take(&mut pool.free);
-    drop(pool);
-    drop(free);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The pool stays within its bounds, however many pages are dropped at once.
-    #[test]
-    fn the_pool_is_bounded() {
-        let large = |bytes: usize| {
-            let mut builder = PageBuilder::unbounded(1, StreamId(1), 0);
-            builder.buffers.data.reserve(bytes);
-            builder.build(0, 0, None)
-        };
-        let pages: Vec<Page> = (0..40).map(|_| large(1 << 20)).collect();
-        drop(pages);
-        drop(large(POOLED_BYTES + 1));
-        let pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-        assert!(pool.free.len() <= POOLED_PAGES && pool.bytes <= POOLED_BYTES);
-        assert_eq!(pool.bytes, pool.free.iter().map(PageBuffers::capacity_bytes).sum::<usize>());
-    }
+    POOL.trim();
+    trim_column_pool();
 }

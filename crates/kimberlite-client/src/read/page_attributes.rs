@@ -5,8 +5,17 @@ use std::ops::Range;
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::{Attribute, Attributes, Error};
 
+use super::buffer_pool::{BufferPool, Reusable};
+
 /// Far more than any response stands for, and few enough for 32 bits.
 const MAX_VALUE_BYTES: usize = 1 << 30;
+
+/// The columns of builders, which pages do not keep.
+static POOL: BufferPool<Vec<Column>> = BufferPool::new(4 << 20);
+
+pub(super) fn trim_column_pool() {
+    POOL.trim();
+}
 
 /// For each attribute that some event has, a value of every event; all one after the other.
 #[derive(Default)]
@@ -69,6 +78,18 @@ impl AttributeColumns {
     }
 }
 
+impl Reusable for AttributeColumns {
+    fn capacity_bytes(&self) -> usize {
+        self.data.capacity() + 4 * self.ends.capacity()
+    }
+
+    fn clear(&mut self) {
+        self.set = 0;
+        self.data.clear();
+        self.ends.clear();
+    }
+}
+
 /// Reverses the order of consecutive values that begin at `start`, in place. Returns their end.
 pub(super) fn reverse_values(data: &mut [u8], ends: &mut [u32], start: u32) -> u32 {
     let (mut from, end) = (start, ends.last().copied().unwrap_or(start));
@@ -95,6 +116,19 @@ struct Column {
     ends: Vec<u32>,
 }
 
+impl Reusable for Vec<Column> {
+    fn capacity_bytes(&self) -> usize {
+        self.iter().map(|column| column.data.capacity() + 4 * column.ends.capacity()).sum()
+    }
+
+    fn clear(&mut self) {
+        for column in self {
+            column.data.clear();
+            column.ends.clear();
+        }
+    }
+}
+
 impl ColumnsBuilder {
     /// The length of all values so far.
     pub(super) fn bytes(&self) -> usize {
@@ -109,6 +143,9 @@ impl ColumnsBuilder {
         events: Range<usize>,
         before: usize,
     ) -> Result<(), Error> {
+        if self.columns.is_empty() {
+            self.columns = POOL.take();
+        }
         for (attribute, values) in section.columns() {
             let at = self.columns.partition_point(|c| c.attribute.number() < attribute.number());
             if self.columns.get(at).is_none_or(|column| column.attribute != attribute) {
@@ -139,16 +176,17 @@ impl ColumnsBuilder {
         Ok(())
     }
 
-    pub(super) fn build(self, count: usize) -> AttributeColumns {
-        let (data, ends) = (self.bytes, count * self.columns.len());
-        let (data, ends) = (Vec::with_capacity(data), Vec::with_capacity(ends));
-        let mut all = AttributeColumns { set: 0, data, ends };
-        for mut column in self.columns.into_iter().filter(|column| !column.data.is_empty()) {
+    /// Writes the columns of `count` events to `all`, which is empty.
+    pub(super) fn build(mut self, count: usize, all: &mut AttributeColumns) {
+        debug_assert!(all.set == 0 && all.ends.is_empty());
+        all.data.reserve_exact(self.bytes);
+        for column in self.columns.iter_mut().filter(|column| !column.data.is_empty()) {
             column.ends.resize(count, column.data.len() as u32);
             all.set |= column.attribute.bit();
+            all.ends.reserve_exact(count);
             all.ends.extend(column.ends.iter().map(|end| all.data.len() as u32 + end));
             all.data.extend_from_slice(&column.data);
         }
-        all
+        POOL.recycle(self.columns);
     }
 }

@@ -7,7 +7,7 @@ use kimberlite_wire::{Attribute, CompletionKind, Error, EventBatch, limit};
 
 use super::append_options::{Packing, WriteOptions, read_append_options};
 use super::generated_options::KmbAppendOptions;
-use super::send_buffer::take_batch;
+use super::send_buffer::{copy_batch, take_batch};
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
 use crate::boundary::stream_argument::StreamArgument;
@@ -111,7 +111,7 @@ pub(super) unsafe fn read_batch(
     }
     // SAFETY: the caller's promise.
     let (data, lens) = unsafe { (slice("data", data, data_len)?, slice("lens", lens, count)?) };
-    EventBatch::from_columns(data, lens, attributes)
+    copy_batch(data, lens, attributes)
 }
 
 /// Appends events atomically, and returns when they are durable.

@@ -1,5 +1,6 @@
 //! Reusable buffers that callers pack events into, and that appends send without a copy.
 
+use std::ops::Range;
 use std::ptr::NonNull;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -17,6 +18,8 @@ const MAX_CAPACITY: u64 = 4 * limit::BATCH_BYTES;
 const MIN_BYTES: usize = 16 << 10;
 /// A batch is also copied if it would keep a buffer of more than this many times its size.
 const MAX_WASTE: usize = 8;
+/// The sizes of batches that are copied to a reused buffer.
+const REUSED_COPY_BYTES: Range<usize> = 64 << 10..1 << 20;
 /// The most memory that is kept for reuse.
 const IDLE_BYTES: usize = 8 << 20;
 
@@ -126,6 +129,19 @@ pub(super) fn take_batch(
     if contains_lens || data_len < MIN_BYTES.max(capacity / MAX_WASTE) {
         return EventBatch::from_columns(&buffer.as_ref()[range], lens, attributes);
     }
+    EventBatch::from_buffer(buffer, range, lens, attributes)
+}
+
+/// Copies events into a batch. A large copy goes to a reused buffer, because glibc trims the heap
+/// after each call that frees both this copy and the caller's own.
+pub(super) fn copy_batch(data: &[u8], lens: &[u32], attributes: u32) -> Result<EventBatch, Error> {
+    if !REUSED_COPY_BYTES.contains(&data.len()) || 4 * lens.len() > margin(data.len()) {
+        return EventBatch::from_columns(data, lens, attributes);
+    }
+    let mut buffer = AppendedBuffer(Arc::new(SendBuffer::new(data.len())));
+    let start = margin(buffer.0.capacity);
+    let range = start..start + data.len();
+    buffer.as_mut()[range.clone()].copy_from_slice(data);
     EventBatch::from_buffer(buffer, range, lens, attributes)
 }
 
