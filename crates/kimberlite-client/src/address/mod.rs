@@ -147,6 +147,10 @@ fn split_port<'a>(address: &str, rest: &'a str) -> Result<(&'a str, u16), Error>
         };
     }
     match rest.split_once(':') {
+        // A resolver would read the number as an IPv4 address in 0.0.0.0/16.
+        None if parse_port(address, rest).is_ok() => {
+            Err(invalid(address, "is a port without a host; write host:port"))
+        }
         None => Ok((rest, DEFAULT_PORT)),
         Some((_, port)) if port.contains(':') => {
             // Its last group could be part of the address or a port.
@@ -224,6 +228,7 @@ mod tests {
             "",
             ",",
             ":5432",
+            "5432",
             "host:",
             "host:0",
             "host:65536",
