@@ -11,6 +11,7 @@ import random
 import sys
 import sysconfig
 from array import array
+from dataclasses import dataclass
 from typing import Any, Callable
 
 import pytest
@@ -27,7 +28,7 @@ from kimberlite import (
     SubjectCondition,
 )
 from kimberlite._accelerator import accelerated
-from kimberlite._appends import stream_append
+from kimberlite._appends import aggregate_step, stream_append
 from kimberlite._batches import batch_of, packed, to_packed
 from kimberlite._cells import describe_result
 from kimberlite._columns import build_events, split
@@ -35,6 +36,7 @@ from kimberlite._completions import completion_free, queue_poll
 from kimberlite._pages import decode_page
 from kimberlite._reads import stream_read
 from kimberlite._rows import build_rows
+from kimberlite.typed import Aggregate, EventCodec
 
 pytestmark = pytest.mark.skipif(
     sys.implementation.name != "cpython"
@@ -44,8 +46,8 @@ pytestmark = pytest.mark.skipif(
 )
 
 NATIVE: list[Any] = [
-    batch_of, build_events, build_rows, completion_free, decode_page, describe_result,
-    packed, queue_poll, split, stream_append, stream_read, to_packed,
+    aggregate_step, batch_of, build_events, build_rows, completion_free, decode_page,
+    describe_result, packed, queue_poll, split, stream_append, stream_read, to_packed,
 ]  # fmt: skip
 SEEDS = range(100 if LONG else 3)
 SQL = "SELECT -id << 40, id * -0.5, data, type, subject, ? FROM events"
@@ -182,12 +184,23 @@ def test_batches_agree(seed: int) -> None:
         packed([object.__new__(NewEvent)])
 
 
+@dataclass
+class Seen:
+    pass
+
+
+VISITS = Aggregate(
+    EventCodec({"seen": Seen}, ignore_unknown=True), initial=int, evolve=lambda count, _: count + 1
+)
+
+
 def everyday_work(client: Client, stream: StreamId, batch: list[Any]) -> None:
     client.append("events", batch, conditions=[SubjectCondition("new", 0)], timeout_ms=60_000)
     assert round_trip(batch) == packed(batch)
     for page in client.read(stream, 0, 3), client.read("events", 0, 2, subjects=["ab"]):
         assert [event.data for event in page] == page.payloads() != []
     assert list(client.query(f"{SQL} LIMIT 3", [True]))
+    assert VISITS.execute(client, "events", lambda n: [] if n else [Seen()], subject="c").state == 1
 
 
 BATCH: list[Any] = [

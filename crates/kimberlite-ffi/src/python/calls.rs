@@ -14,7 +14,9 @@ use crate::generated::{KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_REPORT_REPEAT};
 use crate::numbers::KmbError;
 use crate::queue::{kmb_completion_free, kmb_queue_poll};
 use crate::reads::{KmbFilter, KmbReadOptions, kmb_submit_stream_read};
-use crate::streams::{KmbAppendOptions, KmbSubjectCondition, submit_batch};
+use crate::streams::{
+    KmbAppendOptions, KmbSubjectCondition, kmb_submit_aggregate_step, submit_batch,
+};
 
 /// Runs an export, which never panics, and returns its code.
 fn call_export(release_gil: bool, export: impl FnOnce() -> KmbError) -> Outcome {
@@ -111,17 +113,20 @@ fn subject_conditions(
     Ok(packed)
 }
 
-pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Outcome {
-    let [condition_class, large_bytes] = constants.unpack()?;
-    let [client, queue, stream, batch, options, call, tag, operation, detail] =
-        arguments.unpack()?;
+/// Passes a stream's id and a write's options to `submit`. The pointers are valid until it returns.
+fn with_append_options(
+    condition_class: &Object,
+    stream: &Object,
+    options: &Object,
+    submit: impl FnOnce(u64, KmbAppendOptions) -> Outcome,
+) -> Outcome {
     let [expected_offset, key, conditions, generated] = options.unpack()?;
     require(key.optional().is_none())?;
     let mut strings = Strings::default();
     let (stream, (stream_name, stream_name_len)) = strings.stream(stream)?;
     let conditions = subject_conditions(condition_class, conditions, &mut strings)?;
     let generated = append_options(generated, &mut strings)?;
-    let options = &KmbAppendOptions {
+    let options = KmbAppendOptions {
         flags: flag(expected_offset.optional().is_some(), KMB_APPEND_EXPECT_OFFSET)
             | KMB_APPEND_REPORT_REPEAT
             | generated.flags,
@@ -132,12 +137,65 @@ pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Ou
         stream_name_len,
         ..generated
     };
+    submit(stream, options)
+}
+
+pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Outcome {
+    let [condition_class, large_bytes] = constants.unpack()?;
+    let [client, queue, stream, batch, options, call, tag, operation, detail] =
+        arguments.unpack()?;
     let batch = batch.as_batch()?.clone();
     let (client, queue, call) = (client.to_pointer()?, queue.to_pointer()?, call_options(call)?);
     let (tag, operation, detail) = (tag.to_u64()?, operation.to_pointer()?, detail.to_pointer()?);
-    // SAFETY: the inputs are immutable and outlive the call, and the caller guarantees the outputs.
-    call_export(batch.payload().len() > large_bytes.to_usize()?, || unsafe {
-        submit_batch(client, queue, stream, batch, options, call, tag, operation, detail)
+    with_append_options(condition_class, stream, options, |stream, options| {
+        // SAFETY: the inputs are immutable and outlive the call; the caller guarantees the outputs.
+        call_export(batch.payload().len() > large_bytes.to_usize()?, || unsafe {
+            submit_batch(
+                client,
+                queue,
+                stream,
+                batch,
+                &raw const options,
+                call,
+                tag,
+                operation,
+                detail,
+            )
+        })
+    })
+}
+
+pub(super) unsafe fn aggregate_step(constants: &Object, arguments: &Object) -> Outcome {
+    let [condition_class, large_bytes] = constants.unpack()?;
+    let [client, queue, stream, subject, progress, packed, options, call, tag, operation, detail] =
+        arguments.unpack()?;
+    let [data, lens, count, attributes] = packed.unpack()?;
+    let (data, lens, count) = (data.as_bytes()?, lens.as_bytes()?, count.to_usize()?);
+    let subject = subject.optional().map(Object::as_bytes).transpose()?;
+    let (progress, attributes) = (progress.as_bytes()?, attributes.to_u64()? as u32);
+    let (client, queue, call) = (client.to_pointer()?, queue.to_pointer()?, call_options(call)?);
+    let (tag, operation, detail) = (tag.to_u64()?, operation.to_pointer()?, detail.to_pointer()?);
+    with_append_options(condition_class, stream, options, |stream, options| {
+        // SAFETY: the inputs are immutable and outlive the call; the caller guarantees the outputs.
+        call_export(data.len() > large_bytes.to_usize()?, || unsafe {
+            kmb_submit_aggregate_step(
+                client,
+                queue,
+                stream,
+                subject.map_or(null(), |subject| subject.as_ptr().cast()),
+                subject.map_or(0, <[u8]>::len),
+                data.as_ptr(),
+                data.len(),
+                lens.as_ptr().cast(),
+                count,
+                &KmbAppendOptions { attributes, ..options },
+                progress.as_ptr().cast(),
+                call,
+                tag,
+                operation,
+                detail,
+            )
+        })
     })
 }
 

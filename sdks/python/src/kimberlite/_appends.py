@@ -142,6 +142,7 @@ def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
     )  # fmt: skip
 
 
+@accelerated(SubjectCondition, _LARGE_BYTES)
 def aggregate_step(client: int, queue: int, stream: Union[int, str], /, *arguments: Any) -> int:
     """Calls kmb_submit_aggregate_step, with a stream's id or name and with ``_Options``."""
     subject, progress, (data, lens, count, attributes), options, *rest = arguments
