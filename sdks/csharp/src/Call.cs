@@ -12,7 +12,7 @@ namespace Kimberlite.Client
     internal unsafe delegate T Decoder<T>(KmbCompletion* completion);
 
     /// <summary>A pending operation, as the task that its caller awaits.</summary>
-    /// <remarks>Continuations run on the completing thread only for <see cref="LoneCalls"/>. The
+    /// <remarks>Continuations run on the completing thread only in a <see cref="CallLane"/>. The
     /// value is created first, so that a thread which blocks on the task does not need another
     /// thread.</remarks>
     internal sealed unsafe class Call<T> : TaskCompletionSource<T>, Completions.IReceiver
@@ -36,9 +36,9 @@ namespace Kimberlite.Client
             object owner,
             Decoder<T> decoder,
             bool adopts,
-            bool isLone,
+            bool hasLane,
             CancellationToken cancellationToken)
-            : base(isLone ? default : TaskCreationOptions.RunContinuationsAsynchronously)
+            : base(hasLane ? default : TaskCreationOptions.RunContinuationsAsynchronously)
         {
             this.owner = owner;
             this.decoder = decoder;
@@ -78,10 +78,11 @@ namespace Kimberlite.Client
             try
             {
                 // Subscriptions may wait indefinitely, and cursors fetch ahead of their callers.
-                bool isLone = (owner is Connection || owner is PageSource) && LoneCalls.TryHold();
-                var call = new Call<T>(owner, decoder, adopts, isLone, cancellationToken);
+                CallLane? lane =
+                    owner is Connection || owner is PageSource ? CallLane.Hold() : null;
+                var call = new Call<T>(owner, decoder, adopts, lane != null, cancellationToken);
                 call.onFailure = onFailure;
-                ulong id = isLone ? LoneCalls.Submit(call, submit) : call.Submit(submit);
+                ulong id = lane?.Submit(call, submit) ?? call.Submit(submit);
                 if (cancellationToken.CanBeCanceled && !call.Task.IsCompleted)
                 {
                     call.Watch(id);

@@ -5,7 +5,7 @@ using System.Threading;
 namespace Kimberlite.Client
 {
     /// <summary>Delivers completions of the library to the calls that wait for them.</summary>
-    /// <remarks> All calls except <see cref="LoneCalls"/> share one queue.
+    /// <remarks> All calls without a <see cref="CallLane"/> share one queue.
     /// If an operation completes during its submission, like most work on an embedded database, its
     /// caller receives the completion itself: no thread has to wake, and the returned task is
     /// already complete. One thread receives all other completions. It waits inside the library, so
@@ -64,9 +64,6 @@ namespace Kimberlite.Client
 
         /// <summary>Whether a thread waits inside the library.</summary>
         internal static bool IsWaiting => Volatile.Read(ref running) != 0;
-
-        /// <summary>Whether no operation is pending.</summary>
-        internal static bool IsIdle => Volatile.Read(ref underWay) == 0;
 
         /// <summary>Closes the queue, which ends the thread; further calls get CLOSED.</summary>
         internal static void End() => Native.kmb_queue_close(queue, null);

@@ -76,8 +76,8 @@ namespace Kimberlite.Client
             {
                 if (handle.Release())
                 {
-                    // Callers share this task, so it must not be a lone call, whose continuations
-                    // could block each other. With this owner, it never is one.
+                    // Callers share this task, so it must not use a lane, where its continuations
+                    // could block each other. With this owner, it never does.
                     closing = Call<bool>.Copying(
                         handle,
                         (queue, tag, operation, detail) => Native.kmb_submit_close(

@@ -48,7 +48,7 @@ namespace Kimberlite.Client
         {
             Log.End();
             Completions.End();
-            LoneCalls.End();
+            CallLane.End();
         }
 
         private static unsafe void CheckVersion(string? path)

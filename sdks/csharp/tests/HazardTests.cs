@@ -174,12 +174,12 @@ namespace Kimberlite.Client.Tests
                 await KimberliteClient.ConnectAsync(folder.Address);
             StreamId stream = await client.CreateStreamAsync("events", DataClass.NonPhi);
             await Task.Yield();
-            await Check.EventuallyAsync("no call is pending", () => Completions.IsIdle);
             using var release = new ManualResetEventSlim();
             using var threads = new BlockingCollection<string?>();
             var blocked = new List<Task>();
+            const int Most = CallLane.Count * CallLane.MaxThreads;
             int own = 0;
-            for (int i = 0; i < 4; i++)
+            for (int i = 0; i < Most + 1; i++)
             {
                 using var cancel = new CancellationTokenSource();
                 Task query = client.QueryAsync(Endless, cancellationToken: cancel.Token);
@@ -192,11 +192,44 @@ namespace Kimberlite.Client.Tests
                     },
                     TaskContinuationOptions.ExecuteSynchronously));
                 cancel.Cancel();
-                own += threads.Take() == LoneCalls.ThreadName ? 1 : 0;
+                own += threads.Take() == CallLane.ThreadName ? 1 : 0;
             }
             release.Set();
             await Task.WhenAll(blocked);
-            Check.True(own == 1 || own == 2, $"{own} continuations ran on the package's threads");
+            Check.True(
+                own > CallLane.MaxThreads && own <= Most,
+                $"{own} continuations ran on the package's threads");
+        }
+
+        /// <summary>Concurrent calls continue on the package's threads, where each continuation can
+        /// wait for the next call, and the last one can dispose the client.</summary>
+        [Test]
+        public async Task ConcurrentContinuationsCanWaitForEachOther()
+        {
+            (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+            await Task.Yield();
+            KimberliteClient early = client.WithMinPosition(1_000_000).WithTimeout(Patience);
+            Task Read(CancellationToken token) => early.ReadAsync(stream, cancellationToken: token);
+            var threads = new ConcurrentQueue<string?>();
+            Task Chain(int length, CancellationToken token)
+            {
+                var next = new CancellationTokenSource();
+                Task read = Read(token);
+                Task rest = length > 1 ? Chain(length - 1, next.Token) : Read(default);
+                return read.ContinueWith(
+                    _ =>
+                    {
+                        threads.Enqueue(Thread.CurrentThread.Name);
+                        (length > 1 ? next.Cancel : (Action)client.Dispose)();
+                        rest.GetAwaiter().GetResult();
+                    },
+                    TaskContinuationOptions.ExecuteSynchronously);
+            }
+            using var first = new CancellationTokenSource();
+            Task chain = Chain(4, first.Token);
+            first.Cancel();
+            await Check.ThrowsAsync<ClosedException>(() => chain);
+            Check.Same(Enumerable.Repeat(CallLane.ThreadName, 4), threads);
         }
 
         /// <summary>A continuation on the package's thread can wait for a timeout, a page loop and
@@ -212,7 +245,7 @@ namespace Kimberlite.Client.Tests
                 KimberliteClient early = client.WithMinPosition(1_000_000);
                 bool Block(Task cancelled)
                 {
-                    if (Thread.CurrentThread.Name != LoneCalls.ThreadName)
+                    if (Thread.CurrentThread.Name != CallLane.ThreadName)
                     {
                         return false;
                     }

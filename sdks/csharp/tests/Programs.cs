@@ -84,7 +84,7 @@ namespace Kimberlite.Client.Tests
         /// unloaded.</summary>
         internal static async Task<int> DetachAsync()
         {
-            static bool IsWaiting() => Completions.IsWaiting || LoneCalls.HasThreads;
+            static bool IsWaiting() => Completions.IsWaiting || CallLane.HasThreads;
             int lines = 0;
             KimberliteLog.SetCallback(line => lines++, LogLevel.Trace);
             (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();

@@ -4,39 +4,47 @@ using System.Threading;
 
 namespace Kimberlite.Client
 {
-    /// <summary>Completes a call that starts while no other is pending, without a thread switch:
-    /// one thread reads the response and runs the caller's continuation.</summary>
-    /// <remarks>A continuation may block, so a pending lone call always has a thread that is not
-    /// running one. Sequential calls still stay on one thread, because Linux wakes the most recent
-    /// waiter. While all threads run continuations, calls use <see cref="Completions"/>.</remarks>
-    internal static unsafe class LoneCalls
+    /// <summary>Completes one call at a time without a switch to the thread pool: the thread that
+    /// receives the completion also runs the caller's continuation.</summary>
+    /// <remarks>A continuation may block, so a pending call always has a thread of its lane that is
+    /// not running one. Sequential calls all use the first lane, and still stay on one thread,
+    /// because Linux wakes the most recent waiter. Calls that find no free lane use
+    /// <see cref="Completions"/>.</remarks>
+    internal sealed unsafe class CallLane
     {
         internal const string ThreadName = "kimberlite-calls";
-        private const int MaxThreads = 2;
+        internal const int Count = 8;
+        internal const int MaxThreads = 2;
 
-        private static readonly object Gate = new object();
-        private static IntPtr queue;
-        private static volatile Completions.IReceiver? pending;
+        private static readonly CallLane[] Lanes =
+            Array.ConvertAll(new int[Count], _ => new CallLane());
+
+        private readonly object gate = new object();
+        private IntPtr queue;
+        private volatile Completions.IReceiver? pending;
 
         /// <summary>A call holds the queue twice: until its submission returns, and until it
         /// completes. A submitting thread therefore never runs another call's
         /// continuation.</summary>
-        private static int holds;
-        private static volatile int threads;
+        private int holds;
+        private volatile int threads;
 
         /// <summary>The number of threads that are running continuations.</summary>
-        private static volatile int busy;
+        private volatile int busy;
 
-        /// <summary>Whether any of its threads exists.</summary>
-        internal static bool HasThreads => threads > 0;
+        /// <summary>Whether any lane has a thread.</summary>
+        internal static bool HasThreads => Array.Exists(Lanes, lane => lane.threads > 0);
 
-        /// <summary>Closes the queue, which ends the threads.</summary>
-        internal static void End() => Native.kmb_queue_close(queue, null);
+        /// <summary>Closes the queues, which ends the threads.</summary>
+        internal static void End() =>
+            Array.ForEach(Lanes, lane => Native.kmb_queue_close(lane.queue, null));
 
-        /// <summary>Reserves the queue for a call that must then be submitted.</summary>
-        internal static bool TryHold()
+        /// <summary>Reserves a free lane, if any, for a call that must then be submitted.</summary>
+        internal static CallLane? Hold() => Array.Find(Lanes, lane => lane.TryHold());
+
+        private bool TryHold()
         {
-            if (!Completions.IsIdle || Interlocked.CompareExchange(ref holds, 2, 0) != 0)
+            if (Interlocked.CompareExchange(ref holds, 2, 0) != 0)
             {
                 return false;
             }
@@ -48,9 +56,11 @@ namespace Kimberlite.Client
             return false;
         }
 
-        private static bool TryOpen()
+        private bool TryOpen()
         {
-            bool readsSockets = RuntimeInformation.IsOSPlatform(OSPlatform.Linux);
+            // The library lends a client's sockets only to its sole waiter.
+            bool readsSockets =
+                this == Lanes[0] && RuntimeInformation.IsOSPlatform(OSPlatform.Linux);
             IntPtr created;
             int descriptor;
             if (Native.kmb_queue_new(readsSockets ? (byte)1 : (byte)0, &created, null) != 0)
@@ -67,7 +77,7 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Submits the call that holds the queue; returns the operation's id.</summary>
-        internal static ulong Submit(Completions.IReceiver call, Submission submit)
+        internal ulong Submit(Completions.IReceiver call, Submission submit)
         {
             ulong operation = 0;
             KmbDetail* detail = null;
@@ -88,7 +98,7 @@ namespace Kimberlite.Client
                 call.Completed(&completion);
                 return operation;
             }
-            lock (Gate)
+            lock (gate)
             {
                 if (pending != null && threads == busy)
                 {
@@ -100,13 +110,13 @@ namespace Kimberlite.Client
             return operation;
         }
 
-        private static void Release()
+        private void Release()
         {
             pending = null;
             Volatile.Write(ref holds, 0);
         }
 
-        private static void Run()
+        private void Run()
         {
             KmbCompletion completion;
             UIntPtr count;
@@ -119,7 +129,7 @@ namespace Kimberlite.Client
                     Complete(&completion);
                     continue;
                 }
-                lock (Gate)
+                lock (gate)
                 {
                     if (!isOpen || pending == null)
                     {
@@ -130,17 +140,17 @@ namespace Kimberlite.Client
             }
         }
 
-        private static void Complete(KmbCompletion* completion)
+        private void Complete(KmbCompletion* completion)
         {
             Completions.IReceiver call = pending!;
-            lock (Gate)
+            lock (gate)
             {
                 pending = null;
                 busy++;
             }
             Interlocked.Decrement(ref holds);
             call.Completed(completion);
-            lock (Gate)
+            lock (gate)
             {
                 busy--;
             }
