@@ -16,6 +16,7 @@ import {
   wrongType,
 } from './arguments.js';
 import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './generated-abi.js';
+import { Batch } from './batch.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
@@ -259,7 +260,8 @@ export class Client extends WorkerMethods implements AsyncDisposable {
 
   /**
    * Appends events, all or none, and returns the first offset once they are durable. Each is
-   * its data alone, or a {@link NewEvent} with attributes. `stream` is an id or a name.
+   * its data alone, or a {@link NewEvent} with attributes. `stream` is an id or a name. To append
+   * the same events repeatedly, pass a {@link Batch}.
    *
    * An event can have up to 8 MiB, and a batch up to 65,536 events and 16 MiB. If a connection is
    * lost, the library may send a batch again; it is still appended only once. If the outcome
@@ -281,7 +283,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     options: AppendOptions = {},
   ): Promise<AppendResult> {
     checkKnown(options, 'options', OPTIONS.append);
-    const list = listOf(events);
+    const list = events instanceof Batch ? events : listOf(events);
     return await this.#append(stream, list, options, appendedOf(list.length, options));
   }
 
@@ -322,7 +324,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
         const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
         const more = writeOptionsOf(span?.options(options) ?? options);
         // The call must follow the packing directly, because the next batch reuses the same buffer.
-        const packed = pack(events);
+        const packed = events instanceof Batch ? events.packed : pack(events);
         span?.sending(packed);
         const { data, lengths, attributes } = packed;
         return queue.append(

@@ -3,6 +3,7 @@
 /** The exports that `@kimberlite/client` and `@kimberlite/wasm` have in common. */
 
 export * from './generated-admin-exports.js';
+export { Batch } from './batch.js';
 export { Client, type ConnectOptions } from './client.js';
 export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
 export type { CompatibilityMethods } from './compatibility.js';

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import './addon.mjs';
 import {
+  Batch,
   type Client,
   DataClass,
   type NewEvent,
@@ -144,6 +145,68 @@ withStream('an append from within toJSON leaves the batch intact', async (client
     events.map((event) => `${event.data}`),
     ['a', 'bc'],
   );
+});
+
+withStream('a batch appends the same events as its list', async (client, stream) => {
+  const lists = [
+    ['é', FULL, Buffer.from([0, 255]), { data: '', subject: 's', time: new Date(0) }],
+    [{ data: 'a', metadata: { b: 1 } }, 'c'],
+    [Buffer.from('alone')],
+  ];
+  const batch = new Batch();
+  for (const list of lists) {
+    batch.refill(list);
+    const fromOffset = await client.append(stream, list);
+    await client.append(stream, ['other', { data: 'events', type: 'reuse the packer' }]);
+    assert.equal((await client.appendResult(stream, batch)).count, list.length);
+    await client.append(stream, batch);
+    await client.transact([{ streamId: stream, events: batch }]);
+    const read = (await client.read(stream, { fromOffset })).map((event) => {
+      const { offset: _, timestamp: __, ...given } = event.toJSON();
+      return given;
+    });
+    const first = read.slice(0, list.length);
+    assert.deepEqual(read.slice(list.length + 2), [...first, ...first, ...first]);
+  }
+  assert.deepEqual([...new Batch([FULL])], [{ ...FULL, data: Buffer.from('a') }]);
+});
+
+withStream('a batch shares no memory with events or pending appends', async (client, stream) => {
+  const data = Buffer.from('ab');
+  const batch = new Batch([data]);
+  data.fill(0);
+  for (const event of batch) {
+    (event.data as Buffer).fill(0);
+  }
+  const pending = Array.from({ length: 10 }, (_, n) => {
+    const appended = client.append(stream, batch);
+    batch.refill([`${n}`]);
+    return appended;
+  });
+  await Promise.all(pending);
+  assert.equal((await client.read(stream)).map((event) => event.data).join(''), 'ab012345678');
+});
+
+withStream('a batch rejects bad events and keeps its own', async (client, stream) => {
+  const batch = new Batch(['kept']);
+  const endless = (function* () {
+    for (;;) yield 'a';
+  })();
+  const bad: [unknown, RegExp][] = [
+    ['text', /must be a list/],
+    [['a', { data: 'b', subject: '\uD800' }], /InvalidUtf8Error.*events\[1\]\.subject/],
+    [[{ data: 'a', event_id: 'e' }], /events\[0\] has the property event_id/],
+    [endless, /LimitExceededError.*65536/],
+  ];
+  for (const [events, error] of bad) {
+    assert.throws(() => {
+      batch.refill(events as string[]);
+    }, error);
+  }
+  await assert.rejects(client.append(stream, new Batch()), { name: 'InvalidArgumentError' });
+  await client.append(stream, batch);
+  assert.equal((await client.read(stream)).map((event) => event.data).join(), 'kept');
+  assert.equal(new Batch(Array<string>(65_536).fill('')).length, 65_536);
 });
 
 withStream('the error for a bad attribute names it', async (client, stream) => {

@@ -4,6 +4,7 @@
  */
 
 import {
+  Batch,
   Client,
   DataClass,
   type NewEvent,
@@ -19,6 +20,7 @@ const IN_FLIGHT = 64;
 
 let plain: Buffer[] | undefined;
 let typed: NewEvent[] | undefined;
+let reused: Batch | undefined;
 
 /** Batches are built on first use, so that they do not count toward the cold start. */
 const plainEvents = (): Buffer[] =>
@@ -49,7 +51,7 @@ class Work {
     await this.client.disconnect();
   }
 
-  async append(events: readonly (Buffer | NewEvent)[], batches: number): Promise<number> {
+  async append(events: readonly (Buffer | NewEvent)[] | Batch, batches: number): Promise<number> {
     for (let batch = 0; batch < batches; batch += 1) {
       await this.client.append(this.stream, events);
     }
@@ -137,6 +139,7 @@ class Work {
     const work: Record<string, () => Promise<number>> = {
       append: () => this.append(plainEvents(), batches),
       typed: () => this.append(typedEvents(), batches),
+      reused: () => this.append((reused ??= new Batch(typedEvents())), batches),
       borrowed: () => this.pages({ borrow: true }),
       zero: () => this.pages({ zeroCopy: true, borrow: true }),
       events: () => this.events(),
