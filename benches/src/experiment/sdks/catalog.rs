@@ -15,13 +15,22 @@ pub struct Sdk {
     pub copies_pages: bool,
     /// Whether it differs from another SDK only in single calls.
     pub latency_only: bool,
+    /// Whether it has the command `reused`, which appends a batch that is already packed.
+    pub reuses_batches: bool,
     /// The titles and commands of other ways to read a stream.
     pub other_reads: &'static [(&'static str, &'static str)],
 }
 
 const fn sdk(name: &'static str, title: &'static str) -> Sdk {
-    let (is_native, copies_pages, latency_only) = (true, false, false);
-    Sdk { name, title, is_native, copies_pages, latency_only, other_reads: &[] }
+    Sdk {
+        name,
+        title,
+        is_native: true,
+        copies_pages: false,
+        latency_only: false,
+        reuses_batches: false,
+        other_reads: &[],
+    }
 }
 
 const EVENTS: &[(&str, &str)] = &[("reads, one object per event", "events")];
@@ -35,7 +44,12 @@ pub static SDKS: [Sdk; 11] = [
     sdk("cpp", "C++"),
     Sdk { other_reads: PYTHON, ..sdk("python", "Python") },
     sdk("python-asyncio", "Python asyncio"),
-    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("typescript", "TypeScript") },
+    Sdk {
+        copies_pages: true,
+        reuses_batches: true,
+        other_reads: EVENTS,
+        ..sdk("typescript", "TypeScript")
+    },
     Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("go", "Go") },
     Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("java", "Java") },
     // Joining a future wakes two threads; its advantage is in many concurrent calls.

@@ -76,6 +76,16 @@ pub fn measure(
                 (pair.rust, pair.sdk) = start()?;
             }
             pair.batches_and_pages("typed", ", with type and subject")?;
+            if properties.reuses_batches {
+                let [rust, sdk] =
+                    ["typed", "reused"].map(|c| format!("{c} {}", context.amount(25, 2)));
+                pair.rate(
+                    "appends of a reused `Batch`, with type and subject",
+                    Metric::OtherRate,
+                    &rust,
+                    &sdk,
+                )?;
+            }
             if server.is_some() {
                 pair.other_reads()?;
             }
