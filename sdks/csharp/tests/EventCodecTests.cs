@@ -48,7 +48,7 @@ namespace Kimberlite.Client.Tests
 
         private sealed class Unsettable
         {
-            public int Amount { get; internal set; }
+            internal int Amount { get; set; }
         }
 
         [JsonSourceGenerationOptions(

@@ -76,7 +76,7 @@ namespace Kimberlite.Client
         /// <param name="eventId">The event's id.</param>
         /// <returns>An event with the value's type and data.</returns>
         /// <exception cref="InvalidArgumentException">Its class is not registered, or it would not
-        /// decode.</exception>
+        /// decode to an equal value. The message names the field.</exception>
         public NewEvent Encode(TEvent value, string? subject = null, string? eventId = null) =>
             RoundTrip(value, subject, eventId).Event;
 
@@ -131,14 +131,28 @@ namespace Kimberlite.Client
             }
             try
             {
-                byte[] data = format.Write(value);
-                return (new NewEvent(data, name, subject, eventId), decoders[name](data)!);
+                (byte[] data, object decoded) = Verified(value);
+                return (new NewEvent(data, name, subject, eventId), (TEvent)decoded);
             }
             catch (Exception e) when (e is not OutOfMemoryException)
             {
                 throw new InvalidArgumentException(
                     $"{type} cannot be encoded: {MismatchException.Describe(e)}");
             }
+        }
+
+        private (byte[] Data, object Decoded) Verified(TEvent value)
+        {
+#if NET8_0_OR_GREATER
+            if (format is JsonEventFormat json)
+            {
+                return json.RoundTrip(value);
+            }
+#endif
+            byte[] data = format.Write(value);
+            object decoded = format.Read(data, value.GetType());
+            ValueComparer.ByFields.Check(value, decoded);
+            return (data, decoded);
         }
 
         private EventCodec<TEvent> With(string name, Decoder decoder)

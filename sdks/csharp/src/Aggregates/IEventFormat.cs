@@ -5,6 +5,9 @@ namespace Kimberlite.Client
     /// <summary>Converts between objects and event data, for an <see cref="EventCodec{TEvent}"/>.
     /// On .NET 8 and newer, use <c>JsonEventFormat</c>. Implement it for other
     /// serializers.</summary>
+    /// <remarks>The codec reads back what it writes, and compares all fields, including private
+    /// ones. It skips members with <c>NonSerialized</c> or an attribute whose name contains
+    /// <c>Ignore</c>, such as <c>JsonIgnore</c>.</remarks>
     public interface IEventFormat
     {
         /// <summary>Serializes a value.</summary>
@@ -22,14 +25,44 @@ namespace Kimberlite.Client
     /// <summary>A failure whose message names only declarations, and can be logged.</summary>
     internal sealed class MismatchException : FormatException
     {
-        internal MismatchException(string message)
-            : base(message)
+        private string path = "";
+
+        internal MismatchException(string problem)
+            : base(problem)
         {
         }
 
-        internal static string Describe(Exception failure) =>
-            failure is MismatchException
-                ? failure.Message
-                : $"invalid value ({failure.GetType().Name})";
+        public override string Message =>
+            path.Length == 0 ? base.Message : $"{path.TrimStart('.')}: {base.Message}";
+
+        internal static bool IsAboutValue(Exception failure) => failure is not OutOfMemoryException;
+
+        /// <summary>Adds a member's name or an <see cref="Item"/> to the front of the
+        /// path.</summary>
+        internal static MismatchException At(string step, Exception failure)
+        {
+            MismatchException located = failure as MismatchException ?? new(Describe(failure));
+            located.path = (step.StartsWith('[') ? step : $".{step}") + located.path;
+            return located;
+        }
+
+        /// <summary>Names an item without its key, which is event data.</summary>
+        internal static string Item(bool keyed, int index) => keyed ? "[*]" : $"[{index}]";
+
+        internal static void Require(bool condition, string problem)
+        {
+            if (!condition)
+            {
+                throw new MismatchException(problem);
+            }
+        }
+
+        internal static string Describe(Exception failure) => failure switch
+        {
+            MismatchException => failure.Message,
+            NotSupportedException => "the serializer does not support the type; check its "
+                + "constructor, derived types and JsonSerializerContext (NotSupportedException)",
+            _ => $"invalid value ({failure.GetType().Name})",
+        };
     }
 }
