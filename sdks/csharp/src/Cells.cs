@@ -153,7 +153,7 @@ namespace Kimberlite.Client
             return value == (int)value
                 ? (int)value
                 : throw new InvalidArgumentException(
-                    $"the column {Columns[column].Name} holds {value}, which does not fit into "
+                    $"the column {Columns[column].Name} holds an integer that does not fit into "
                     + "an int; use long");
         }
 
@@ -163,12 +163,26 @@ namespace Kimberlite.Client
             return (uint)types[cell] switch
             {
                 Abi.ParamFloat64 => BitConverter.Int64BitsToDouble(values[cell]),
-                Abi.ParamInt64 => values[cell],
+                Abi.ParamInt64 => values[cell] != long.MaxValue
+                    && (long)(double)values[cell] == values[cell]
+                    ? values[cell]
+                    : throw Unfit(cell, "a number that a double can hold"),
                 _ => throw Unfit(cell, "a number"),
             };
         }
 
-        internal float Single(int row, int column) => (float)Double(row, column);
+        /// <summary>Accepts a number that a float holds exactly, or with the same digits, as
+        /// 0.1.</summary>
+        internal float Single(int row, int column)
+        {
+            double value = Double(row, column);
+            return (float)value == value || HasDigitsOf(value, (float)value)
+                ? (float)value
+                : throw Unfit(CellOf(row, column), "a number that a float can hold");
+        }
+
+        private static bool HasDigitsOf(double value, IFormattable number) => value == double.Parse(
+            number.ToString(null, CultureInfo.InvariantCulture), CultureInfo.InvariantCulture);
 
         /// <summary>A floating-point number becomes the decimal with the digits that it is written
         /// with.</summary>
@@ -179,9 +193,11 @@ namespace Kimberlite.Client
             {
                 return values[cell];
             }
-            string digits = Double(row, column).ToString("R", CultureInfo.InvariantCulture);
+            double value = Double(row, column);
+            string digits = value.ToString("R", CultureInfo.InvariantCulture);
             return decimal.TryParse(
                 digits, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal number)
+                && HasDigitsOf(value, number)
                 ? number
                 : throw Unfit(cell, "a number that a decimal can hold");
         }
@@ -244,7 +260,9 @@ namespace Kimberlite.Client
             string text = types[cell] == Abi.ParamString
                 ? String(row, column)!
                 : Int64(row, column).ToString(CultureInfo.InvariantCulture);
+            // The parser combines a list of names, even if they are not flags.
             return Enum.TryParse(text, out T choice)
+                && (!text.Contains(',') || typeof(T).IsDefined(typeof(FlagsAttribute), false))
                 ? choice
                 : throw Unfit(cell, $"one of {typeof(T).Name}");
         }

@@ -28,8 +28,9 @@ namespace Kimberlite.Client
         /// values.</summary>
         /// <typeparam name="T">For one column a long, int, double, decimal, bool, string, byte[],
         /// DateTimeOffset, DateTime, Guid or enum; a tuple, by the columns' order; or a type whose
-        /// constructor parameters, or otherwise whose properties, are named like the columns:
-        /// <c>CreatedAt</c> also matches <c>created_at</c>.</typeparam>
+        /// constructor parameters, properties and fields are named like the columns:
+        /// <c>CreatedAt</c> also matches <c>created_at</c>. The query fails if a column names a
+        /// member that cannot be set, or cannot hold the value.</typeparam>
         /// <param name="sql">The statement.</param>
         /// <param name="parameters">As for the other overload.</param>
         /// <param name="cancellationToken">Cancels the query.</param>

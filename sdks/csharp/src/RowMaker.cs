@@ -78,35 +78,97 @@ namespace Kimberlite.Client
                     $"the result has {cells.Columns.Count} columns, but the tuple "
                     + $"{parameters.Length}");
             }
+            List<MemberInfo> members = Members(type).ToList();
+            if (parameters.Length == 0 && !members.Any(IsPubliclySettable))
+            {
+                throw new InvalidArgumentException(
+                    $"{type.Name} is not a row type: it has no public constructor with parameters, "
+                    + "and no property or field that can be set from outside");
+            }
+            // The constructor sets the members that are named like its parameters.
+            members.RemoveAll(member => parameters.Any(one => Plain(one.Name!) == Plain(member.Name)
+                && (one.Name == member.Name || !HasColumns(cells, one.Name!, member.Name))));
+            string[] exact = parameters.Select(one => one.Name!)
+                .Concat(members.Where(IsPubliclySettable).Select(one => one.Name)).ToArray();
+            var owners = new Dictionary<int, string>();
+            int Claim(string name, bool required)
+            {
+                int column = IndexOf(name, cells, exact, required);
+                return column < 0 || owners.TryAdd(column, name)
+                    ? column
+                    : throw new InvalidArgumentException(
+                        $"the column {cells.Columns[column].Name} matches both {owners[column]} "
+                        + $"and {name} of {type.Name}; select a column for each with AS");
+            }
+
             IEnumerable<Expression> values = parameters.Select((parameter, i) => Value(
                 parameter.ParameterType,
-                tuple ? i : IndexOf(parameter.Name!, cells),
+                tuple ? i : Claim(parameter.Name!, required: true),
                 parameter.Name!));
             NewExpression made =
                 constructor == null ? Expression.New(type) : Expression.New(constructor, values);
-            if (parameters.Length > 0)
+            if (tuple)
             {
                 return made;
             }
-            List<(MemberInfo Member, Type Type)> members = Members(type).ToList();
-            return members.Count > 0
-                ? Expression.MemberInit(made, members.Select(one => Expression.Bind(
-                    one.Member, Value(one.Type, IndexOf(one.Member.Name, cells), one.Member.Name))))
-                : throw new InvalidArgumentException(
-                    $"{type.Name} is not a row type: it has no public constructor with parameters, "
-                    + "and no property or field that can be set from outside");
+            bool complete = constructor != null && Has(constructor, "SetsRequiredMembersAttribute");
+            var bindings = new List<MemberBinding>();
+            foreach (MemberInfo member in members.OrderByDescending(IsPubliclySettable))
+            {
+                // A public member sets the restricted one of the same name.
+                bool open = IsPubliclySettable(member);
+                if (!open && owners.Values.Any(name => Plain(name) == Plain(member.Name)))
+                {
+                    continue;
+                }
+                bool required = (open && parameters.Length == 0)
+                    || (!complete && Has(member, "RequiredMemberAttribute"));
+                int column = Claim(member.Name, required);
+                if (column >= 0)
+                {
+                    bindings.Add(Bind(member, column, cells));
+                }
+            }
+            return Expression.MemberInit(made, bindings);
         }
 
-        /// <summary>The members that columns can be assigned to.</summary>
-        private static IEnumerable<(MemberInfo Member, Type Type)> Members(Type type)
+        private static MemberBinding Bind(MemberInfo member, int column, Cells cells) =>
+            Expression.Bind(member, Value(
+                member switch
+                {
+                    PropertyInfo { CanWrite: true } property => property.PropertyType,
+                    FieldInfo { IsInitOnly: false } field => field.FieldType,
+                    _ => throw new InvalidArgumentException(
+                        $"{member.Name} of {typeof(T).Name} is read-only, but the result has the "
+                        + $"column {cells.Columns[column].Name}; add a setter or a constructor "
+                        + "parameter"),
+                },
+                column,
+                member.Name));
+
+        private static bool HasColumns(Cells cells, params string[] names) =>
+            names.All(name => cells.Columns.Any(column => column.Name == name));
+
+        private static bool Has(MemberInfo member, string attribute) =>
+            member.CustomAttributes.Any(one => one.AttributeType.Name == attribute);
+
+        private static bool IsPubliclySettable(MemberInfo member) =>
+            member is PropertyInfo { SetMethod: { IsPublic: true } }
+                or FieldInfo { IsPublic: true, IsInitOnly: false };
+
+        /// <summary>The members that hold a value: neither private nor computed.</summary>
+        private static IEnumerable<MemberInfo> Members(Type type)
         {
             const BindingFlags Own = BindingFlags.Public | BindingFlags.Instance;
-            IEnumerable<(MemberInfo, Type)> properties = type.GetProperties(Own)
-                .Where(property => property.SetMethod?.IsPublic == true)
-                .Select(property => ((MemberInfo)property, property.PropertyType));
-            return properties.Concat(type.GetFields(Own)
-                .Where(field => !field.IsInitOnly)
-                .Select(field => ((MemberInfo)field, field.FieldType)));
+            IEnumerable<MemberInfo> stored = InstanceField.Of(type)
+                .Where(field => field.Property is PropertyInfo property
+                    ? property.GetMethod?.IsPrivate == false
+                        && (property.CanWrite || field.Info.IsInitOnly)
+                    : !field.Info.IsPrivate)
+                .Select(field => field.Member);
+            return type.GetProperties(Own)
+                .Where(property => property.CanWrite && property.GetIndexParameters().Length == 0)
+                .Concat(stored).GroupBy(member => member.Name).Select(same => same.First());
         }
 
         /// <summary>The constructor with the most parameters; null for a struct without
@@ -125,29 +187,28 @@ namespace Kimberlite.Client
                     $"{type.Name} is not a row type: it has no public constructor");
         }
 
-        private static string Plain(string name) => name.Replace("_", "").ToLowerInvariant();
+        private static string Plain(string name) => InstanceField.Fold(name).ToLowerInvariant();
 
-        /// <summary>The column for a property or parameter; <c>CreatedAt</c> also matches
-        /// <c>created_at</c>.</summary>
-        private static int IndexOf(string name, Cells cells)
+        /// <summary>The column for a property or parameter, or -1; <c>CreatedAt</c> also matches
+        /// <c>created_at</c>, unless that is the exact name of a different one.</summary>
+        private static int IndexOf(string name, Cells cells, string[] exact, bool required)
         {
             List<string> names = cells.Columns.Select(column => column.Name).ToList();
-            int index = names.IndexOf(name);
-            int last = names.LastIndexOf(name);
-            if (index < 0)
-            {
-                List<string> plain = names.Select(Plain).ToList();
-                index = plain.IndexOf(Plain(name));
-                last = plain.LastIndexOf(Plain(name));
-            }
-            return index != last
-                ? throw Cells.Twice(names[index])
-                : index >= 0
+            Predicate<string> matches = names.Contains(name)
+                ? column => column == name
+                : column => Plain(column) == Plain(name) && !exact.Contains(column);
+            int index = names.FindIndex(matches);
+            return index != names.FindLastIndex(matches)
+                ? throw Named(name, Cells.Twice(names[index]))
+                : index >= 0 || !required
                 ? index
                 : throw new InvalidArgumentException(
                     $"{typeof(T).Name} has {name}, but there is no such column among "
                     + $"{string.Join(", ", names)}; rename one with AS");
         }
+
+        private static InvalidArgumentException Named(string name, InvalidArgumentException e) =>
+            new InvalidArgumentException($"{name} of {typeof(T).Name}: {e.Detail}");
 
         private static MethodInfo? Getter(Type type)
         {
@@ -168,6 +229,13 @@ namespace Kimberlite.Client
                 + "these, string, byte[] or object");
             ConstantExpression index = Expression.Constant(column);
             Expression value = Expression.Call(CellsParameter, getter, RowParameter, index);
+            if (type != typeof(T))
+            {
+                Func<InvalidArgumentException, Exception> named = e => Named(name, e);
+                ParameterExpression error = Expression.Parameter(typeof(InvalidArgumentException));
+                value = Expression.TryCatch(value, Expression.Catch(error, Expression.Throw(
+                    Expression.Invoke(Expression.Constant(named), error), value.Type)));
+            }
             if (Nullable.GetUnderlyingType(type) == null)
             {
                 return value;

@@ -166,7 +166,7 @@ namespace Kimberlite.Client.Tests
 
             await Refused<Reading>("SELECT 1 AS id", "DeviceName");
             await Refused<Strange>("SELECT 2 AS at", "TimeSpan");
-            await Refused<Narrow>("SELECT 3000000000 AS id", "id holds 3000000000");
+            await Refused<Narrow>("SELECT 3000000000 AS id", "Id of Narrow: the column id");
             await Refused<long>("SELECT 1, 2", "2 columns");
             await Refused<(long, long)>("SELECT 1", "1 columns");
             await Refused<long>("SELECT 'x' AS word", "word holds text");
