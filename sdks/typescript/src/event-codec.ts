@@ -1,5 +1,8 @@
 /** Converts between events and the members of a discriminated union. */
 
+import { type FieldDeclaration, shapeOf } from './event-fields.js';
+import { isPlain, stringify } from './event-json.js';
+import { EventType, parse } from './event-type.js';
 import { Attribute } from './generated-abi.js';
 import {
   ErrorReason,
@@ -23,6 +26,10 @@ export interface TypedEvent {
 /**
  * For each type, a synchronous function that converts parsed JSON to the event's data or throws,
  * such as a Zod schema's `parse`. `null` accepts any JSON object without checking its fields.
+ *
+ * A validator may be called several times for one event, so it must have no side effects. It gets
+ * each field in the spelling that it reads, such as `roomNumber` for a stored `room_number`. Its
+ * result is what `encode` stores, including defaults and without the fields that it removed.
  */
 export type Validators<E extends TypedEvent> = {
   readonly [Member in E as Member['type']]:
@@ -31,6 +38,16 @@ export type Validators<E extends TypedEvent> = {
 
 /** A newer type, and a function that converts an old event's JSON to it. */
 export type Upcaster = readonly [type: string, convert: (json: Record<string, unknown>) => object];
+
+/** The option of an {@link EventCodec} that declares fields. */
+export interface FieldOptions<E extends TypedEvent> {
+  /**
+   * For each type, the fields to restore before its validator runs, such as
+   * `{ measured: { id: 'bigint', at: 'date' } }`. They are also found under other spellings.
+   */
+  fields?:
+    { readonly [Member in E as Member['type']]?: FieldDeclaration<Member['data']> } | undefined;
+}
 
 /** How an {@link EventCodec} treats types other than the current ones. */
 export interface EventCodecOptions {
@@ -53,12 +70,14 @@ export class EventDecodeError extends InvalidArgumentError {
     readonly offset: Offset,
     /** The event's stored type. */
     readonly eventType: string | undefined,
+    /** What is wrong with the data. */
+    detail = 'its data does not match the type',
   ) {
     const where = stream === undefined ? '' : ` of stream ${stream}`;
     const problem =
       reason === ErrorReason.UnknownType
         ? 'the type is unknown. Register or ignore it.'
-        : 'its data does not match the type.';
+        : `${detail}.`;
     super(
       `cannot decode the event of type "${eventType ?? ''}" at offset ${offset}${where}: ${problem}`,
       { reason },
@@ -67,7 +86,9 @@ export class EventDecodeError extends InvalidArgumentError {
   }
 }
 
-type Json = Record<string, unknown>;
+const RESTORE_HINT =
+  ' Declare a bigint, Date or Uint8Array in the option "fields". Any other class needs a ' +
+  'validator that restores it.';
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true });
 
@@ -87,61 +108,46 @@ function textOf(data: StreamEvent['data'], start: number, end: number): string {
   return text.includes('\uFFFD') ? strictUtf8.decode(data.subarray(start, end)) : text;
 }
 
-function objectOf(value: unknown): Json {
-  if (Object.prototype.toString.call(value) !== '[object Object]') {
-    throw new TypeError('not an object');
-  }
-  return value as Json;
-}
-
-/** Rejects values that JSON would change. Only a validator can restore those with `toJSON`. */
-function checkJson(value: unknown, allowsToJson: boolean): void {
-  if (typeof value === 'number' && !Number.isFinite(value)) {
-    throw new TypeError('not finite');
-  }
-  if (typeof value !== 'object' || value === null) {
-    return;
-  }
-  if (!('toJSON' in value)) {
-    for (const item of Array.isArray(value) ? value : Object.values(objectOf(value))) {
-      checkJson(item, allowsToJson);
-    }
-  } else if (!allowsToJson) {
-    throw new TypeError('needs a validator');
-  }
+interface Decoder<E> {
+  /** The current type, to which any upcasters lead. */
+  readonly target: EventType;
+  readonly decode: (text: string) => E;
 }
 
 /** Maps event types to the members of the union `E`. */
 export class EventCodec<E extends TypedEvent> {
-  readonly #validators: ReadonlyMap<string, Upcaster[1] | null>;
+  readonly #types = new Map<string, EventType>();
   /** An ignored type has `null`. */
-  readonly #decoders = new Map<string | undefined, ((text: string) => E) | null>();
+  readonly #decoders = new Map<string | undefined, Decoder<E> | null>();
   readonly #ignoreUnknown: boolean;
 
   /** Registers every member of the union. */
-  constructor(types: Validators<E>, options: EventCodecOptions = {}) {
-    const { upcasters = {}, ignore = [], ignoreUnknown = false, ...rest } = options;
+  constructor(types: Validators<E>, options: EventCodecOptions & FieldOptions<E> = {}) {
+    const { fields = {}, upcasters = {}, ignore = [], ignoreUnknown = false, ...rest } = options;
     rejectOptions(rest);
     this.#ignoreUnknown = ignoreUnknown;
-    this.#validators = new Map(Object.entries(types as Record<string, Upcaster[1] | null>));
-    for (const [type, validate] of this.#validators) {
+    const declared = new Map<string, unknown>(Object.entries(fields));
+    for (const [type, validate] of Object.entries(types as Record<string, Upcaster[1] | null>)) {
       if (validate !== null && typeof validate !== 'function') {
         throw new TypeError(`the validator of "${type}" must be a function or null`);
       }
-      this.#register(type, (text) => {
-        const json = objectOf(JSON.parse(text));
-        return { type, data: validate ? objectOf(validate(json)) : json } as TypedEvent as E;
-      });
+      const shape = declared.has(type) ? shapeOf(declared.get(type), `fields.${type}`) : undefined;
+      const target = new EventType(validate, shape);
+      this.#types.set(type, target);
+      const decode = (text: string) => ({ type, data: target.read(text) }) as TypedEvent as E;
+      this.#register(type, { target, decode });
+    }
+    for (const type of declared.keys()) {
+      if (!this.#types.has(type)) {
+        throw new InvalidArgumentError(`fields names the type "${type}", which is not registered`);
+      }
     }
     // The loop also visits the decoders that it adds, which resolves chains.
-    for (const [type, decode] of this.#decoders) {
+    for (const [type, next] of this.#decoders) {
       for (const [old, [newer, convert]] of Object.entries(upcasters)) {
-        if (newer === type && decode) {
-          this.#register(old, (text) => {
-            const json = convert(objectOf(JSON.parse(text)));
-            checkJson(json, true);
-            return decode(JSON.stringify(json));
-          });
+        if (newer === type && next) {
+          const decode = (text: string) => next.decode(stringify(convert(parse(text)), 'toJSON'));
+          this.#register(old, { target: next.target, decode });
         }
       }
     }
@@ -155,36 +161,39 @@ export class EventCodec<E extends TypedEvent> {
     }
   }
 
-  #register(type: string, decode: ((text: string) => E) | null): void {
+  #register(type: string, decoder: Decoder<E> | null): void {
     if (type === '' || this.#decoders.has(type)) {
       throw new InvalidArgumentError(`the type "${type}" is empty or registered twice`);
     }
-    this.#decoders.set(type, decode);
+    this.#decoders.set(type, decoder);
   }
 
-  /** Returns the event to append. A value that would not decode is an `InvalidArgumentError`. */
+  /**
+   * Returns the event to append. A field that would not be read back is an `InvalidArgumentError`,
+   * which names it.
+   */
   encode(value: E, attributes: Omit<NewEvent, 'type' | 'data'> = {}): NewEvent {
     return { ...attributes, type: value.type, data: this.roundTrip(value).data };
   }
 
   /** Returns the data, and the value that readers will get. @internal */
   roundTrip(value: E): { data: string; decoded: E } {
-    const validate = this.#validators.get(value.type);
-    const decode = this.#decoders.get(value.type);
-    if (validate === undefined || !decode) {
-      throw new InvalidArgumentError(`the type "${value.type}" is not registered`);
+    const { type } = value;
+    const target = this.#types.get(type);
+    if (!target) {
+      throw new InvalidArgumentError(`the type "${type}" is not registered`);
     }
     if (Object.keys(value).length !== 2) {
       throw new InvalidArgumentError('a typed event must have exactly a type and data');
     }
     try {
-      const data = JSON.stringify(value.data);
-      checkJson(value.data, validate !== null);
-      return { data, decoded: decode(data) };
-    } catch {
+      const { text, decoded } = target.write(value.data);
+      return { data: text, decoded: { type, data: decoded } as TypedEvent as E };
+    } catch (error) {
+      const problem = target.explain(error) ?? 'JSON cannot represent its data';
+      const hint = isPlain(value.data) ? '' : RESTORE_HINT;
       throw new InvalidArgumentError(
-        `cannot encode an event of type "${value.type}": its data fails validation, or JSON ` +
-          'cannot represent it. A Date needs a validator that restores it.',
+        `cannot encode an event of type "${type}": ${problem}.${hint}`,
       );
     }
   }
@@ -204,7 +213,7 @@ export class EventCodec<E extends TypedEvent> {
     return (index) => {
       const start = end;
       end += lengths[index] ?? 0;
-      const decode = this.#decoders.get(types?.at(index));
+      const decode = this.#decoders.get(types?.at(index))?.decode;
       if (decode) {
         try {
           return decode(isAscii ? all.slice(start, end) : textOf(data, start, end));
@@ -222,9 +231,9 @@ export class EventCodec<E extends TypedEvent> {
    * {@link EventDecodeError}, which names `stream` or else the event's own stream.
    */
   decode(event: StreamEvent, stream?: StreamId | string): E | undefined {
-    const decode = this.#decoders.get(event.type);
-    if (!decode) {
-      if (decode === null || this.#ignoreUnknown || isErased(event.type)) {
+    const decoder = this.#decoders.get(event.type);
+    if (!decoder) {
+      if (decoder === null || this.#ignoreUnknown || isErased(event.type)) {
         return undefined;
       }
       throw new EventDecodeError(
@@ -235,13 +244,14 @@ export class EventCodec<E extends TypedEvent> {
       );
     }
     try {
-      return decode(textOf(event.data, 0, event.data.length));
-    } catch {
+      return decoder.decode(textOf(event.data, 0, event.data.length));
+    } catch (error) {
       throw new EventDecodeError(
         ErrorReason.InvalidData,
         stream ?? event.stream,
         event.offset,
         event.type,
+        decoder.target.explain(error),
       );
     }
   }

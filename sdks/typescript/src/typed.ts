@@ -9,7 +9,9 @@ export {
   EventCodec,
   type EventCodecOptions,
   EventDecodeError,
+  type FieldOptions,
   type TypedEvent,
   type Upcaster,
   type Validators,
 } from './event-codec.js';
+export type { FieldDeclaration } from './event-fields.js';
