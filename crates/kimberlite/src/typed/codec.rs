@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
+use std::mem::discriminant;
 
 use kimberlite_client::{Error, ErrorReason, Event, NewEvent, system_event_type};
 use serde_core::Serialize;
@@ -10,7 +11,9 @@ use serde_core::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::path::FieldPath;
 use super::tagged::decode_variant;
+use super::tree::Node;
 use super::variants::variants_of;
 
 /// An event that could not be decoded. It converts to an [`Error`] with INVALID_ARGUMENT, and
@@ -24,13 +27,16 @@ pub struct EventDecodeError {
     pub offset: u64,
     /// The event's stored type.
     pub event_type: Option<String>,
+    /// The path of the field that does not match, such as `owner.tags[2]`, if it is known. A key of
+    /// a map, or a field of a struct with a flattened field, appears as `*`.
+    pub field: Option<String>,
 }
 
 impl fmt::Display for EventDecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.reason {
-            ErrorReason::UnknownType => "the type is unknown. Register or ignore it.",
-            _ => "its data does not match the type.",
+            ErrorReason::UnknownType => "the type is unknown. Register or ignore it.".to_owned(),
+            _ => format!("{} does not match the type.", describe(self.field.as_deref())),
         };
         let (offset, name) = (self.offset, self.event_type.as_deref().unwrap_or_default());
         write!(f, "cannot decode the event of type {name:?} at offset {offset}: {problem}")
@@ -54,6 +60,11 @@ enum Rule {
 
 /// Maps event types to the variants of the enum `E`. A variant's serde name is the event type, and
 /// its fields are the event's JSON object.
+///
+/// Decoding accepts what other languages store: a key that differs from a field's name only in
+/// case, `_` and `-`, Base64 for bytes, and ISO 8601 for a [`Duration`](std::time::Duration).
+/// With `flatten`, `tag` or `untagged`, serde hides what it expects. A required field of such a
+/// type fails to decode unless it has its exact name, and so do these two formats.
 #[derive(Clone, Debug)]
 pub struct EventCodec<E> {
     rules: BTreeMap<String, Rule>,
@@ -103,18 +114,35 @@ impl<E: Serialize + DeserializeOwned> EventCodec<E> {
         Ok(self)
     }
 
-    /// Returns the event to append. A value that would not decode is INVALID_ARGUMENT.
+    /// Returns the event to append. A field that would decode to another value, such as
+    /// `Some(f64::NAN)` or `Some(None)`, is INVALID_ARGUMENT, which names it.
+    ///
+    /// Values are compared by what their `Serialize` shows. This cannot detect what `Serialize`
+    /// itself omits, such as the variant of an untagged enum whose variants have the same fields.
     pub fn encode(&self, value: &E) -> Result<NewEvent, Error> {
         Ok(self.round_trip(value)?.0)
     }
 
     /// Returns the event, and the value that its readers will get.
     pub(super) fn round_trip(&self, value: &E) -> Result<(NewEvent, E), Error> {
-        let (name, data) =
-            split(value).ok_or_else(|| Error::invalid("the event cannot be serialized as JSON"))?;
-        let decoded = self.parse(&name, data.as_bytes()).ok_or_else(|| {
-            Error::invalid(format!("the event of type {name:?} is not a JSON object that decodes"))
-        })?;
+        let failure = |event: &str, path: FieldPath, problem: &str| {
+            let field = describe(path.into_name().as_deref());
+            Error::invalid(format!("cannot encode {event}: {field} {problem}"))
+        };
+        let unwritable = |path| failure("the event", path, "cannot be serialized as JSON");
+        let before = Node::of_event(value).map_err(unwritable)?;
+        let (name, data) = split(value).ok_or_else(|| unwritable(FieldPath::default()))?;
+        let changed = |path| {
+            let problem = "would not decode from a JSON object to the same value";
+            failure(&format!("the event of type {name:?}"), path, problem)
+        };
+        let decoded = self.parse(&name, data.as_bytes()).map_err(changed)?;
+        if discriminant(&decoded) != discriminant(value) {
+            return Err(changed(FieldPath::default()));
+        }
+        if let Some(path) = before.difference(&Node::of_event(&decoded).map_err(changed)?) {
+            return Err(changed(path));
+        }
         Ok((NewEvent::new(data).event_type(name), decoded))
     }
 
@@ -128,36 +156,42 @@ impl<E: Serialize + DeserializeOwned> EventCodec<E> {
         let name = event_type.unwrap_or_default();
         let decoded = match self.rules.get(name) {
             Some(Rule::Ignore) => Ok(None),
-            Some(rule) => {
-                self.apply(rule, name, event.data).map(Some).ok_or(ErrorReason::InvalidData)
-            }
+            Some(rule) => self
+                .apply(rule, name, event.data)
+                .map(Some)
+                .map_err(|path| (ErrorReason::InvalidData, path.into_name())),
             None if self.ignore_unknown || is_erased(event_type) => Ok(None),
-            None => Err(ErrorReason::UnknownType),
+            None => Err((ErrorReason::UnknownType, None)),
         };
-        decoded.map_err(|reason| EventDecodeError {
+        decoded.map_err(|(reason, field)| EventDecodeError {
             reason,
             offset: event.offset,
             event_type: event_type.map(str::to_owned),
+            field,
         })
     }
 
-    fn parse(&self, name: &str, data: &[u8]) -> Option<E> {
-        self.apply(self.rules.get(name)?, name, data)
+    fn parse(&self, name: &str, data: &[u8]) -> Result<E, FieldPath> {
+        self.apply(self.rules.get(name).ok_or_else(FieldPath::default)?, name, data)
     }
 
-    fn apply(&self, rule: &Rule, name: &str, data: &[u8]) -> Option<E> {
+    fn apply(&self, rule: &Rule, name: &str, data: &[u8]) -> Result<E, FieldPath> {
         if !data.trim_ascii_start().starts_with(b"{") {
-            return None;
+            return Err(FieldPath::default());
         }
         match rule {
             Rule::Variant => decode_variant(name, data),
             Rule::Upcast(new, convert) => {
-                let converted = convert(serde_json::from_slice(data).ok()?)?;
-                self.parse(new, &serde_json::to_vec(&converted).ok()?)
+                let converted = serde_json::from_slice(data).ok().and_then(convert);
+                self.parse(new, converted.ok_or_else(FieldPath::default)?.to_string().as_bytes())
             }
-            Rule::Ignore => None,
+            Rule::Ignore => Err(FieldPath::default()),
         }
     }
+}
+
+fn describe(field: Option<&str>) -> String {
+    field.map_or_else(|| "its data".to_owned(), |path| format!("the field {path}"))
 }
 
 /// Returns the name of a variant and the JSON of its fields.

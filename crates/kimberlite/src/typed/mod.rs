@@ -2,9 +2,14 @@
 
 mod aggregate;
 mod codec;
+mod formats;
+mod names;
+mod path;
 mod snapshot;
 mod tagged;
+mod tree;
 mod variants;
+mod watched;
 
 pub use aggregate::Aggregate;
 pub use codec::{EventCodec, EventDecodeError};

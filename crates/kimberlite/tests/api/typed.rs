@@ -1,5 +1,7 @@
 //! Typed events and aggregates.
 
+mod fields;
+
 use kimberlite::blocking::Client;
 use kimberlite::typed::{Aggregate, EventCodec, StateSource};
 use kimberlite::{DataClass, Error, ErrorCode, ErrorReason, Event, StreamId};
