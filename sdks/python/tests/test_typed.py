@@ -164,7 +164,7 @@ def test_only_values_that_decode_are_encoded(hint: Any, valid: Any, invalid: Any
 
 def test_pydantic_models_use_aliases_and_errors_omit_data() -> None:
     assert CODEC.encode(Model(dueOn=date(2026, 3, 1))).data == b'{"dueOn":"2026-03-01"}'
-    with pytest.raises(EventDecodeError, match=r"type \(ValidationError\)\.$"):
+    with pytest.raises(EventDecodeError, match=r"field due_on is rejected by the model\.$"):
         CODEC.decode(recorded_event(NewEvent(b'{"dueOn": "SECRET"}', type="model")))
 
 

@@ -4,30 +4,21 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, Callable, Final, Generic, NoReturn, TypeVar, cast
+from functools import partial
+from typing import Any, Callable, Final, Generic, TypeVar
 
+from kimberlite._annotations import MismatchError
 from kimberlite._attributes import NewEvent
 from kimberlite._events import Event
 from kimberlite._generated import InvalidArgumentError, SystemEventType
 from kimberlite._generated_reasons import ErrorReason
-from kimberlite._json_values import Converter, Converters, MismatchError, to_json
+from kimberlite._json_values import Converter, Converters, dump, parse
+from kimberlite._models import shape_of
+from kimberlite._round_trips import SCALARS, compare
 
 E = TypeVar("E")
 
 ERASED_TYPES: Final = frozenset({SystemEventType.ERASED, SystemEventType.PLACEHOLDER})
-
-
-def _reject(_constant: str) -> NoReturn:
-    raise ValueError
-
-
-_scan: Final = cast("Any", json.JSONDecoder(parse_constant=_reject)).scan_once
-
-
-def _dumper(default: Converter) -> Callable[[Any], str]:
-    return json.JSONEncoder(
-        ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=default
-    ).encode
 
 
 class EventDecodeError(InvalidArgumentError):
@@ -48,10 +39,20 @@ class EventCodec(Generic[E]):
     The types in ``ignore``, and with ``ignore_unknown`` all unregistered ones, decode to None.
 
     A dataclass's fields are validated against their annotations: ``bool``, ``int``, ``float``,
-    ``str``, ``bytes`` (Base64), ``datetime`` (with a time zone), ``date``, ``Decimal``, ``UUID``,
-    enums, ``Literal``, ``Any``, dataclasses, models, lists, tuples, sets, dicts with str or int
-    keys, and unions of which exactly one member matches; a ``Literal`` field can tell similar
-    classes apart. A model follows its own configuration.
+    ``str``, ``bytes`` (Base64), ``datetime`` (with a time zone), ``date``, ``time``, ``timedelta``,
+    ``Decimal``, ``UUID``, enums, ``Literal``, ``Any``, dataclasses, models, named tuples, lists,
+    tuples, sets, dicts, and unions of which exactly one member matches; a ``Literal`` field can
+    tell similar classes apart. A model follows its own configuration, except that the value of a
+    ``SecretStr`` or ``SecretBytes`` is stored instead of asterisks.
+
+    ``encode`` rejects a value unless every field and private attribute decodes to an equal value of
+    the same class. A time zone is stored as its offset, and a ``Sequence`` is read as a list. A
+    value may become an equal one of its field's type, as an ``int`` does in a ``float`` field. To
+    leave a field out, use ``Field(exclude=True)`` in a model. In a dataclass, use
+    ``field(init=False, compare=False)`` and a name that starts with an underscore.
+
+    A field without a key of its own name takes the key that differs only in case, ``_`` and ``-``,
+    so ``room_number`` reads another SDK's ``roomNumber``.
     """
 
     def __init__(
@@ -73,22 +74,21 @@ class EventCodec(Generic[E]):
         if len(self._names) < len(types):
             raise InvalidArgumentError("a class has two types; give the old one an upcaster")
         self._decoders: dict[str | None, Callable[[bytes], E]] = {}
-        self._dumpers: dict[str, Callable[[Any], str]] = {}
+        self._converters = Converters()
         for name, cls in types.items():
-            converters = Converters()
-            self._decoders[name] = _decoder_of(cls, converters)
-            self._dumpers[name] = _dumper(converters.to_json)
+            self._decoders[name] = _decoder_of(cls, self._converters)
         while ready := [old for old, (new, _) in pending.items() if new in self._decoders]:
             for old in ready:
                 new, upcast = pending.pop(old)
-                self._decoders[old] = _upcasting(upcast, self._decoders[new])
+                self._decoders[old] = _upcasting(upcast, self._decoders[new], self._converters)
         if pending:
             raise InvalidArgumentError(f"the upcasters of {list(pending)} reach no registered type")
 
     def encode(self, value: E, **attributes: Any) -> NewEvent:
         """Returns the event to append, with further arguments of ``NewEvent`` such as ``subject``.
 
-        Raises InvalidArgumentError if the class is not registered or the value would not decode.
+        Raises InvalidArgumentError if the class is not registered or a field would not decode to
+        an equal value; the error names that field.
         """
         name, data, _ = self._round_trip(value)
         return NewEvent(data, type=name, **attributes)
@@ -98,11 +98,28 @@ class EventCodec(Generic[E]):
         if (name := self._names.get(type(value))) is None:
             raise InvalidArgumentError(f"the class {type(value).__name__} is not registered")
         try:
-            data = self._dumpers[name](value).encode()
-            return name, data, self._decoders[name](data)
+            if flat := self._flat_round_trip(name, value):
+                return flat
+            data = dump(self._converters.to_json(value)).encode()
+            compare(value, decoded := self._decoders[name](data))
+            return name, data, decoded
         except Exception as error:
             problem = _problem(error)
         raise InvalidArgumentError(f"cannot encode an event of type {name!r}: {problem}")
+
+    def _flat_round_trip(self, name: str, value: Any) -> tuple[str, bytes, E] | None:
+        """Handles a dataclass of scalars without visiting its fields; otherwise returns None."""
+        state = getattr(value, "__dict__", {})
+        if tuple(state) != self._converters.fields.get(value.__class__):
+            return None
+        if not SCALARS.issuperset(map(type, state.values())):
+            return None
+        try:
+            data = dump(state).encode()
+        except ValueError:
+            return None
+        decoded = self._decoders[name](data)
+        return (name, data, decoded) if getattr(decoded, "__dict__", None) == state else None
 
     def decode(self, event: Event, stream: int | str | None = None) -> E | None:
         """Returns an event's value, or None if it is erased or ignored.
@@ -138,27 +155,31 @@ def _problem(error: Exception) -> str:
 
 def _decoder_of(cls: Any, converters: Converters) -> Converter:
     if hasattr(cls, "model_validate_json"):
-        validate: Converter = cls.model_validate_json
-        return validate
+        return partial(_decode_model, cls)
     if not hasattr(cls, "__dataclass_fields__"):
         raise TypeError(f"{cls!r} is neither a dataclass nor a Pydantic 2 model")
     return _parsing(converters.of(cls))
 
 
-def _upcasting(upcast: Converter, decode: Converter) -> Converter:
-    dump = _dumper(to_json)
-    return _parsing(lambda old: decode(dump(upcast(old)).encode()))
+def _decode_model(cls: Any, data: bytes) -> Any:
+    try:
+        parsed = parse(data)
+    except ValueError:
+        # The model may allow NaN.
+        parsed = json.loads(data)
+    shape = shape_of(cls)
+    if (adapted := shape.adapt(parsed)) is not parsed:
+        data = json.dumps(adapted).encode()
+    return shape.validate(cls.model_validate_json, data)
+
+
+def _upcasting(upcast: Converter, decode: Converter, converters: Converters) -> Converter:
+    return _parsing(lambda old: decode(dump(converters.to_json(upcast(old))).encode()))
 
 
 def _parsing(convert: Converter) -> Converter:
     def decode(data: bytes) -> Any:
-        # This avoids the encoding detection and regular expressions of json.loads.
-        text = data.strip().decode()
-        try:
-            parsed, end = _scan(text, 0)
-        except StopIteration:
-            raise ValueError from None
-        if end != len(text) or type(parsed) is not dict:
+        if type(parsed := parse(data)) is not dict:
             raise ValueError
         return convert(parsed)
 

@@ -1,0 +1,237 @@
+"""Adapts the JSON of Pydantic 2 models, so that a model reads what it or another SDK wrote.
+
+A model's core schema is the source, because it has the aliases that a configuration gives to
+nested dataclasses, and no forward references.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from datetime import timedelta
+from functools import cached_property, lru_cache
+from typing import Any, Callable, Final, NamedTuple, cast
+
+from kimberlite._annotations import ANY_KEY, MismatchError, respellings, under
+from kimberlite._iso_times import TIME_SPAN, format_duration, parse_duration
+
+_MONTHS: Final = re.compile(r"[+-]?P[^T]*M")
+_WRAPPED: Final = ("schema", "lax_schema", "json_schema", "choices")
+
+
+class _Field(NamedTuple):
+    name: str
+    schema: Any
+    stored: str | None
+    """The key that the model writes, or None for an excluded field."""
+    accepted: list[str]
+    """The keys that the model reads."""
+
+
+@lru_cache(maxsize=1024)
+def shape_of(cls: Any) -> ModelShape:
+    """Describes a model's JSON."""
+    if not cls.__pydantic_complete__:
+        cls.model_rebuild()
+    return ModelShape([cls.__pydantic_core_schema__], {}, {})
+
+
+def dump_model(model: Any, to_json: Callable[[Any], Any]) -> Any:
+    """Returns a model's JSON, with the values of its secrets."""
+    try:
+        # The warnings would contain the values.
+        dumped = model.model_dump(mode="json", by_alias=True, warnings=False)
+    except Exception:
+        for name in model.__class__.model_fields:
+            try:
+                model.model_dump(mode="json", include={name}, warnings=False)
+            except Exception:
+                if hasattr(value := getattr(model, name), "model_dump"):
+                    under(name, dump_model, value, to_json)
+                raise MismatchError("cannot be serialized by its model", name) from None
+        raise
+    return shape_of(model.__class__).complete(model, dumped, to_json)
+
+
+def _schemas(value: Any) -> list[Any]:
+    """Lists one schema, several, or the labeled or tagged choices of a union."""
+    if isinstance(value, Mapping):
+        found = cast("Any", value)
+        value = [found] if isinstance(found.get("type"), str) else found.values()
+    return [item[0] if item.__class__ is tuple else item for item in value or ()]
+
+
+class ModelShape:
+    """Describes the JSON at one place in a model. It merges the members of a union."""
+
+    def __init__(self, schemas: Iterable[Any], definitions: Any, known: Any) -> None:
+        self._definitions, self._known = definitions, known
+        self._members = [member for schema in schemas for member in self._unwrap(schema, {})]
+        self._types = {schema["type"] for schema, _ in self._members}
+
+    def _unwrap(self, schema: Any, config: Any) -> Iterator[tuple[Any, Any]]:
+        self._definitions.update({one["ref"]: one for one in schema.get("definitions", ())})
+        serializer = schema.get("serialization", {})
+        module = getattr(serializer.get("function"), "__module__", None) or ""
+        if serializer.get("type") == "function-plain" and not module.startswith("pydantic."):
+            # The application has its own format here.
+            yield {"type": "any"}, config
+        elif schema["type"] == "definition-ref":
+            yield from self._unwrap(self._definitions[schema["schema_ref"]], config)
+        elif wrapped := next((schema[key] for key in _WRAPPED if key in schema), None):
+            for inner in _schemas(wrapped):
+                yield from self._unwrap(inner, schema.get("config", config))
+        else:
+            yield schema, schema.get("config", config)
+
+    def _child(self, schemas: list[Any]) -> ModelShape:
+        # Sharing the shapes bounds their number in a model that refers to itself.
+        if (key := tuple(dict.fromkeys(map(id, schemas)))) not in self._known:
+            self._known[key] = ModelShape(schemas, self._definitions, self._known)
+        return cast("ModelShape", self._known[key])
+
+    @cached_property
+    def _fields(self) -> list[_Field]:
+        fields: list[_Field] = []
+        for schema, config in () if self._types & {"any", "dict"} else self._members:
+            declared = schema.get("fields", {})
+            if isinstance(declared, list):
+                declared = {field["name"]: field for field in cast("Any", declared)}
+            for name, field in declared.items():
+                alias = config.get("validate_by_alias", True) and field.get("validation_alias")
+                paths: Any = alias if alias and alias[0].__class__ is list else [alias or name]
+                accepted = [path if isinstance(path, str) else path[0] for path in paths]
+                if config.get("populate_by_name") or config.get("validate_by_name"):
+                    accepted.append(name)
+                stored = field.get("serialization_alias") or name
+                stored = None if field.get("serialization_exclude") else stored
+                fields.append(_Field(name, field["schema"], stored, accepted))
+        return fields
+
+    @cached_property
+    def _by_key(self) -> dict[str, tuple[str, ModelShape]]:
+        """The name and the shape of the field for each key that a model reads."""
+        return {
+            key: (field.name, self._child([f.schema for f in self._fields if key in f.accepted]))
+            for field in self._fields
+            for key in field.accepted
+        }
+
+    @cached_property
+    def _nested(self) -> list[tuple[str, str, ModelShape]]:
+        """The keys, names and shapes of the fields whose values may need to be adapted."""
+        return [
+            (key, name, shape)
+            for key, (name, shape) in self._by_key.items()
+            if shape._fields or shape._items or "timedelta" in shape._types
+        ]
+
+    @cached_property
+    def _computed(self) -> set[str]:
+        """The keys that a model writes, but would reject or keep as extra fields."""
+        return {
+            field.get("alias") or field["property_name"]
+            for schema, config in self._members
+            if config.get("extra_fields_behavior") in ("allow", "forbid")
+            for field in schema.get("computed_fields", ())
+        } - self._by_key.keys()
+
+    @cached_property
+    def _items(self) -> dict[type[Any], list[ModelShape]]:
+        """The shapes of the values of dicts, and of the items of lists or tuples by position."""
+        items: dict[type[Any], list[ModelShape]] = {}
+        for kind, key in (dict, "values_schema"), (list, "items_schema"):
+            found = [one for schema, _ in self._members if (one := _schemas(schema.get(key)))]
+            for index in range(max(map(len, found), default=0)):
+                shape = self._child([one[min(index, len(one) - 1)] for one in found])
+                items.setdefault(kind, []).append(shape)
+        return items
+
+    def _steps(self, data: Any) -> list[tuple[Any, Any, ModelShape]]:
+        """Returns the key, the step in a path, and the shape of each item of a collection."""
+        if not (shapes := self._items.get(data.__class__)):
+            return []
+        if data.__class__ is dict:
+            return [(key, ANY_KEY, shapes[0]) for key in data]
+        return [(i, i, shapes[min(i, len(shapes) - 1)]) for i in range(len(data))]
+
+    def complete(self, value: Any, dumped: Any, to_json: Callable[[Any], Any]) -> Any:
+        """Replaces the asterisks of secrets, and years in durations, which other SDKs reject."""
+        kind = dumped.__class__
+        if getattr(value.__class__, "__pydantic_root_model__", False):
+            value = value.root
+        if kind is str and "any" not in self._types:
+            if dumped == "*" * 10 and hasattr(value, "get_secret_value"):
+                secret = value.get_secret_value()
+                dumped = secret.decode() if isinstance(secret, bytes) else secret
+            elif value.__class__ is timedelta and "Y" in dumped:
+                dumped = format_duration(value)
+        if kind is dict and self._fields:
+            for name, _, stored, accepted in self._fields:
+                if stored in dumped:
+                    item = (
+                        value.get(name) if kind is value.__class__ else getattr(value, name, None)
+                    )
+                    shape = self._by_key[accepted[0]][1]
+                    dumped[stored] = under(name, shape.complete, item, dumped[stored], to_json)
+        elif kind in self._items and isinstance(value, Collection):
+            values = cast("Any", value)
+            items = values.values() if isinstance(value, Mapping) else values
+            for (key, step, shape), item in zip(self._steps(dumped), items):
+                dumped[key] = under(step, shape.complete, item, dumped[key], to_json)
+        else:
+            # This rejects NaN and surrogates while the field's path is known.
+            return to_json(dumped)
+        return dumped
+
+    def adapt(self, data: Any) -> Any:
+        """Returns JSON with the keys that the models read. Unchanged JSON is returned itself."""
+        kind = data.__class__
+        if kind is str and self._types - {"none"} == {"timedelta"}:
+            if _MONTHS.match(data):
+                raise MismatchError("is a duration in months, whose length varies")
+            return format_duration(parse_duration(data)) if TIME_SPAN.fullmatch(data) else data
+        if kind is dict and self._fields:
+            adapted = data if data.keys() <= self._by_key.keys() else self._renamed(data)
+            steps = [step for step in self._nested if step[0] in adapted]
+        else:
+            adapted, steps = data, self._steps(data)
+        for key, step, shape in steps:
+            if (item := under(step, shape.adapt, adapted[key])) is not adapted[key]:
+                adapted = data.copy() if adapted is data else adapted
+                adapted[key] = item
+        return adapted
+
+    def _renamed(self, data: dict[str, Any]) -> dict[str, Any]:
+        absent = {
+            field.stored: field
+            for field in self._fields
+            if field.stored and data.keys().isdisjoint(field.accepted)
+        }
+        found = {key: key for key in absent if key in data and key not in self._by_key}
+        exact = {*self._by_key, *self._computed, *(f.stored or f.name for f in self._fields)}
+        found.update(respellings([key for key in absent if key not in found], data, exact))
+        if not found and self._computed.isdisjoint(data):
+            return data
+        names = {key: absent[stored].accepted[0] for stored, key in found.items()}
+        return {names.get(key, key): data[key] for key in data if key not in self._computed}
+
+    def validate(self, validate: Callable[[Any], Any], data: Any) -> Any:
+        """Calls a model's validator, and replaces its error with one that contains no data."""
+        try:
+            return validate(data)
+        except ValueError as error:
+            # Pydantic wraps the ValueError of a validator in its ValidationError.
+            first = cast("Any", error).errors()[0]
+        path: list[str | int] = []
+        shape = self
+        # Other steps are keys of dicts, unknown keys, or the tags of a union's members.
+        for step in first["loc"]:
+            if step in shape._by_key:
+                name, shape = shape._by_key[step]
+                path.append(name)
+            elif items := shape._items.get(list if isinstance(step, int) else dict):
+                path.append(step if isinstance(step, int) else ANY_KEY)
+                shape = items[min(step, len(items) - 1) if isinstance(step, int) else 0]
+        problem = "is missing" if first["type"] == "missing" else "is rejected by the model"
+        raise MismatchError(problem, *path)
