@@ -235,12 +235,6 @@ def test_typed_rows(client: Client, stream: StreamId) -> None:
         client.query("SELECT id, 7 AS size, 8 AS id FROM events", row_type=Pair)
 
 
-def test_typed_rows_keep_their_values(client: Client, stream: StreamId) -> None:
-    """Fields of types that SQL has do not convert anything: a value is as SQLite returns it."""
-    (row,) = client.query("SELECT '1' AS id, 2.5 AS size", row_type=Pair)
-    assert list(map(repr, row)) == ["'1'", "2.5"]
-
-
 def test_a_time_before_the_epoch_is_named(client: Client) -> None:
     """A time before 1970 is refused with an error that names the argument."""
     early = datetime.datetime(1969, 12, 31, tzinfo=datetime.timezone.utc)

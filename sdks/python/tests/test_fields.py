@@ -7,9 +7,11 @@ import datetime
 import decimal
 import uuid
 from enum import Enum
-from typing import Any, NewType
+from typing import Any, Literal, NewType, Optional, TypeVar, Union
 
+import pydantic
 import pytest
+from typing_extensions import TypeAliasType
 
 from kimberlite import Client, InvalidArgumentError
 
@@ -19,6 +21,13 @@ class Kind(Enum):
 
 
 UserId = NewType("UserId", uuid.UUID)
+T = TypeVar("T")
+Consent = TypeAliasType("Consent", bool)
+Maybe = TypeAliasType("Maybe", Optional[T], type_params=(T,))
+
+
+class Code(str):
+    __slots__ = ()
 
 
 @dataclasses.dataclass
@@ -41,7 +50,7 @@ def test_typed_rows_have_the_fields_types(client: Client) -> None:
     user = "9ebc49b9-c651-41a3-a2c1-7f8a55374fbe"
     sql = (
         "SELECT 1767229200 AS at, '2026-01-05' AS day, 10.1 AS amount, ? AS user, 1 AS paid,"
-        " 'bill' AS kind, '2026-01-05T10:00:00.5+01:00' AS due, 7 AS unknown, '7' AS either"
+        " 'bill' AS kind, '2026-01-05T10:00:00.5+01:00' AS due, '7' AS either"
     )
     utc = datetime.timezone.utc
     (row,) = client.query(sql, [user], row_type=Payment)
@@ -53,16 +62,15 @@ def test_typed_rows_have_the_fields_types(client: Client) -> None:
         True,
         Kind.BILL,
         datetime.datetime(2026, 1, 5, 9, 0, 0, 500_000, tzinfo=utc),
-        7,
+        None,
         "7",
     )
     assert row.paid is True
-    nothing = ", ".join(f"NULL AS {field.name}" for field in dataclasses.fields(Payment))
-    (row,) = client.query(f"SELECT {nothing}", row_type=Payment)
-    assert set(dataclasses.astuple(row)) == {None}
+    with pytest.raises(TypeError, match=r"Payment\.unknown is unknown at run time"):
+        client.query(sql + ", 7 AS unknown", [user], row_type=Payment)
 
 
-def typed_value(client: Client, column: str, field_type: type[Any], value: str) -> Any:
+def typed_value(client: Client, column: str, field_type: Any, value: str) -> Any:
     """The value of a SQL expression in a row type's only field."""
     row_type = dataclasses.make_dataclass("Record", [(column, field_type)])
     rows: Any = client.query(f"SELECT {value} AS {column}", row_type=row_type)
@@ -96,9 +104,27 @@ def test_times(client: Client, column: str, value: str, time: str) -> None:
         (bool, "0", False),
         (bool, "2", True),
         (bool, "'true'", True),
+        (Consent, "'false'", False),
+        (NewType("Given", Consent), "'false'", False),
+        (Maybe[Consent], "'false'", False),
+        (Maybe[Consent], "NULL", None),
+        (int, "'12'", 12),
+        (int, "2.0", 2),
+        (float, "3", 3.0),
+        (float, "'0.1'", 0.1),
+        (str, "7", "7"),
+        (str, "x'61'", "a"),
+        (bytes, "'a'", b"a"),
+        (Code, "7", Code("7")),
+        (Any, "NULL", None),
+        (Literal["a", Kind.BILL], "'bill'", Kind.BILL),
+        (Union[int, datetime.date], "'2026-01-05'", datetime.date(2026, 1, 5)),
+        (datetime.time, "'08:30'", datetime.time(8, 30)),
+        (datetime.timedelta, "'PT1H30M'", datetime.timedelta(minutes=90)),
+        (list[Kind], "json_array('bill')", [Kind.BILL]),
     ],
 )
-def test_other_types(client: Client, field_type: type[Any], value: str, expected: object) -> None:
+def test_other_types(client: Client, field_type: Any, value: str, expected: object) -> None:
     """A value of another type is converted if nothing is lost."""
     assert repr(typed_value(client, "x", field_type, value)) == repr(expected)
 
@@ -127,12 +153,21 @@ def test_other_types(client: Client, field_type: type[Any], value: str, expected
         (bool, "'x'", "text, not a boolean.* type is bool"),
         (uuid.UUID, "'x'", "text, not a UUID.* type is UUID"),
         (uuid.UUID, "1", "an integer, not a UUID.* type is UUID"),
+        (str, "NULL", "NULL, not text.* type is str, which is not optional"),
+        (str, "x'ff'", "bytes, not text"),
+        (int, "2.5", "a floating-point number, not an integer"),
+        (int, "'1e999999999'", "text, not an integer"),
+        (float, "9007199254740993", "an integer, not a floating-point number"),
+        (float, "'0.12345678901234567890'", "text, not a floating-point number"),
+        (datetime.timedelta, "90", "an integer, not a duration"),
+        (Literal["a"], "'b'", "text, not one of its values"),
+        (list[int], "'[true]'", "text, not one of its values"),
+        (complex, "'1'", "text, not one of its values; the field x's type is complex"),
+        (Union[bool, decimal.Decimal], "1", "an integer, not one of its values"),
         (Kind, "'x'", "text, not one of its values.* type is Kind"),
     ],
 )
-def test_values_that_do_not_fit(
-    client: Client, field_type: type[Any], value: str, message: str
-) -> None:
+def test_values_that_do_not_fit(client: Client, field_type: Any, value: str, message: str) -> None:
     """The error names the column, what it holds, and the field's type."""
     with pytest.raises(InvalidArgumentError, match=f"the column x holds {message}"):
         typed_value(client, "x", field_type, value)
@@ -150,3 +185,44 @@ def test_a_row_type_may_convert_itself(client: Client) -> None:
 
     (row,) = client.query("SELECT 0 AS at", row_type=Converting)
     assert row.at == datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+
+
+@dataclasses.dataclass(frozen=True)
+class Checked:
+    """Its __post_init__ converts nothing."""
+
+    consented: bool
+    fee: decimal.Decimal = decimal.Decimal(0)
+    may_share: bool = dataclasses.field(init=False)
+    room_number: int = dataclasses.field(init=False, default=0)
+    note: str = None  # type: ignore[assignment]
+
+    def __post_init__(self) -> None:
+        if self.fee < 0:
+            raise ValueError("negative")
+        object.__setattr__(self, "may_share", self.consented)
+
+
+@pytest.mark.parametrize("more", ["", ", '1.5' AS fee", ", NULL AS note"])
+def test_post_init_does_not_prevent_conversion(client: Client, more: str) -> None:
+    """Fields that a class leaves alone are converted, and so are those outside __init__."""
+    (row,) = client.query(f"SELECT 'false' AS consented, '7' AS roomNumber{more}", row_type=Checked)
+    assert (row.consented, row.may_share, row.room_number) == (False, False, 7)
+
+
+def test_row_errors(client: Client) -> None:
+    """A class's own error reaches the caller, and two spellings of a field are rejected."""
+    with pytest.raises(ValueError, match="negative"):
+        client.query("SELECT 1 AS consented, '-1' AS fee", row_type=Checked)
+    with pytest.raises(TypeError, match="room_number matches two names"):
+        client.query("SELECT 1 AS consented, 1 AS roomNumber, 2 AS ROOM_NUMBER", row_type=Checked)
+
+
+@pydantic.dataclasses.dataclass
+class Validated:
+    dose_mg: int = pydantic.Field(default=0, alias="dose")
+
+
+def test_a_pydantic_dataclass_gets_its_aliased_fields(client: Client) -> None:
+    """Pydantic would ignore an argument with the field's own name."""
+    assert client.query("SELECT '50' AS dose_mg", row_type=Validated)[0].dose_mg == 50

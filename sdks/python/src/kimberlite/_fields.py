@@ -1,46 +1,34 @@
-"""Converts values of a query to the types of a row type's fields.
-
-SQL has no times, dates, decimals, UUIDs or enums. A field annotated with one of them, or as bool,
-gets such a value; every other field gets the value that SQL returned.
-"""
+"""Converts the values of a query to the types of a row type's fields, or rejects them."""
 
 from __future__ import annotations
 
 import dataclasses
 import datetime
+import math
 import re
-import sys
-import types
-from collections.abc import Iterator, Mapping, Sequence
-from decimal import Decimal, InvalidOperation
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from decimal import Decimal
 from enum import Enum
 from functools import partial
-from typing import Any, Callable, Final, TypeVar, Union, get_args, get_origin, get_type_hints
+from itertools import repeat
+from typing import Any, Callable, Final, Literal, TypeVar, cast, get_args, get_origin
 from uuid import UUID
 from weakref import WeakKeyDictionary
 
+from kimberlite._annotations import MismatchError, field_type, members, respellings
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._iso_times import parse_duration, parse_time
+from kimberlite._json_values import Converter, Converters, parse
 from kimberlite._rows import RowBatch
 
 RowT = TypeVar("RowT")
 
-Converter = Callable[[Any], Any]
-"""Converts a value that is not None, or raises a ValueError if it does not fit."""
-
 _EPOCH: Final = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 
-_WANTED: Final[dict[type[Any], str]] = {
-    datetime.datetime: "a time such as 2026-01-02T03:04:05Z",
-    datetime.date: "a date such as 2026-01-02",
-    Decimal: "a number",
-    bool: "a boolean",
-    UUID: "a UUID",
-}
-
-_BOOLEANS: Final = {"false": False, "true": True}
-
-_KINDS: Final = {
+_KINDS: Final[dict[type[Any], str]] = {
+    type(None): "NULL",
     bool: "a boolean",
     int: "an integer",
     float: "a floating-point number",
@@ -48,10 +36,19 @@ _KINDS: Final = {
     bytes: "bytes",
 }
 
-# Such a class converts its values itself: in __post_init__, or as a dataclass of pydantic.
-_OWN_CONVERSION: Final = ("__post_init__", "__pydantic_validator__")
+_WANTED: Final[dict[Any, str]] = {
+    **_KINDS,
+    datetime.datetime: "a time such as 2026-01-02T03:04:05Z",
+    datetime.date: "a date such as 2026-01-02",
+    datetime.time: "a time of day such as 03:04:05",
+    datetime.timedelta: "a duration such as PT1H30M",
+    Decimal: "a number",
+    UUID: "a UUID",
+}
 
-_known: Final[WeakKeyDictionary[type[Any], dict[str, Converter | None]]] = WeakKeyDictionary()
+_BOOLEANS: Final = {"false": False, "true": True}
+
+_known: Final[WeakKeyDictionary[type[Any], dict[str, _Field]]] = WeakKeyDictionary()
 
 
 def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
@@ -59,153 +56,211 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
     if not isinstance(row_type, type):
         kind = type(row_type).__name__
         raise TypeError(f"row_type must be a dataclass or a named tuple class, not {kind}")
+    known: Sequence[str]
     if dataclasses.is_dataclass(row_type):
-        fields = [f for f in dataclasses.fields(row_type) if f.init]
-        required = [
-            f.name
-            for f in fields
-            if f.default is dataclasses.MISSING and f.default_factory is dataclasses.MISSING
-        ]
-        known = [f.name for f in fields]
+        declared = dataclasses.fields(row_type)
+        known, later = [f.name for f in declared], [f.name for f in declared if not f.init]
+        defaults = {
+            f.name: f.default
+            for f in declared
+            if f.default is not dataclasses.MISSING or f.default_factory is not dataclasses.MISSING
+        }
     else:
-        known = list(getattr(row_type, "_fields", ()))
-        defaults: Mapping[str, Any] = getattr(row_type, "_field_defaults", {})
-        required = [name for name in known if name not in defaults]
-    names, rows = batch.schema.names, batch.tuples()
-    missing = [name for name in required if name not in names]
+        known, later = getattr(row_type, "_fields", ()), []
+        defaults = getattr(row_type, "_field_defaults", {})
+    columns = _columns(row_type.__name__, known, [*defaults, *later], batch.schema.names)
+    fields = _known.setdefault(row_type, {})
+    # A dataclass of Pydantic converts its arguments, and takes them by their aliases.
+    validated = getattr(row_type, "__pydantic_fields__", {})
+    for name in columns.keys() - fields.keys():
+        hint = Any if name in validated and name not in later else field_type(row_type, name)
+        fields[name] = _Field(name, hint, defaults.get(name, ...) is None)
+    rows = batch.tuples()
+    values = {name: [row[index] for row in rows] for name, index in columns.items()}
+
+    def converted(name: str) -> list[Any]:
+        return fields[name].convert_column(values[name], batch, columns[name])
+
+    names = [name for name in columns if name not in later]
+    if hasattr(row_type, "__post_init__") and not validated:
+        made = _let_class_convert(row_type, [fields[name] for name in names], batch, columns, rows)
+    else:
+        aliases = [getattr(validated.get(name), "validation_alias", None) for name in names]
+        keys = [alias if isinstance(alias, str) else name for alias, name in zip(aliases, names)]
+        arguments = zip(*map(converted, names)) if names else repeat((), len(rows))
+        made = [row_type(**dict(zip(keys, row))) for row in arguments]
+    for name in columns.keys() & later:
+        for row, value in zip(made, converted(name)):
+            object.__setattr__(row, name, value)
+    return made
+
+
+def _columns(
+    cls: str, known: Sequence[str], optional: list[str], names: Sequence[str]
+) -> dict[str, int]:
+    """Returns the index of the column of each field that has one."""
+    label = f"row_type {cls}"
+    try:
+        found = respellings([name for name in known if name not in names], names, known)
+    except MismatchError as error:
+        raise TypeError(f"{label}: {error}; the query has {', '.join(names)}") from None
+    found.update({name: name for name in known if name in names})
+    missing = [name for name in known if name not in (*found, *optional)]
     if not known or missing:
         raise TypeError(
-            f"row_type {row_type.__name__} needs {', '.join(missing) or 'fields'}; the query has"
+            f"{label} needs {', '.join(missing) or 'fields'}; the query has"
             f" {', '.join(names)}. Use AS to name the columns like the fields"
         )
-    wanted = [(i, name) for i, name in enumerate(names) if name in known]
-    for i, name in wanted:
-        if name in names[:i]:
+    for name in found.values():
+        if names.count(name) > 1:
             raise TypeError(
-                f"row_type {row_type.__name__}: the query returns {name} more than once; give each"
-                " column its own name with AS"
+                f"{label}: the query returns {name} more than once; give each column its own name"
+                " with AS"
             )
-    convert = converters(row_type, known)
-    if not any(name in convert for _, name in wanted):
-        return [row_type(**{name: row[i] for i, name in wanted}) for row in rows]
-    as_is = [(i, name) for i, name in wanted if name not in convert]
-    changed = [
-        (i, name, convert[name] or partial(_next_time, batch.times(i), name))
-        for i, name in wanted
-        if name in convert
-    ]
-    return [
-        row_type(
-            **{name: row[i] for i, name in as_is},
-            **{name: change(row[i]) for i, name, change in changed},
+    return {name: names.index(found[name]) for name in known if name in found}
+
+
+def _let_class_convert(
+    row_type: type[RowT],
+    fields: list[_Field],
+    batch: RowBatch,
+    columns: dict[str, int],
+    rows: list[tuple[Any, ...]],
+) -> list[RowT]:
+    """Builds the rows of a class whose ``__post_init__`` may expect the values that SQL returned.
+
+    If it rejects them, or leaves one in a field of another type, the row is built again with
+    converted values.
+    """
+    made: list[RowT] = []
+    times = [field.times(batch, columns[field.name]) for field in fields]
+    for row, *row_times in zip(rows, *times):
+        arguments = {field.name: row[columns[field.name]] for field in fields}
+        pending = list(zip(fields, row_times))
+        with suppress(Exception):
+            value = row_type(**arguments)
+            pending = [pair for pair in pending if pair[0].is_unconverted(value)]
+            if not pending:
+                made.append(value)
+                continue
+        for field, time in pending:
+            column = batch.schema.names[columns[field.name]]
+            arguments[field.name] = field.convert(column, arguments[field.name], time)
+        made.append(row_type(**arguments))
+    return made
+
+
+class _Field:
+    """Converts values to the type of one field."""
+
+    def __init__(self, name: str, hint: Any, defaults_to_none: bool) -> None:
+        self.name, self._types = name, members(hint)
+        self._kept = {kind for kind in _KINDS if any(_holds(t, kind) for t in self._types)}
+        self._kept.update([type(None)] if defaults_to_none else [])
+        self._converters = [_converter(t) for t in self._types if t is not type(None)]
+
+    def is_unconverted(self, row: object) -> bool:
+        kind = getattr(row, self.name).__class__
+        return kind in _KINDS and kind not in self._kept
+
+    def times(self, batch: RowBatch, index: int) -> Iterator[tuple[int, ...]]:
+        return batch.times(index) if datetime.datetime in self._types else repeat(())
+
+    def convert_column(self, values: list[Any], batch: RowBatch, index: int) -> list[Any]:
+        if self._kept.issuperset(map(type, values)):
+            return values
+        convert = partial(self.convert, batch.schema.names[index])
+        return list(map(convert, values, self.times(batch, index)))
+
+    def convert(self, column: str, value: Any, time: tuple[int, ...]) -> Any:
+        """Converts a value; ``time`` is its seconds and nanoseconds, as the library read them."""
+        if value.__class__ in self._kept:
+            return value
+        matches: list[Any] = []
+        for convert in () if value is None else self._converters:
+            try:
+                matches.append(convert(time if convert is _datetime else value))
+            except Exception:  # noqa: S112 - The error could contain the value.
+                continue
+        if len(matches) == 1 or (matches and len(set(map(repr, matches))) == 1):
+            return matches[0]
+        raise InvalidArgumentError(f"the column {column} holds {self._problem(column, value)}")
+
+    def _problem(self, column: str, value: Any) -> str:
+        types = [hint for hint in self._types if hint is not type(None)]
+        if types == [datetime.datetime] and value.__class__ is int:
+            return (
+                "an integer that is not a time in seconds; name its unit with AS and in the class:"
+                f" {self.name}_ms, {self.name}_us or {self.name}_ns"
+            )
+        wanted = _WANTED.get(types[0]) if len(types) == 1 else None
+        names = " | ".join(getattr(hint, "__name__", None) or str(hint) for hint in types)
+        return (
+            f"{_KINDS[value.__class__]}, not {wanted or 'one of its values'}; the field"
+            f" {self.name}'s type is {names}{', which is not optional' if value is None else ''}"
         )
-        for row in rows
-    ]
 
 
-def converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter | None]:
-    """Returns the converters of those fields that need one, by name; None for times."""
-    found = _known.get(row_type)
-    if found is None:
-        found = _known[row_type] = _converters(row_type, names)
-    return found
-
-
-def _converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter | None]:
-    found: dict[str, Converter | None] = {}
-    if any(hasattr(row_type, name) for name in _OWN_CONVERSION):
-        return found
-    for name, annotation in _annotations(row_type, names).items():
-        field_type = _plain_type(annotation)
-        if field_type is datetime.datetime:
-            found[name] = None
-        elif (convert := _converter(field_type)) is not None:
-            found[name] = partial(_converted, convert, name, field_type)
-    return found
-
-
-def _converted(convert: Converter, name: str, field_type: type[Any], value: Any) -> Any:
-    """Converts a value, or names the column, what it holds, and the field's type."""
-    if value is None:
-        return None
+def _holds(hint: Any, kind: type[Any]) -> bool:
+    """Whether every value of a class that SQL returns is a value of this type."""
+    if hint is Any or isinstance(hint, TypeVar):
+        return True
     try:
-        return convert(value)
-    except (ValueError, OverflowError, InvalidOperation):
-        raise _mismatch(name, field_type, value) from None
+        return issubclass(kind, hint) and (kind, hint) != (bool, int)
+    except TypeError:
+        return False
 
 
-def _mismatch(name: str, field_type: type[Any], value: Any) -> InvalidArgumentError:
-    wanted = _WANTED.get(field_type, "one of its values")
-    return InvalidArgumentError(
-        f"the column {name} holds {_KINDS[type(value)]}, not {wanted}; the field's type is"
-        f" {field_type.__name__}"
-    )
-
-
-def _annotations(row_type: type[Any], names: Sequence[str]) -> dict[str, Any]:
-    """Returns the fields' types. A type that is unknown at run time is left out."""
+def _converter(hint: Any) -> Converter:
+    if hint in _CONVERTERS:
+        return _CONVERTERS[hint]
+    if get_origin(hint) is Literal:
+        return {getattr(choice, "value", choice): choice for choice in get_args(hint)}.__getitem__
+    if get_origin(hint) is None and isinstance(hint, type):
+        cls: Any = hint
+        if issubclass(cls, Enum):
+            return cast("Converter", cls)
+        for base, convert in _CONVERTERS.items():
+            if issubclass(cls, base) and base in _KINDS:
+                return lambda value: cls(convert(value))
     try:
-        hints = get_type_hints(row_type)
-    except Exception:  # Annotations may be any expression.
-        hints = {}
-        for name in names:
-            hints.update(_annotation(row_type, name))
-    return {name: hints[name] for name in names if name in hints}
+        from_json = Converters().of(hint)
+    except TypeError:
+        return _unsupported
+    return lambda value: from_json(parse(_bytes(value)))
 
 
-def _annotation(row_type: type[Any], name: str) -> dict[str, Any]:
-    """Returns the type of one field, if it is known: a name may be imported for type checkers."""
-
-    def holder() -> None:
-        """Has only this annotation."""
-
-    try:
-        owner = next(c for c in row_type.__mro__ if name in getattr(c, "__annotations__", ()))
-        annotation = owner.__annotations__[name]
-        text = getattr(annotation, "__forward_arg__", annotation)
-        # Python 3.9 cannot evaluate X | None, and None needs no converter.
-        holder.__annotations__ = {
-            name: text.replace("| None", "") if isinstance(text, str) else annotation
-        }
-        return get_type_hints(holder, vars(sys.modules[owner.__module__]))
-    except Exception:  # Annotations may be any expression.
-        return {}
+def _unsupported(_value: Any) -> Any:
+    raise TypeError
 
 
-def _plain_type(annotation: Any) -> Any:
-    """Returns the type behind a NewType or an optional type."""
-    while hasattr(annotation, "__supertype__"):
-        annotation = annotation.__supertype__
-    # X | None has a type of its own from Python 3.10 on.
-    if get_origin(annotation) in (Union, getattr(types, "UnionType", Union)):
-        choices = [choice for choice in get_args(annotation) if choice is not type(None)]
-        return _plain_type(choices[0]) if len(choices) == 1 else None
-    return annotation
+def _datetime(time: tuple[int, ...]) -> datetime.datetime:
+    seconds, nanoseconds = time
+    if nanoseconds < 0:
+        raise ValueError
+    return _EPOCH + datetime.timedelta(0, seconds, nanoseconds // 1000)
 
 
-def _converter(field_type: Any) -> Converter | None:
-    """Returns what converts values to a type; None if they stay as they are."""
-    if isinstance(field_type, type) and issubclass(field_type, Enum):
-        return field_type
-    return _CONVERTERS.get(field_type) if isinstance(field_type, type) else None
+def _number(kind: Callable[[Any], Any], value: Any) -> Any:
+    """Converts a number, or the digits of one, unless that rounds it."""
+    exact = _decimal(value) if isinstance(value, (str, bytes)) else value
+    # With a huge exponent, int() would take too long.
+    if math.isinf(float(exact)):
+        raise ValueError
+    number = kind(exact)
+    if number != exact and (exact is value or _decimal(number) != exact):
+        raise ValueError
+    return number
 
 
-def _next_time(times: Iterator[tuple[int, ...]], name: str, value: Any) -> datetime.datetime | None:
-    """Returns the next row's time, which the library has converted from this value."""
-    seconds, nanoseconds = next(times)
-    if nanoseconds >= 0:
-        try:
-            return _EPOCH + datetime.timedelta(0, seconds, nanoseconds // 1000)
-        except OverflowError:
-            pass
-    elif value is None:
-        return None
-    elif type(value) is int:
-        raise InvalidArgumentError(
-            f"the column {name} holds an integer that is not a time in seconds; name its unit with"
-            f" AS and in the class: {name}_ms, {name}_us or {name}_ns"
-        )
-    raise _mismatch(name, datetime.datetime, value)
+def _text(value: Any) -> str:
+    if isinstance(value, bool):
+        raise ValueError
+    return value.decode() if isinstance(value, bytes) else str(value)
+
+
+def _bytes(value: Any) -> bytes:
+    return value if isinstance(value, bytes) else bytes(value, "utf-8")
 
 
 def _date(value: Any) -> datetime.date:
@@ -239,10 +294,17 @@ def _uuid(value: Any) -> UUID:
     return UUID(value)
 
 
-_CONVERTERS: Final[dict[type[Any], Converter]] = {
+_CONVERTERS: Final[dict[Any, Converter]] = {
+    datetime.datetime: _datetime,
     datetime.date: _date,
+    datetime.time: parse_time,
+    datetime.timedelta: parse_duration,
     Decimal: _decimal,
     bool: _boolean,
+    int: partial(_number, int),
+    float: partial(_number, float),
+    str: _text,
+    bytes: _bytes,
     UUID: _uuid,
 }
 

@@ -664,9 +664,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
             print(rows[0]["why"], rows[0][1])
 
         With ``row_type``, a dataclass or named tuple whose fields are named like the columns, the
-        rows are objects of that type. Fields annotated as datetime, date, Decimal, UUID, bool or an
-        Enum get such a value, or InvalidArgumentError names the column that does not fit. Values of
-        other fields are as SQLite returns them. Raises QuerySyntaxError, whose ``value`` is the
+        rows are objects of that type. Each value is converted exactly to its field's type, or
+        InvalidArgumentError names the column and the field. A field annotated as Any gets the
+        value as SQLite returns it. Raises QuerySyntaxError, whose ``value`` is the
         byte offset in the statement, and QueryExecutionError.
 
         With ``arrow_types``, data frames of the result have times, dates and booleans instead of
