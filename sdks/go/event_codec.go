@@ -40,8 +40,15 @@ func Upcast[Old, E any](convert func(Old) (E, error)) Upcaster[E] {
 // EventCodec converts between structs and events with JSON data. It is safe for concurrent use.
 //
 // It uses encoding/json and its tags, but a field is required unless it is a pointer or an
-// interface, or is tagged omitempty or omitzero. Names are case-sensitive. If an event's struct has
-// the method Validate() error, both encoding and decoding call it.
+// interface, or is tagged omitempty or omitzero. A field without a key of its own name takes the
+// key that differs only in case, "_" and "-", so RoomNumber reads another SDK's room_number. A
+// [time.Duration] is written in nanoseconds, and is also read from ISO 8601 and .NET's format. If
+// an event's struct has the method Validate() error, both encoding and decoding call it.
+//
+// Encoding compares every field that is not tagged json:"-" with its decoded value, including the
+// unexported fields of types that encode themselves. Nil and empty slices and maps are equal, and
+// so are times with the same instant and offset. A field of type any can hold only what it decodes
+// to: nil, bool, string, [encoding/json.Number], []any and map[string]any.
 type EventCodec[E any] struct {
 	names         map[reflect.Type]string
 	decoders      map[string]eventDecoder[E]
@@ -103,7 +110,7 @@ func isTombstone(eventType string) bool {
 }
 
 // Encode returns an event with the value's type and JSON. It returns [ErrInvalidArgument] for an
-// unregistered struct, or a value that would not decode.
+// unregistered struct, or a value that would not decode to an equal one; the error names the field.
 func (c *EventCodec[E]) Encode(value E) (NewEvent, error) {
 	event, _, err := c.roundTrip(value)
 	return event, err
@@ -118,6 +125,9 @@ func (c *EventCodec[E]) roundTrip(value E) (event NewEvent, decoded E, err error
 	data, err := c.decoders[name].shape.Encode(value)
 	if err == nil {
 		decoded, err = c.convert(c.decoders[name], data)
+	}
+	if err == nil {
+		err = strictjson.Compare(value, decoded)
 	}
 	if err != nil {
 		return event, decoded, failed(ErrInvalidArgument, "%T cannot be encoded: %v", value, err)

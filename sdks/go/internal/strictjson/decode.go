@@ -2,11 +2,14 @@ package strictjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"reflect"
+	"time"
 	"unicode/utf8"
 )
 
@@ -16,12 +19,17 @@ func (s *Shape) Decode(data []byte) (any, error) {
 	if !utf8.Valid(data) || !parse(data, &object) || object == nil {
 		return nil, errors.New("the data is not a JSON object")
 	}
-	if err := s.check(object); err != nil {
+	var pass preparation
+	if _, err := pass.value(s, object); err != nil {
 		return nil, err
+	}
+	if pass.changed {
+		data = marshal(object)
 	}
 	pointer := reflect.New(s.goType)
 	if !parse(data, pointer.Interface()) {
-		return nil, fmt.Errorf("a field of %s has the wrong type or an invalid value", s.goType)
+		_, err := (&preparation{triesValues: true}).value(s, object)
+		return nil, cmp.Or(err, problem("is not a valid "+s.goType.String()))
 	}
 	value, receiver := pointer.Elem().Interface(), pointer.Interface()
 	if s.kind == reflect.Pointer {
@@ -44,47 +52,128 @@ func parse(data []byte, into any) bool {
 	return err == io.EOF
 }
 
-// check finds missing values. Values of the wrong type are left to encoding/json.
-func (s *Shape) check(node any) error {
-	object, _ := node.(map[string]any)
+// marshal encodes a tree that parse returned, which cannot fail.
+func marshal(node any) []byte {
+	data, _ := json.Marshal(node)
+	return data
+}
+
+// preparation is a pass over parsed JSON. It finds missing values, and rewrites the names and
+// durations of other SDKs for encoding/json.
+type preparation struct {
+	// triesValues makes it decode each value alone, to find the one that encoding/json rejected.
+	triesValues bool
+	changed     bool
+}
+
+// value returns the node, which it changes in place unless it is a scalar.
+func (p *preparation) value(s *Shape, node any) (any, *fieldError) {
+	object, isObject := node.(map[string]any)
 	list, isList := node.([]any)
 	switch {
 	case node == nil:
 		if s.kind != reflect.Pointer && s.kind != reflect.Interface {
-			return errors.New("a required value is missing or null")
+			return nil, problem("is required, but missing or null")
 		}
 	case s.kind == reflect.Pointer:
-		return s.element.check(node)
-	case s.kind == reflect.Struct && object != nil:
-		return s.checkFields(object)
+		return p.value(s.element, node)
+	case s.kind == reflect.Struct && isObject:
+		return node, p.fields(s, object)
+	case s.kind == reflect.Map && isObject:
+		return node, p.entries(s, object)
 	case s.kind == reflect.Array && isList && len(list) != s.goType.Len():
-		return fmt.Errorf("the array must have %d items", s.goType.Len())
-	case s.element != nil:
-		for _, item := range object {
-			list = append(list, item)
-		}
-		for _, item := range list {
-			if err := s.element.check(item); err != nil {
-				return err
+		return nil, problem(fmt.Sprintf("must have %d items", s.goType.Len()))
+	case (s.kind == reflect.Slice || s.kind == reflect.Array) && isList:
+		for i, item := range list {
+			var err *fieldError
+			if list[i], err = p.value(s.element, item); err != nil {
+				return nil, err.atIndex(i)
 			}
+		}
+	case p.triesValues:
+		return node, try(s, node)
+	case s.goType == reflect.TypeFor[time.Duration]():
+		if text, isText := node.(string); isText {
+			if nanoseconds, ok := parseDuration(text); ok {
+				p.changed = true
+				return nanoseconds, nil
+			}
+		}
+	}
+	return node, nil
+}
+
+func try(s *Shape, node any) *fieldError {
+	if parse(marshal(node), reflect.New(s.goType).Interface()) {
+		return nil
+	}
+	return problem("has the wrong type or an invalid value")
+}
+
+func (p *preparation) entries(s *Shape, object map[string]any) (err *fieldError) {
+	for key, item := range object {
+		if object[key], err = p.value(s.element, item); err != nil {
+			return err.under(anyKey)
+		}
+	}
+	if p.triesValues {
+		// The values are valid, so only a key can fail.
+		for key := range object {
+			err = cmp.Or(err, try(s, map[string]any{key: nil}))
+		}
+	}
+	return err
+}
+
+func (p *preparation) fields(s *Shape, object map[string]any) (err *fieldError) {
+	if err := p.rename(s, object); err != nil {
+		return err
+	}
+	for _, field := range s.fields {
+		switch node := object[field.name]; {
+		case node == nil && field.optional:
+		case node == nil:
+			_, err = p.value(field.shape, nil)
+		case p.triesValues && field.quoted:
+			err = try(s, map[string]any{field.name: node})
+		default:
+			object[field.name], err = p.value(field.shape, node)
+		}
+		if err != nil {
+			return err.under("." + field.name)
 		}
 	}
 	return nil
 }
 
-func (s *Shape) checkFields(object map[string]any) error {
-	for name := range object {
-		// encoding/json would let this unchecked member overwrite the field.
-		if field := s.field(name); field != nil && field.name != name {
-			return fmt.Errorf("%s: the data spells this name in another case", field.name)
+// rename gives each absent field the key that differs only in case, "_" and "-".
+func (p *preparation) rename(s *Shape, object map[string]any) *fieldError {
+	var renamed map[string]any
+	for key, node := range object {
+		named := s.field(key)
+		if named != nil && named.name == key {
+			continue
 		}
-	}
-	for _, field := range s.fields {
-		if node := object[field.name]; node != nil || !field.optional {
-			if err := field.shape.check(node); err != nil {
-				return fmt.Errorf("%s: %w", field.name, err)
+		folded, matches := Fold(key), 0
+		for _, field := range s.fields {
+			if _, present := object[field.name]; present || field.folded != folded {
+				continue
 			}
+			matches++
+			if _, taken := renamed[field.name]; taken || matches > 1 {
+				return problem("has an ambiguous name in the data").under("." + field.name)
+			}
+			if renamed == nil {
+				renamed = map[string]any{}
+			}
+			renamed[field.name] = node
+		}
+		// encoding/json ignores case, so this unchecked key would overwrite the field.
+		if named != nil || matches > 0 {
+			delete(object, key)
+			p.changed = true
 		}
 	}
+	maps.Copy(object, renamed)
 	return nil
 }

@@ -3,23 +3,17 @@ package strictjson
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"reflect"
-	"unicode/utf8"
 )
 
 // Encode converts a value of the shape's type to JSON. Nil slices and maps are written as empty
 // ones, because readers in other languages reject null.
 func (s *Shape) Encode(value any) ([]byte, error) {
 	// Only an addressable value uses the methods of its pointer type.
-	pointer := reflect.New(s.goType)
-	pointer.Elem().Set(reflect.ValueOf(value))
-	data, err := json.Marshal(pointer.Interface())
+	copied := addressable(reflect.ValueOf(value))
+	data, err := json.Marshal(copied.Addr().Interface())
 	if err != nil {
-		return nil, errors.New("a field has no JSON form, such as NaN or a cycle")
-	}
-	if !s.isLossless(pointer.Elem()) {
-		return nil, errors.New("it holds invalid UTF-8, or a value that would be partly stored")
+		return nil, s.unencodable(copied, maxPathSteps)
 	}
 	var tree any
 	if bytes.Contains(data, []byte("null")) && parse(data, &tree) {
@@ -28,30 +22,30 @@ func (s *Shape) Encode(value any) ([]byte, error) {
 	return data, nil
 }
 
-// isLossless finds invalid UTF-8, which encoding/json replaces silently. The value has no cycles.
-func (s *Shape) isLossless(value reflect.Value) bool {
-	valid := true
-	switch s.kind {
-	case reflect.String:
-		return utf8.ValidString(value.String())
-	case reflect.Pointer:
-		return value.IsNil() || s.element.isLossless(value.Elem())
-	case reflect.Interface:
-		if !value.IsNil() {
-			shape, err := ShapeOf(value.Elem().Type())
-			return err == nil && shape.isLossless(value.Elem())
-		}
-	case reflect.Struct:
+// unencodable finds the field that makes an addressable value fail, at most depth levels down.
+func (s *Shape) unencodable(value reflect.Value, depth int) *fieldError {
+	fails := func(part reflect.Value) bool {
+		_, err := json.Marshal(exposed(part).Addr().Interface())
+		return err != nil
+	}
+	switch {
+	case depth == 0:
+	case s.kind == reflect.Pointer && !value.IsNil():
+		return s.element.unencodable(value.Elem(), depth-1)
+	case s.kind == reflect.Struct:
 		for _, field := range s.fields {
-			valid = valid && field.shape.isLossless(value.FieldByIndex(field.index))
+			if part := value.FieldByIndex(field.index); fails(part) {
+				return field.shape.unencodable(part, depth-1).under("." + field.name)
+			}
 		}
-	case reflect.Slice, reflect.Array, reflect.Map:
-		for key, item := range value.Seq2() {
-			valid = valid && s.element.isLossless(item) &&
-				(key.Kind() != reflect.String || utf8.ValidString(key.String()))
+	case s.kind == reflect.Slice || s.kind == reflect.Array:
+		for i := range value.Len() {
+			if fails(value.Index(i)) {
+				return s.element.unencodable(value.Index(i), depth-1).atIndex(i)
+			}
 		}
 	}
-	return valid
+	return problem("has no JSON form: it holds NaN or a cycle, or its marshaler failed")
 }
 
 func (s *Shape) withoutNil(node any) any {

@@ -1,5 +1,6 @@
 // Package strictjson adds the checks that encoding/json lacks, so that a missing or null field
-// never becomes a zero value. Its errors name declared fields, but never contain data.
+// never becomes a zero value, and no value changes when it is stored. Its errors name declared
+// fields, but never contain data.
 package strictjson
 
 import (
@@ -23,8 +24,10 @@ type Shape struct {
 
 type field struct {
 	name     string
+	folded   string
 	index    []int
 	optional bool
+	quoted   bool
 	shape    *Shape
 }
 
@@ -62,7 +65,7 @@ func (known shapes) addFields(shape *Shape, from reflect.Type, parent []int) (er
 		tag := strings.Split(declared.Tag.Get("json"), ",")
 		name, embedded := cmp.Or(tag[0], declared.Name), declared.Anonymous && tag[0] == ""
 		switch kind := declared.Type.Kind(); {
-		case declared.Tag.Get("json") == "-" || declared.Name == "_":
+		case isExcluded(declared):
 		case embedded && kind == reflect.Struct:
 			err = known.addFields(shape, declared.Type, index)
 		case embedded && kind == reflect.Pointer:
@@ -74,11 +77,29 @@ func (known shapes) addFields(shape *Shape, from reflect.Type, parent []int) (er
 			err = fmt.Errorf("%s has two fields named %s", shape.goType, name)
 		default:
 			added := field{name: name, index: index, optional: slices.ContainsFunc(tag[1:], omits)}
+			added.folded, added.quoted = Fold(name), slices.Contains(tag[1:], "string")
 			added.shape, err = known.of(declared.Type)
 			shape.fields = append(shape.fields, added)
 		}
 	}
 	return err
+}
+
+func isExcluded(declared reflect.StructField) bool {
+	return declared.Tag.Get("json") == "-" || declared.Name == "_"
+}
+
+// Fold removes "_" and "-" and lowercases ASCII, so that each language's form of a name is equal.
+func Fold(name string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '_' || r == '-':
+			return -1
+		case 'A' <= r && r <= 'Z':
+			return r - 'A' + 'a'
+		}
+		return r
+	}, name)
 }
 
 func omits(option string) bool { return option == "omitempty" || option == "omitzero" }
