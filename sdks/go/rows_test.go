@@ -251,3 +251,36 @@ func TestQueriesSeeThePast(t *testing.T) {
 		}
 	}
 }
+
+// A field that a column names gets its exact value, or the error names the field.
+func TestRowFieldsAreNeverLeftEmpty(t *testing.T) {
+	type (
+		Reason string
+		Left   struct{ Code int }
+		Right  struct{ Code int }
+		row    struct {
+			Left
+			Right
+			Reason
+			time.Time `kimberlite:"at"`
+			RoomNo    float32
+		}
+		nullable struct{ Dose sql.NullFloat64 }
+	)
+	client := kimberlitetest.Open(t)
+	expect(t, client, row{Left{1}, Right{1}, "x", time.Unix(2, 0).UTC(), 0.1},
+		`SELECT 1 AS code, 'x' AS reason, 2 AS at, 0.1 AS "room-no"`)
+	expect(t, client, row{RoomNo: 1}, "SELECT 2 AS room_no, 1 AS RoomNo")
+	expect(t, client, nullable{sql.NullFloat64{Float64: 3, Valid: true}}, "SELECT 3 AS dose")
+	refused[row](t, client, "(room_no): field RoomNo", "SELECT 0.123456789012 AS room_no")
+	refused[row](t, client, "field RoomNo", "SELECT 16777217 AS room_no")
+	refused[row](t, client, "field RoomNo", "SELECT 1 AS room_no, 2 AS roomno")
+	refused[visit](t, client, "field hidden",
+		"SELECT 1 AS id, '' AS why, 1 AS patient, 1 AS hidden")
+	refused[nullable](t, client, "field Dose", "SELECT 9007199254740993 AS dose")
+	refused[float64](t, client, "does not fit", "SELECT 9223372036854775807")
+	if _, err := query[nullable](client, "SELECT 'SECRET' AS dose"); err == nil ||
+		strings.Contains(err.Error(), "SECRET") {
+		t.Error(err)
+	}
+}

@@ -3,6 +3,7 @@ package kimberlite
 import (
 	"fmt"
 	"reflect"
+	"strconv"
 	"time"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
@@ -124,6 +125,9 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 	}
 	if to.CanAddr() {
 		if scanner, ok := to.Addr().Interface().(scanner); ok {
+			if to.Kind() == reflect.Struct && to.Type().PkgPath() == "database/sql" {
+				return scanNullable(to, scanner, value)
+			}
 			return scanner.Scan(value)
 		}
 	}
@@ -136,10 +140,7 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 	case int64:
 		fits = assignInt(to, value)
 	case float64:
-		fits = to.CanFloat() && !to.OverflowFloat(value)
-		if fits {
-			to.SetFloat(value)
-		}
+		fits = assignFloat(to, value)
 	case bool:
 		fits = to.Kind() == reflect.Bool
 		if fits {
@@ -164,6 +165,38 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 	return fmt.Errorf("a %T does not fit into a %s", value, to.Type())
 }
 
+// scanNullable fills a type such as sql.NullFloat64. Its own Scan method rounds numbers, and puts
+// the value in its errors.
+func scanNullable(to reflect.Value, scanner scanner, value any) error {
+	fits := scanner.Scan(value) == nil
+	if held := to.Field(0); fits && held.CanFloat() {
+		switch value := value.(type) {
+		case int64:
+			fits = assignInt(held, value)
+		case float64:
+			fits = assignFloat(held, value)
+		}
+	}
+	if !fits {
+		return fmt.Errorf("a %T does not fit into a %s", value, to.Type())
+	}
+	return nil
+}
+
+// assignFloat accepts a float32 that is exact or has the same decimal digits, such as 0.1.
+func assignFloat(to reflect.Value, value float64) bool {
+	if to.Kind() == reflect.Float32 && float64(float32(value)) != value {
+		digits := strconv.FormatFloat(float64(float32(value)), 'g', -1, 32)
+		if digits != strconv.FormatFloat(value, 'g', -1, 64) {
+			return false
+		}
+	}
+	if to.CanFloat() {
+		to.SetFloat(value)
+	}
+	return to.CanFloat()
+}
+
 // assignInt converts an integer to any number type that holds it, and 0 and 1 to booleans.
 func assignInt(to reflect.Value, value int64) bool {
 	switch {
@@ -171,8 +204,8 @@ func assignInt(to reflect.Value, value int64) bool {
 		to.SetInt(value)
 	case to.CanUint() && value >= 0 && !to.OverflowUint(uint64(value)):
 		to.SetUint(uint64(value))
-	case to.Kind() == reflect.Float64 && int64(float64(value)) == value,
-		to.Kind() == reflect.Float32 && int64(float32(value)) == value:
+	case to.CanFloat() && float64(value) < 1<<63 && int64(float64(value)) == value &&
+		(to.Kind() == reflect.Float64 || float64(float32(value)) == float64(value)):
 		to.SetFloat(float64(value))
 	case to.Kind() == reflect.Bool && value>>1 == 0:
 		to.SetBool(value == 1)
