@@ -13,7 +13,7 @@ from decimal import Decimal
 from enum import Enum, Flag
 from functools import cached_property
 from pathlib import Path
-from typing import Annotated, Any, Literal, NamedTuple, Optional, Union
+from typing import Annotated, Any, Literal, NamedTuple, Optional, Union, cast
 from uuid import UUID, uuid4
 
 import pydantic
@@ -113,6 +113,17 @@ class Hidden:
     _id: UUID = field(default_factory=uuid4, init=False)
 
 
+@dataclass
+class Salted:
+    salt: dataclasses.InitVar[int]
+
+
+@pydantic.dataclasses.dataclass
+class Validated:
+    dose_mg: int = Field(default=0, alias="dose")
+    pin_code: str = Field(default="", exclude=True, repr=False)
+
+
 class Payment(BaseModel):
     cents: int
 
@@ -198,6 +209,7 @@ def contents(value: Any) -> Any:
     [
         Stamped(),
         CACHED,
+        cast("Any", Validated)(dose=50, pin_code="SECRET"),
         record(Money, Decimal("1.10")),
         record(Access, Access.READ | Access.WRITE),
         record(Point, Point(1, date(2026, 3, 1))),
@@ -250,6 +262,7 @@ def test_equal_values_take_the_declared_class(value: Any, read: Any) -> None:
         (Scaled(1), "cents"),
         (Unlisted(), "id"),
         (Hidden(), "_id"),
+        (Salted(1), "salt"),
         (record(list[Cash], [Cash(1), Card(1, "SECRET")]), "item[1]"),
         (record(float, 2**53 + 1), "item"),
         (record(float, float("nan")), "item"),

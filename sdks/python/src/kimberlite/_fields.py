@@ -20,6 +20,7 @@ from kimberlite._annotations import MismatchError, field_type, members, respelli
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._iso_times import parse_duration, parse_time
 from kimberlite._json_values import Converter, Converters, parse
+from kimberlite._models import keyword_of
 from kimberlite._rows import RowBatch
 
 RowT = TypeVar("RowT")
@@ -70,7 +71,7 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
         defaults = getattr(row_type, "_field_defaults", {})
     columns = _columns(row_type.__name__, known, [*defaults, *later], batch.schema.names)
     fields = _known.setdefault(row_type, {})
-    # A dataclass of Pydantic converts its arguments, and takes them by their aliases.
+    # A dataclass of Pydantic converts its arguments itself.
     validated = getattr(row_type, "__pydantic_fields__", {})
     for name in columns.keys() - fields.keys():
         hint = Any if name in validated and name not in later else field_type(row_type, name)
@@ -85,8 +86,7 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
     if hasattr(row_type, "__post_init__") and not validated:
         made = _let_class_convert(row_type, [fields[name] for name in names], batch, columns, rows)
     else:
-        aliases = [getattr(validated.get(name), "validation_alias", None) for name in names]
-        keys = [alias if isinstance(alias, str) else name for alias, name in zip(aliases, names)]
+        keys = [keyword_of(row_type, name) for name in names]
         arguments = zip(*map(converted, names)) if names else repeat((), len(rows))
         made = [row_type(**dict(zip(keys, row))) for row in arguments]
     for name in columns.keys() & later:

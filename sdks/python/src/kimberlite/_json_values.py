@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import dataclasses
+import inspect
 import json
 import math
 from collections.abc import Mapping, Sequence
@@ -17,7 +18,7 @@ from uuid import UUID
 
 from kimberlite._annotations import ANY_KEY, MismatchError, field_type, members, respellings, under
 from kimberlite._iso_times import format_duration, parse_duration, parse_instant, parse_time
-from kimberlite._models import dump_model, shape_of
+from kimberlite._models import dump_model, keyword_of, shape_of
 
 Converter = Callable[[Any], Any]
 """Converts parsed JSON, or raises any exception if it does not match."""
@@ -192,7 +193,11 @@ class Converters:
         fields = {field.name: field for field in dataclasses.fields(cls)}
         hints: dict[str, Any] = {}
         converters: dict[str, Converter] = {}
+        # A dataclass of Pydantic can exclude fields.
+        validated = getattr(cls, "__pydantic_fields__", {})
         for name, field in fields.items():
+            if getattr(validated.get(name), "exclude", False):
+                continue
             try:
                 if field.init or not name.startswith("_"):
                     converters[name] = self.of(hint := field_type(cls, name))
@@ -226,22 +231,36 @@ class Converters:
                     object.__setattr__(value, name, convert_field(name, data))
             return value
 
-        # The call is compiled, because a loop over fields costs as much as parsing. The source
-        # contains only the names of fields, as does that of the class's own __init__.
-        arguments = ", ".join(
-            f"{name}=v if type(v := get({name!r})) is hint_{name} else field({name!r}, data)"
-            for name in hints
-            if name not in later
-        )
-        scope = {f"hint_{name}": hint for name, hint in hints.items()}
-        scope.update(cls=cls, field=convert_field, rename=rename, finish=finish)
-        scope.update(has_exact_keys=frozenset(fields).issuperset)
-        source = f"""def convert(data):
-            get = data.get
-            if not has_exact_keys(data): get = (data := rename(data)).get
-            return {"finish(cls(%s), data)" if later else "cls(%s)"}"""
-        exec(source % arguments, scope)  # noqa: S102
-        return cast("Converter", scope["convert"])
+        arguments = {name: hints[name] for name in hints if name not in later}
+        scope: dict[str, Any] = {"field": convert_field, "rename": rename}
+        scope.update(has_exact_keys=frozenset(fields).issuperset, finish=finish if later else None)
+        return _constructor(cls, arguments, scope)
+
+
+def _constructor(cls: Any, hints: dict[str, Any], scope: dict[str, Any]) -> Converter:
+    """Compiles the call of a dataclass, because a loop over fields costs as much as parsing."""
+    keywords = {keyword_of(cls, name): name for name in hints}
+    for name, parameter in inspect.signature(cls).parameters.items():
+        is_named = parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+        if is_named and parameter.default is parameter.empty and name not in (*keywords, *hints):
+            return partial(under, name, _required_argument)
+    arguments: list[str] = []
+    for keyword, name in keywords.items():
+        value = f"v if type(v := get({name!r})) is hint_{name} else field({name!r}, data)"
+        arguments.append(f"{name}={value}" if keyword == name else f"**{{{keyword!r}: {value}}}")
+    call = f"cls({', '.join(arguments)})"
+    scope.update({f"hint_{name}": hint for name, hint in hints.items()}, cls=cls)
+    # The source contains only the names of fields, as does that of the class's own __init__.
+    source = f"""def convert(data):
+        get = data.get
+        if not has_exact_keys(data): get = (data := rename(data)).get
+        return {f"finish({call}, data)" if scope["finish"] else call}"""
+    exec(source, scope)  # noqa: S102
+    return cast("Converter", scope["convert"])
+
+
+def _required_argument(_data: Any) -> NoReturn:
+    raise MismatchError("is required by the constructor, but is not stored")
 
 
 def _model(cls: Any, value: Any) -> Any:

@@ -36,6 +36,13 @@ def shape_of(cls: Any) -> ModelShape:
     return ModelShape([cls.__pydantic_core_schema__], {}, {})
 
 
+def keyword_of(cls: Any, name: str) -> str:
+    """Returns the argument for a dataclass's field, which is its alias in one of Pydantic."""
+    field = getattr(cls, "__pydantic_fields__", {}).get(name)
+    alias = getattr(field, "validation_alias", None)
+    return next((key for key in getattr(alias, "choices", [alias]) if isinstance(key, str)), name)
+
+
 def dump_model(model: Any, to_json: Callable[[Any], Any]) -> Any:
     """Returns a model's JSON, with the values of its secrets."""
     try:
