@@ -131,14 +131,13 @@ func TestCodecPassesTheSharedCases(t *testing.T) {
 func TestCodecChecksNestedValues(t *testing.T) {
 	const valid = `{"Any":9007199254740993,"Bytes":"","Items":[],"Named":{},"Next":null,` +
 		`"Pair":[0,0],"amount":0}`
-	value := &nested{Any: json.Number("9007199254740993")}
-	if data := must(accountCodec.Encode(value)).Data; string(data) != valid {
+	if data := must(accountCodec.Encode(&nested{Any: int64(1<<53 + 1)})).Data; string(data) != valid {
 		t.Fatal(string(data))
 	}
 	for _, change := range [][2]string{
 		{`[]`, `[{}]`}, {`[]`, `[null]`}, {`[]`, `null`}, {`null`, `{}`}, {`[0,0]`, `[0]`},
 		{`{}`, `{"SECRET":{}}`}, {`{}`, `{"SECRET":{"euros":""}}`}, {`,"amount":0`, ``},
-		{`:0}`, `:9223372036854775808}`}, {`Any`, "\xff"},
+		{`:0}`, `:0,"AMOUNT":1}`}, {`:0}`, `:9223372036854775808}`}, {`Any`, "\xff"},
 	} {
 		data := strings.Replace(valid, change[0], change[1], 1)
 		expectUndecodable(t, recorded("nested", data), kimberlite.ErrorReasonInvalidData)

@@ -3,7 +3,7 @@
 from dataclasses import astuple, make_dataclass
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 import pytest
 
@@ -28,7 +28,7 @@ def test_shared_times(client: Client, case: str) -> None:
 
 def test_times_stay_with_their_cells(client: Client) -> None:
     """Columns are converted whole, and NULL must not shift them."""
-    row_type: type[Any] = make_dataclass("Times", [(name, Optional[datetime]) for name in "ab"])
+    row_type: type[Any] = make_dataclass("Times", [("a", datetime), ("b", datetime)])
     sql = "SELECT NULL a, 0 b UNION ALL SELECT '1970-01-02', NULL"
     rows = [astuple(row) for row in client.query(sql, row_type=row_type)]
     assert rows == [(None, EPOCH), (EPOCH + timedelta(days=1), None)]

@@ -53,6 +53,9 @@ func (seen comparison) values(written, read reflect.Value) *fieldError {
 		switch {
 		case !before.IsValid() || !after.IsValid():
 			return changedUnless(before.IsValid() == after.IsValid())
+		case before.Type() != after.Type() && isPlain(before.Type()):
+			// Invalid UTF-8 differs too, because only its replacement is escaped.
+			return changedUnless(bytes.Equal(marshal(before.Interface()), marshal(after.Interface())))
 		case before.Type() != after.Type():
 			return problem(fmt.Sprintf("has the type %s, but would be read as %s; declare its type",
 				before.Type(), after.Type()))
@@ -68,6 +71,22 @@ func (seen comparison) values(written, read reflect.Value) *fieldError {
 		return changedUnless(written.Pointer() == read.Pointer())
 	}
 	return changedUnless(written.Equal(read))
+}
+
+// isPlain reports whether JSON shows the whole meaning of a type: a built-in number, string or
+// boolean, or a list or map of these. Bytes would be read as their Base64 string.
+func isPlain(goType reflect.Type) bool {
+	if goType.PkgPath() != "" {
+		return false
+	}
+	switch kind := goType.Kind(); kind {
+	case reflect.Slice, reflect.Array:
+		return goType.Elem().Kind() != reflect.Uint8 && isPlain(goType.Elem())
+	case reflect.Map:
+		return goType.Key() == reflect.TypeFor[string]() && isPlain(goType.Elem())
+	default:
+		return kind == reflect.String || (kind >= reflect.Bool && kind <= reflect.Float64)
+	}
 }
 
 func changedUnless(equal bool) *fieldError {

@@ -168,8 +168,11 @@ func (p *preparation) rename(s *Shape, object map[string]any) *fieldError {
 			}
 			renamed[field.name] = node
 		}
-		// encoding/json ignores case, so this unchecked key would overwrite the field.
-		if named != nil || matches > 0 {
+		if named != nil && matches == 0 {
+			// encoding/json ignores case, so this unchecked key would overwrite the field.
+			return problem("has an ambiguous name in the data").under("." + named.name)
+		}
+		if matches > 0 {
 			delete(object, key)
 			p.changed = true
 		}
