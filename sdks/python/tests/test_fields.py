@@ -45,12 +45,12 @@ class Payment:
     either: int | str = 0
 
 
-def test_typed_rows_have_the_fields_types(client: Client) -> None:
+def test_typed_rows_have_the_fields_types(client: Client, caplog: pytest.LogCaptureFixture) -> None:
     """Fields get times, dates, decimals, UUIDs, booleans and enums, which SQL does not have."""
     user = "9ebc49b9-c651-41a3-a2c1-7f8a55374fbe"
     sql = (
         "SELECT 1767229200 AS at, '2026-01-05' AS day, 10.1 AS amount, ? AS user, 1 AS paid,"
-        " 'bill' AS kind, '2026-01-05T10:00:00.5+01:00' AS due, '7' AS either"
+        " 'bill' AS kind, '2026-01-05T10:00:00.5+01:00' AS due, 7 AS unknown, '7' AS either"
     )
     utc = datetime.timezone.utc
     (row,) = client.query(sql, [user], row_type=Payment)
@@ -62,12 +62,14 @@ def test_typed_rows_have_the_fields_types(client: Client) -> None:
         True,
         Kind.BILL,
         datetime.datetime(2026, 1, 5, 9, 0, 0, 500_000, tzinfo=utc),
-        None,
+        7,
         "7",
     )
     assert row.paid is True
-    with pytest.raises(TypeError, match=r"Payment\.unknown is unknown at run time"):
-        client.query(sql + ", 7 AS unknown", [user], row_type=Payment)
+    assert "Payment.unknown is unknown at run time" in caplog.text
+    nothing = ", ".join(f"NULL AS {field.name}" for field in dataclasses.fields(Payment))
+    (row,) = client.query(f"SELECT {nothing}", row_type=Payment)
+    assert set(dataclasses.astuple(row)) == {None}
 
 
 def typed_value(client: Client, column: str, field_type: Any, value: str) -> Any:
@@ -153,7 +155,6 @@ def test_other_types(client: Client, field_type: Any, value: str, expected: obje
         (bool, "'x'", "text, not a boolean.* type is bool"),
         (uuid.UUID, "'x'", "text, not a UUID.* type is UUID"),
         (uuid.UUID, "1", "an integer, not a UUID.* type is UUID"),
-        (str, "NULL", "NULL, not text.* type is str, which is not optional"),
         (str, "x'ff'", "bytes, not text"),
         (int, "2.5", "a floating-point number, not an integer"),
         (int, "'1e999999999'", "text, not an integer"),

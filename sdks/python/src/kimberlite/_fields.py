@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
+import logging
 import math
 import re
 from collections.abc import Iterator, Sequence
@@ -61,21 +62,21 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
     if dataclasses.is_dataclass(row_type):
         declared = dataclasses.fields(row_type)
         known, later = [f.name for f in declared], [f.name for f in declared if not f.init]
-        defaults = {
-            f.name: f.default
+        defaults = [
+            f.name
             for f in declared
             if f.default is not dataclasses.MISSING or f.default_factory is not dataclasses.MISSING
-        }
+        ]
     else:
         known, later = getattr(row_type, "_fields", ()), []
-        defaults = getattr(row_type, "_field_defaults", {})
+        defaults = list(getattr(row_type, "_field_defaults", ()))
     columns = _columns(row_type.__name__, known, [*defaults, *later], batch.schema.names)
     fields = _known.setdefault(row_type, {})
     # A dataclass of Pydantic converts its arguments itself.
     validated = getattr(row_type, "__pydantic_fields__", {})
     for name in columns.keys() - fields.keys():
-        hint = Any if name in validated and name not in later else field_type(row_type, name)
-        fields[name] = _Field(name, hint, defaults.get(name, ...) is None)
+        hint = Any if name in validated and name not in later else _hint(row_type, name)
+        fields[name] = _Field(name, hint)
     rows = batch.tuples()
     values = {name: [row[index] for row in rows] for name, index in columns.items()}
 
@@ -93,6 +94,15 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
         for row, value in zip(made, converted(name)):
             object.__setattr__(row, name, value)
     return made
+
+
+def _hint(row_type: type[Any], name: str) -> Any:
+    """Returns a field's type. Released programs import some types only for type checkers."""
+    try:
+        return field_type(row_type, name)
+    except TypeError as error:
+        logging.getLogger("kimberlite").warning("a column is not converted, because %s", error)
+        return Any
 
 
 def _columns(
@@ -153,10 +163,10 @@ def _let_class_convert(
 class _Field:
     """Converts values to the type of one field."""
 
-    def __init__(self, name: str, hint: Any, defaults_to_none: bool) -> None:
+    def __init__(self, name: str, hint: Any) -> None:
         self.name, self._types = name, members(hint)
         self._kept = {kind for kind in _KINDS if any(_holds(t, kind) for t in self._types)}
-        self._kept.update([type(None)] if defaults_to_none else [])
+        self._kept.add(type(None))
         self._converters = [_converter(t) for t in self._types if t is not type(None)]
 
     def is_unconverted(self, row: object) -> bool:
@@ -177,16 +187,16 @@ class _Field:
         if value.__class__ in self._kept:
             return value
         matches: list[Any] = []
-        for convert in () if value is None else self._converters:
+        for convert in self._converters:
             try:
                 matches.append(convert(time if convert is _datetime else value))
             except Exception:  # noqa: S112 - The error could contain the value.
                 continue
         if len(matches) == 1 or (matches and len(set(map(repr, matches))) == 1):
             return matches[0]
-        raise InvalidArgumentError(f"the column {column} holds {self._problem(column, value)}")
+        raise InvalidArgumentError(f"the column {column} holds {self._problem(value)}")
 
-    def _problem(self, column: str, value: Any) -> str:
+    def _problem(self, value: Any) -> str:
         types = [hint for hint in self._types if hint is not type(None)]
         if types == [datetime.datetime] and value.__class__ is int:
             return (
@@ -197,7 +207,7 @@ class _Field:
         names = " | ".join(getattr(hint, "__name__", None) or str(hint) for hint in types)
         return (
             f"{_KINDS[value.__class__]}, not {wanted or 'one of its values'}; the field"
-            f" {self.name}'s type is {names}{', which is not optional' if value is None else ''}"
+            f" {self.name}'s type is {names}"
         )
 
 
