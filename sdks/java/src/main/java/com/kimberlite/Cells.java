@@ -220,7 +220,7 @@ final class Cells {
     }
 
     UUID uuid(int row, int column) {
-        return parsed(row, column, UUID::fromString, "a UUID");
+        return parsed(row, column, Text::uuid, "a UUID");
     }
 
     /** A value parsed from text; null for NULL. */
@@ -244,7 +244,13 @@ final class Cells {
         return switch (types[cell]) {
             case Abi.PARAM_NULL -> null;
             case Abi.PARAM_INT64 -> BigDecimal.valueOf(values[cell]);
-            default -> BigDecimal.valueOf(number(row, column));
+            default -> {
+                double number = number(row, column);
+                if (!Double.isFinite(number)) {
+                    throw unfit(cell, "a finite number");
+                }
+                yield BigDecimal.valueOf(number);
+            }
         };
     }
 

@@ -34,37 +34,57 @@ interface RowMaker<T> {
             throw new InvalidArgumentException(
                     "Record itself is not a row type; pass a record's class");
         }
+        List<String> fields = Arrays.stream(components).map(RecordComponent::getName).toList();
         int[] indexes = new int[components.length];
         Getter[] getters = new Getter[components.length];
         for (int i = 0; i < components.length; i++) {
-            indexes[i] = index(components[i].getName(), columns, type);
+            indexes[i] = index(fields.get(i), fields, columns, type);
             getters[i] = getter(components[i], type);
         }
         Constructor<R> constructor = constructor(type, components);
         return (cells, row) -> {
             Object[] values = new Object[indexes.length];
             for (int i = 0; i < values.length; i++) {
-                values[i] = getters[i].get(cells, row, indexes[i]);
+                try {
+                    values[i] = getters[i].get(cells, row, indexes[i]);
+                } catch (InvalidArgumentException e) {
+                    throw new InvalidArgumentException(
+                            type.getSimpleName() + "." + fields.get(i) + ": " + e.detail());
+                }
             }
             return make(constructor, values);
         };
     }
 
     private static String plain(String name) {
-        return name.replace("_", "").toLowerCase(Locale.ROOT);
+        return name.replace("_", "").replace("-", "").toLowerCase(Locale.ROOT);
     }
 
-    private static int index(String name, List<Column> columns, Class<?> type) {
+    private static int index(
+            String name, List<String> fields, List<Column> columns, Class<?> type) {
         List<String> names = columns.stream().map(Column::name).toList();
         int index = names.indexOf(name);
         int last = names.lastIndexOf(name);
         if (index < 0) {
-            List<String> plain = names.stream().map(RowMaker::plain).toList();
+            // A column that is named exactly like a component belongs only to that component.
+            List<String> plain =
+                    names.stream().map(n -> fields.contains(n) ? null : plain(n)).toList();
             index = plain.indexOf(plain(name));
             last = plain.lastIndexOf(plain(name));
+            if (fields.stream()
+                            .filter(f -> !names.contains(f) && plain(f).equals(plain(name)))
+                            .count()
+                    > 1) {
+                index = last = -1;
+            }
         }
         if (index != last) {
-            throw Cells.twice(names.get(index));
+            throw new InvalidArgumentException(
+                    type.getSimpleName()
+                            + "."
+                            + name
+                            + ": "
+                            + Cells.twice(names.get(index)).detail());
         } else if (index >= 0) {
             return index;
         }
@@ -82,8 +102,21 @@ interface RowMaker<T> {
         }
         throw new InvalidArgumentException(
                 String.format(
-                        "the column %s holds %d, which does not fit into an int; use long",
-                        cells.columns().get(column).name(), value));
+                        "the column %s holds an integer that does not fit into an int; use long",
+                        cells.columns().get(column).name()));
+    }
+
+    private static double exactDouble(Cells cells, int row, int column) {
+        double value = cells.number(row, column);
+        if (Math.abs(value) >= 0x1p53
+                && cells.value(row, column) instanceof Long integer
+                && new BigDecimal(value).compareTo(BigDecimal.valueOf(integer)) != 0) {
+            throw new InvalidArgumentException(
+                    String.format(
+                            "the column %s holds an integer that a double would round; use long",
+                            cells.columns().get(column).name()));
+        }
+        return value;
     }
 
     private static Getter getter(RecordComponent component, Class<?> record) {
@@ -93,7 +126,7 @@ interface RowMaker<T> {
         } else if (type == int.class) {
             return RowMaker::narrow;
         } else if (type == double.class) {
-            return Cells::number;
+            return RowMaker::exactDouble;
         } else if (type == boolean.class) {
             return Cells::truth;
         } else if (type == Long.class) {
@@ -101,7 +134,7 @@ interface RowMaker<T> {
         } else if (type == Integer.class) {
             return orNull(RowMaker::narrow);
         } else if (type == Double.class) {
-            return orNull(Cells::number);
+            return orNull(RowMaker::exactDouble);
         } else if (type == Boolean.class) {
             return orNull(Cells::truth);
         } else if (type == String.class) {

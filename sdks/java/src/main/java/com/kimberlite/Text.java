@@ -2,6 +2,8 @@ package com.kimberlite;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.util.UUID;
+
 /** Converts text for the library and back. */
 final class Text {
     private Text() {}
@@ -11,6 +13,11 @@ final class Text {
      * replaced by a question mark.
      */
     static byte[] utf8(String text, String name) {
+        return check(text, name).getBytes(UTF_8);
+    }
+
+    /** Returns the text, unless it has a lone surrogate. */
+    static String check(String text, String name) {
         int character;
         for (int i = 0; i < text.length(); i += Character.charCount(character)) {
             character = text.codePointAt(i);
@@ -18,7 +25,16 @@ final class Text {
                 throw new InvalidUtf8Exception(name + " has a lone surrogate at index " + i);
             }
         }
-        return text.getBytes(UTF_8);
+        return text;
+    }
+
+    /** Parses a UUID; {@link UUID#fromString} alone would pad or truncate its groups. */
+    static UUID uuid(String text) {
+        UUID id = UUID.fromString(text);
+        if (!id.toString().equalsIgnoreCase(text)) {
+            throw new IllegalArgumentException("the value is not a UUID");
+        }
+        return id;
     }
 
     static String of(byte[] utf8) {

@@ -212,7 +212,7 @@ class ClientTest {
                 assertThrows(
                         InvalidArgumentException.class,
                         () -> client.query("SELECT 3000000000 AS id", List.of(), Narrow.class));
-        assertTrue(error.detail().contains("id holds 3000000000"), error.detail());
+        assertTrue(error.detail().startsWith("Narrow.id: the column id holds"), error.detail());
         IllegalStateException refusal =
                 assertThrows(
                         IllegalStateException.class,

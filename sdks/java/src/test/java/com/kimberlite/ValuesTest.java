@@ -32,6 +32,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Function;
 
 /** Tests that values keep their meaning: times, numbers, names, and all of them in JSON. */
 class ValuesTest {
@@ -195,6 +196,33 @@ class ValuesTest {
                 "WITH t AS (SELECT 1 AS id UNION SELECT 2) SELECT id FROM t"
                         + " WHERE id IN (SELECT value FROM json_each(?))";
         assertEquals(2, row(sql, "[2, 3]").getLong(0));
+    }
+
+    private record Exact(double unitPrice, int count, UUID id, BigDecimal total) {}
+
+    private record Twins(long userId, long userid) {}
+
+    /** A component gets the exact value of its own column, or the error names both. */
+    @Test
+    void recordsAreExact() {
+        String sql = "SELECT %s AS \"Unit-Price\", %s AS count, %s AS id, %s AS total";
+        Function<String, Exact> query = text -> client.query(text, List.of(), Exact.class).get(0);
+        assertEquals(
+                new Exact(0x1p60, 1, null, null),
+                query.apply(sql.formatted(1L << 60, 1, null, null)));
+        Map.of(
+                        "unitPrice: the column Unit-Price",
+                                sql.formatted(Long.MAX_VALUE, 1, null, 1),
+                        "count: the column count holds an integer",
+                                sql.formatted(1, 1L << 31, null, 1),
+                        "id: the column id", sql.formatted(1, 1, "'1-2-3-4-5'", 1),
+                        "total: the column total", sql.formatted(1, 1, null, "1e999"))
+                .forEach((message, text) -> refused(message, () -> unused(query.apply(text))));
+        for (String one : List.of("SELECT 1 AS userId", "SELECT 1 AS user_id")) {
+            refused("no such column", () -> client.query(one, List.of(), Twins.class));
+        }
+        String both = "SELECT 1 AS user_id, 2 AS userid";
+        assertEquals(new Twins(1, 2), client.query(both, List.of(), Twins.class).get(0));
     }
 
     private record Named(long id) {}
