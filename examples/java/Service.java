@@ -1,4 +1,3 @@
-import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.kimberlite.Aggregate;
 import com.kimberlite.AggregateId;
@@ -7,8 +6,8 @@ import com.kimberlite.DataClass;
 import com.kimberlite.EraseSubjectOptions;
 import com.kimberlite.Event;
 import com.kimberlite.EventCodec;
-import com.kimberlite.EventFormat;
 import com.kimberlite.EventRange;
+import com.kimberlite.JacksonFormat;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
 import com.kimberlite.RemovalNotice;
@@ -44,10 +43,8 @@ final class Service {
         return List.of(new Withdrawn(amount));
     }
 
-    static final ObjectMapper JSON =
-            new ObjectMapper().enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS);
     static final EventCodec<Change> CODEC =
-            new EventCodec<Change>(EventFormat.records(JSON::readValue, JSON::writeValueAsString))
+            new EventCodec<Change>(JacksonFormat.of(new ObjectMapper()))
                     .withType("deposited", Deposited.class)
                     .withType("withdrawn", Withdrawn.class);
     static final Aggregate<Long, Change> ACCOUNT =

@@ -4,6 +4,8 @@
 module com.kimberlite.client {
     requires transitive java.sql;
     requires static com.fasterxml.jackson.annotation;
+    requires static com.fasterxml.jackson.core;
+    requires static com.fasterxml.jackson.databind;
     requires static io.opentelemetry.api;
     requires static io.opentelemetry.context;
     requires static org.junit.jupiter.api;

@@ -1,7 +1,5 @@
 package com.kimberlite;
 
-import com.kimberlite.RecordFormat.Mismatch;
-
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
@@ -9,9 +7,9 @@ import java.util.Optional;
 import java.util.function.Function;
 
 /**
- * Converts between a program's records and events. It is immutable.
+ * Converts between a program's objects and events. It is immutable.
  *
- * @param <E> the common type of the records, such as a sealed interface
+ * @param <E> the common type of the objects, such as a sealed interface
  */
 public final class EventCodec<E> {
     private interface Decoder<E> {
@@ -22,6 +20,7 @@ public final class EventCodec<E> {
     record Encoded<E>(NewEvent event, E decoded) {}
 
     private final EventFormat format;
+    private final RoundTrip roundTrip;
     private final Map<Class<?>, String> names = new HashMap<>();
     private final Map<String, Decoder<E>> decoders = new HashMap<>();
     private final boolean ignoreUnknown;
@@ -33,11 +32,13 @@ public final class EventCodec<E> {
      */
     public EventCodec(EventFormat format) {
         this.format = Objects.requireNonNull(format, "format");
+        roundTrip = new RoundTrip(format);
         ignoreUnknown = false;
     }
 
     private EventCodec(EventCodec<E> original, boolean ignoreUnknown) {
         format = original.format;
+        roundTrip = original.roundTrip;
         names.putAll(original.names);
         decoders.putAll(original.decoders);
         this.ignoreUnknown = ignoreUnknown;
@@ -108,11 +109,15 @@ public final class EventCodec<E> {
     }
 
     /**
-     * Encodes a value.
+     * Encodes a value, and checks that decoding restores every field that the format does not
+     * {@linkplain EventFormat#excludes exclude}. Collections are compared by their elements.
+     * Classes of the JDK, Protocol Buffers messages, and classes in packages that are not open to
+     * this module are compared with {@code equals}.
      *
      * @param value the value
      * @return an event with its type and data
-     * @throws InvalidArgumentException if its class is not registered, or it would not decode
+     * @throws InvalidArgumentException if its class is not registered, or it would not decode to
+     *     the same value; the message names the field
      */
     public NewEvent encode(E value) {
         return roundTrip(value).event();
@@ -127,10 +132,12 @@ public final class EventCodec<E> {
         try {
             byte[] data = format.write(value);
             NewEvent event = NewEvent.of(data).withType(name);
-            return new Encoded<>(event, decoders.get(name).decode(data).orElseThrow());
+            E decoded = decoders.get(name).decode(data).orElseThrow();
+            roundTrip.check(value, decoded);
+            return new Encoded<>(event, decoded);
         } catch (Exception e) {
             throw new InvalidArgumentException(
-                    type + " cannot be encoded: " + Mismatch.describe(e));
+                    type + " cannot be encoded: " + Mismatch.of(e).getMessage());
         }
     }
 
@@ -176,7 +183,7 @@ public final class EventCodec<E> {
             return decoder.decode(data);
         } catch (Exception e) {
             throw new EventDecodeException(
-                    ErrorReason.INVALID_DATA, event, stream, Mismatch.describe(e));
+                    ErrorReason.INVALID_DATA, event, stream, Mismatch.of(e).getMessage());
         }
     }
 }

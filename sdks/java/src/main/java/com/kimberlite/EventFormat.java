@@ -1,8 +1,11 @@
 package com.kimberlite;
 
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+
 /**
- * Converts between objects and event data, for an {@link EventCodec}. Use {@link #records}, or
- * implement it for other classes or formats.
+ * Converts between objects and event data, for an {@link EventCodec}. Use {@link JacksonFormat} or
+ * {@link #records}, or implement it for other classes or formats.
  */
 public interface EventFormat {
     /**
@@ -14,9 +17,12 @@ public interface EventFormat {
      * EventFormat.records(gson::fromJson, gson::toJson)
      * }</pre>
      *
-     * <p>A component can be a boolean, int, long, double, String, enum, UUID, BigDecimal, Instant,
-     * OffsetDateTime, LocalDate or record, or a List, Set, Optional or Map with String keys of
-     * these. Only an Optional may be missing or null. Annotations have no effect.
+     * <p>A component can be a boolean, int, long, double, String, byte[], enum, UUID, BigDecimal,
+     * Instant, OffsetDateTime, LocalDate, LocalTime, Duration or record, or a List, Set, Optional
+     * or Map with String keys of these. Only an Optional may be missing or null. A component
+     * without a member of its own name takes one that differs only in case, {@code _} and {@code
+     * -}. {@linkplain #excludes Excluded} components are not stored, and read back as null, zero,
+     * false or an empty Optional. Other annotations have no effect.
      *
      * <p>To reject all malformed JSON, enable Jackson's {@code FAIL_ON_TRAILING_TOKENS} or Gson's
      * {@code Strictness.STRICT}. Gson needs {@code ToNumberPolicy.LONG_OR_DOUBLE} for integers of
@@ -48,6 +54,22 @@ public interface EventFormat {
      * @throws Exception if the data is invalid, or a required field is missing
      */
     Object read(byte[] data, Class<?> type) throws Exception;
+
+    /**
+     * Returns whether a field is left out on purpose. {@link EventCodec#encode} fails if any other
+     * field does not survive {@link #write} and {@link #read}.
+     *
+     * <p>By default, these are transient fields, and those that Jackson's {@code @JsonIgnore},
+     * {@code @JsonIgnoreType}, a class's {@code @JsonIgnoreProperties} or {@code WRITE_ONLY} access
+     * exclude.
+     *
+     * @param type the class of an event or of a value in it
+     * @param field a field that this class declares or inherits
+     * @return true if the field is not stored
+     */
+    default boolean excludes(Class<?> type, Field field) {
+        return Modifier.isTransient(field.getModifiers()) || Exclusions.isAnnotated(type, field);
+    }
 
     /** A JSON library's parsing method. */
     @FunctionalInterface

@@ -1,19 +1,29 @@
 package com.kimberlite;
 
+import static com.kimberlite.Mismatch.require;
+
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.lang.reflect.Array;
 import java.lang.reflect.Constructor;
+import java.lang.reflect.Field;
 import java.lang.reflect.ParameterizedType;
 import java.lang.reflect.RecordComponent;
 import java.lang.reflect.Type;
 import java.math.BigDecimal;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.LocalTime;
 import java.time.OffsetDateTime;
 import java.time.format.DateTimeFormatter;
+import java.util.ArrayList;
+import java.util.Base64;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -28,22 +38,11 @@ import java.util.function.Function;
 
 /** Binds records to JSON trees, because JSON libraries turn missing fields into zero by default. */
 final class RecordFormat implements EventFormat {
-    /** A failure whose message names only declarations, and can therefore be logged. */
-    static final class Mismatch extends RuntimeException {
-        private static final long serialVersionUID = 1L;
-
-        Mismatch(String message) {
-            super(message);
-        }
-
-        static String describe(Exception failure) {
-            return failure instanceof Mismatch
-                    ? failure.getMessage()
-                    : "invalid value (" + failure.getClass().getSimpleName() + ")";
-        }
-    }
-
-    private record Shape(Constructor<?> constructor, List<RecordComponent> components) {}
+    private record Shape(
+            Constructor<?> constructor,
+            List<RecordComponent> components,
+            Set<String> excluded,
+            FieldNames names) {}
 
     private static final int MAX_DEPTH = 64;
 
@@ -58,7 +57,10 @@ final class RecordFormat implements EventFormat {
                     Map.entry(double.class, RecordFormat::finite),
                     Map.entry(Double.class, RecordFormat::finite),
                     Map.entry(String.class, String.class::cast),
-                    Map.entry(UUID.class, node -> uuid((String) node)),
+                    Map.entry(UUID.class, node -> Text.uuid((String) node)),
+                    Map.entry(byte[].class, node -> Base64.getDecoder().decode((String) node)),
+                    Map.entry(Duration.class, node -> Times.duration((String) node)),
+                    Map.entry(LocalTime.class, node -> LocalTime.parse((String) node)),
                     Map.entry(BigDecimal.class, node -> new BigDecimal((String) node)),
                     Map.entry(Instant.class, node -> Instant.parse((String) node)),
                     Map.entry(OffsetDateTime.class, node -> OffsetDateTime.parse((String) node)),
@@ -75,7 +77,7 @@ final class RecordFormat implements EventFormat {
 
     @Override
     public byte[] write(Object value) throws Exception {
-        return Text.utf8(printer.print(toTree(value, 0)), "the event");
+        return printer.print(toTree(value, 0)).getBytes(UTF_8);
     }
 
     @Override
@@ -84,16 +86,46 @@ final class RecordFormat implements EventFormat {
         return toRecord(parser.parse(json, Object.class), type, 0);
     }
 
-    private static Shape shape(Class<?> type) {
+    private Shape shape(Class<?> type) {
         require(type.isRecord(), type.getName() + " is not a record or another supported type");
         RecordComponent[] components = type.getRecordComponents();
+        Set<String> stored = new HashSet<>();
+        Set<String> excluded = new HashSet<>();
         try {
-            Shape shape = new Shape(RowMaker.constructor(type, components), List.of(components));
-            shape.components.forEach(component -> component.getAccessor().setAccessible(true));
-            return shape;
+            Constructor<?> constructor = RowMaker.constructor(type, components);
+            for (RecordComponent component : components) {
+                component.getAccessor().setAccessible(true);
+                Field field = type.getDeclaredField(component.getName());
+                (excludes(type, field) ? excluded : stored).add(field.getName());
+            }
+            FieldNames names = new FieldNames(stored, excluded);
+            return new Shape(constructor, List.of(components), excluded, names);
         } catch (InvalidArgumentException e) {
             throw new Mismatch(e.detail());
+        } catch (NoSuchFieldException e) {
+            throw Mismatch.of(e);
         }
+    }
+
+    /** Converts each item, and adds its index to the path of a failure. */
+    private static List<Object> each(Collection<?> items, Function<Object, Object> convert) {
+        List<Object> converted = new ArrayList<>(items.size());
+        try {
+            items.forEach(item -> converted.add(convert.apply(item)));
+        } catch (RuntimeException e) {
+            throw Mismatch.of(e).in(converted.size());
+        }
+        return Collections.unmodifiableList(converted);
+    }
+
+    private static Map<String, Object> each(
+            Map<?, ?> members, Map<String, Object> converted, Function<Object, Object> convert) {
+        try {
+            members.forEach((key, member) -> converted.put((String) key, convert.apply(member)));
+        } catch (RuntimeException e) {
+            throw Mismatch.of(e).in(Mismatch.ENTRY);
+        }
+        return Collections.unmodifiableMap(converted);
     }
 
     private Object toTree(Object value, int depth) {
@@ -101,7 +133,23 @@ final class RecordFormat implements EventFormat {
         if (value instanceof Optional<?> optional) {
             return toTree(optional.orElse(null), depth);
         } else if (value instanceof Collection<?> items) {
-            return items.stream().map(item -> toTree(item, depth + 1)).toList();
+            return each(items, item -> toTree(item, depth + 1));
+        } else if (value instanceof Map<?, ?> map) {
+            // An idempotent retry needs the same order, which Map.of changes with each process.
+            Map<String, Object> sorted = new TreeMap<>();
+            map.keySet().forEach(key -> Text.check((String) key, "a key"));
+            return each(map, sorted, member -> toTree(member, depth + 1));
+        } else if (value instanceof String text) {
+            return Text.check(text, "the string");
+        } else if (value instanceof Double) {
+            return finite(value);
+        } else if (value instanceof byte[] bytes) {
+            return Base64.getEncoder().encodeToString(bytes);
+        } else if (value instanceof Duration duration) {
+            // Its toString puts a sign on each unit, which ISO 8601 does not allow.
+            return duration.isNegative() ? "-" + duration.negated() : duration.toString();
+        } else if (value instanceof LocalTime time) {
+            return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
         } else if (value instanceof Enum<?> constant) {
             return constant.name();
         } else if (value instanceof OffsetDateTime time) {
@@ -114,21 +162,20 @@ final class RecordFormat implements EventFormat {
         } else if (SCALARS.containsKey(value.getClass())) {
             return value.toString();
         }
-        // An idempotent retry needs the same order, which Map.of changes with each process.
-        Map<String, Object> object = new TreeMap<>();
-        Map<?, ?> members = value instanceof Map<?, ?> map ? map : members(value);
-        members.forEach((name, member) -> object.put((String) name, toTree(member, depth + 1)));
-        return object;
+        return members(value, depth);
     }
 
-    private Map<String, Object> members(Object value) {
-        Shape shape = shapes.computeIfAbsent(value.getClass(), RecordFormat::shape);
-        Map<String, Object> members = new LinkedHashMap<>();
+    private Map<String, Object> members(Object value, int depth) {
+        Shape shape = shapes.computeIfAbsent(value.getClass(), this::shape);
+        Map<String, Object> members = new TreeMap<>();
         for (RecordComponent component : shape.components) {
+            String name = component.getName();
             try {
-                members.put(component.getName(), component.getAccessor().invoke(value));
-            } catch (ReflectiveOperationException e) {
-                throw new Mismatch(component.getName() + ": the accessor failed");
+                if (!shape.excluded.contains(name)) {
+                    members.put(name, toTree(component.getAccessor().invoke(value), depth + 1));
+                }
+            } catch (ReflectiveOperationException | RuntimeException e) {
+                throw Mismatch.of(e).in(name);
             }
         }
         return members;
@@ -146,32 +193,39 @@ final class RecordFormat implements EventFormat {
         } else if (raw.isEnum()) {
             return constant(raw, node);
         } else if (raw == List.class || raw == Set.class) {
-            List<?> nodes = (List<?>) node;
-            var items = nodes.stream().map(n -> fromTree(n, argument(type, 0), depth + 1)).toList();
+            var items = each((List<?>) node, item -> fromTree(item, argument(type, 0), depth + 1));
             return raw == List.class
                     ? items
                     : Collections.unmodifiableSet(new LinkedHashSet<>(items));
         } else if (raw == Map.class && argument(type, 0).equals(String.class)) {
-            Map<Object, Object> members = new LinkedHashMap<>((Map<?, ?>) node);
-            members.replaceAll((name, member) -> fromTree(member, argument(type, 1), depth + 1));
-            return Collections.unmodifiableMap(members);
+            return each(
+                    (Map<?, ?>) node,
+                    new LinkedHashMap<>(),
+                    member -> fromTree(member, argument(type, 1), depth + 1));
         }
         return toRecord(node, raw, depth);
     }
 
     private Object toRecord(Object node, Class<?> type, int depth) {
-        Shape shape = shapes.computeIfAbsent(type, RecordFormat::shape);
+        Shape shape = shapes.computeIfAbsent(type, this::shape);
         if (!(node instanceof Map<?, ?> object)) {
             throw new Mismatch("the value is not a JSON object");
         }
+        Map<String, String> keys = new HashMap<>();
+        shape.names.match(object.keySet()).forEach((key, name) -> keys.put(name, key));
         Object[] values = new Object[shape.components.size()];
         for (int i = 0; i < values.length; i++) {
             RecordComponent component = shape.components.get(i);
-            Object member = object.get(component.getName());
+            String name = component.getName();
+            Object member = object.get(keys.getOrDefault(name, name));
             try {
-                values[i] = fromTree(member, component.getGenericType(), depth + 1);
+                // Earlier versions stored excluded components, and their events keep the values.
+                values[i] =
+                        member == null && shape.excluded.contains(name)
+                                ? absent(component.getType())
+                                : fromTree(member, component.getGenericType(), depth + 1);
             } catch (RuntimeException e) {
-                throw new Mismatch(component.getName() + ": " + Mismatch.describe(e));
+                throw Mismatch.of(e).in(name);
             }
         }
         try {
@@ -179,6 +233,11 @@ final class RecordFormat implements EventFormat {
         } catch (ReflectiveOperationException e) {
             throw new Mismatch("the constructor of " + type.getName() + " failed");
         }
+    }
+
+    /** Returns the value of a component that is not stored: empty, null, zero or false. */
+    private static Object absent(Class<?> type) {
+        return type == Optional.class ? Optional.empty() : Array.get(Array.newInstance(type, 1), 0);
     }
 
     private static Type argument(Type type, int index) {
@@ -195,6 +254,9 @@ final class RecordFormat implements EventFormat {
     }
 
     private static long integer(Object node) {
+        if (node instanceof Integer || node instanceof Long) {
+            return ((Number) node).longValue();
+        }
         boolean rounded = node instanceof Double number && Math.abs(number) >= 0x1p53;
         require(node instanceof Number && !rounded, "the value is not an exact integer");
         return new BigDecimal(node.toString()).longValueExact();
@@ -204,17 +266,5 @@ final class RecordFormat implements EventFormat {
         double number = ((Number) node).doubleValue();
         require(Double.isFinite(number), "the value is not a finite number");
         return number;
-    }
-
-    private static UUID uuid(String text) {
-        UUID id = UUID.fromString(text);
-        require(id.toString().equalsIgnoreCase(text), "the value is not a UUID");
-        return id;
-    }
-
-    private static void require(boolean condition, String problem) {
-        if (!condition) {
-            throw new Mismatch(problem);
-        }
     }
 }

@@ -1,9 +1,12 @@
 package com.kimberlite;
 
+import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.Locale;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /** Converts times for the library and SQL. */
 final class Times {
@@ -14,6 +17,26 @@ final class Times {
             DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSSSSSSSS'Z'", Locale.ROOT);
 
     private Times() {}
+
+    /** Compiles the patterns on first use, which most programs never reach. */
+    private static final class Durations {
+        static final Pattern WEEKS = Pattern.compile("(-?)P(\\d+)W");
+        static final Pattern DOTNET =
+                Pattern.compile(
+                        "(-?)(?:(\\d+)\\.)?([01]\\d|2[0-3]):([0-5]\\d):([0-5]\\d(?:\\.\\d+)?)");
+    }
+
+    /** Parses ISO 8601 without years and months, or .NET's {@code [-][d.]hh:mm:ss[.f]}. */
+    static Duration duration(String text) {
+        Matcher clock = Durations.DOTNET.matcher(text);
+        if (clock.matches()) {
+            return Duration.parse(clock.replaceFirst("$1P0$2DT$3H$4M$5S"));
+        }
+        Matcher weeks = Durations.WEEKS.matcher(text);
+        return weeks.matches()
+                ? Duration.parse(weeks.replaceFirst("$1P$2D")).multipliedBy(7)
+                : Duration.parse(text);
+    }
 
     /** Converts a time in nanoseconds since the Unix epoch. */
     static Instant instant(long ns) {

@@ -8,6 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
+import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import com.google.gson.Gson;
 
 import org.junit.jupiter.api.Test;
@@ -56,6 +58,10 @@ class EventCodecTest {
     private static final EventCodec<Record> GSON =
             codec(EventFormat.records(new Gson()::fromJson, new Gson()::toJson));
 
+    static final ObjectMapper MODULES =
+            new ObjectMapper().registerModules(new Jdk8Module(), new JavaTimeModule());
+    private static final EventCodec<Record> MAPPER = codec(JacksonFormat.of(MODULES));
+
     private static EventCodec<Record> codec(EventFormat format) {
         return new EventCodec<Record>(format)
                 .withType("opened", Opened.class)
@@ -68,11 +74,11 @@ class EventCodecTest {
                 .withIgnored("viewed");
     }
 
-    private static Event event(String type, String data) {
+    static Event event(String type, String data) {
         return Event.recorded(NewEvent.of(data).withType(type), 7, 0);
     }
 
-    private static <T extends KimberliteException> T rejected(Class<T> type, Executable call) {
+    static <T extends KimberliteException> T rejected(Class<T> type, Executable call) {
         T failure = assertThrows(type, call);
         assertEquals("INVALID_ARGUMENT", failure.errorName());
         assertFalse(failure.toString().contains("SECRET"));
@@ -86,7 +92,7 @@ class EventCodecTest {
         JsonNode fixture = JSON.readTree(new File("../../test-fixtures/typed-events.json"));
         for (JsonNode test : fixture.get("cases")) {
             Event event = event(test.get("type").textValue(), test.get("data").textValue());
-            for (EventCodec<Record> codec : List.of(JACKSON, GSON)) {
+            for (EventCodec<Record> codec : List.of(JACKSON, GSON, MAPPER)) {
                 if (test.has("error")) {
                     var failure = rejected(EventDecodeException.class, () -> codec.decode(event));
                     String reason = failure.reason().name().toLowerCase(Locale.ROOT);
