@@ -21,6 +21,7 @@ import com.fasterxml.jackson.databind.deser.std.DelegatingDeserializer;
 import com.fasterxml.jackson.databind.deser.std.EnumDeserializer;
 import com.fasterxml.jackson.databind.introspect.AnnotatedMember;
 import com.fasterxml.jackson.databind.ser.BeanPropertyWriter;
+import com.fasterxml.jackson.databind.ser.PropertyWriter;
 import com.fasterxml.jackson.databind.util.ClassUtil;
 import com.fasterxml.jackson.databind.util.TokenBuffer;
 
@@ -249,17 +250,23 @@ final class JacksonReaders extends BeanDeserializerModifier {
             }
             reserved.addAll(aliases.keySet());
             properties.addAll(names);
+            Map<String, PropertyWriter> written = new HashMap<>();
+            mapper.getSerializerProviderInstance()
+                    .findValueSerializer(bean.getType())
+                    .properties()
+                    .forEachRemaining(writer -> written.put(writer.getName(), writer));
             List<String> required = new ArrayList<>();
-            var writers =
-                    mapper.getSerializerProviderInstance()
-                            .findValueSerializer(bean.getType())
-                            .properties();
-            while (writers.hasNext()) {
-                if (writers.next() instanceof BeanPropertyWriter writer
-                        && reader.findProperty(writer.getName()) instanceof CreatorProperty creator
-                        && creator.getInjectableValueId() == null
+            for (SettableBeanProperty property : settable) {
+                String name = property.getName();
+                if (!written.containsKey(name) && bean.getBeanClass().isRecord()) {
+                    // Under a naming strategy, Jackson 2.19 leaves ignored components settable.
+                    names.remove(name);
+                    reserved.add(name);
+                } else if (written.get(name) instanceof BeanPropertyWriter writer
+                        && property instanceof CreatorProperty
+                        && property.getInjectableValueId() == null
                         && !isOptional(config, bean, writer)) {
-                    required.add(writer.getName());
+                    required.add(name);
                 }
             }
             return new Keys(new FieldNames(names, reserved), aliases, required);

@@ -219,7 +219,8 @@ class JacksonFormatTest {
         stores("{'a':1}", extensible);
         stores(
                 "{'box':{'content':{'zipCode':'z'}},'counts':[1],'grade':'A','weight':0.1,"
-                        + "'big':10,'link':'a:b','currency':'EUR','age':3,'extra':{'a':1},'none':null}",
+                        + "'big':10,'link':'a:b','currency':'EUR',"
+                        + "'age':3,'extra':{'a':1},'none':null}",
                 new Misc(
                         new Box<>(new Address("z")),
                         new int[] {1},
@@ -327,10 +328,7 @@ class JacksonFormatTest {
         assertEquals("{\"account_id\":\"7\"}", encode(format, new Account(7, "SECRET", null)));
         assertEquals(
                 new Account(7, null, null),
-                decode(
-                        format,
-                        Account.class,
-                        "{\"accountId\":\"7\",\"apiKey\":\"x\",\"ApiKey\":\"x\"}"));
+                decode(format, Account.class, "{\"accountId\":\"7\",\"ApiKey\":\"x\"}"));
         unreadableAt("account_id", format, Account.class, "{}");
         assertEquals("[1,0.0]", mapper.writeValueAsString(List.of(BigDecimal.ONE, Instant.EPOCH)));
     }
