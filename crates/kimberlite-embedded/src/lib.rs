@@ -10,7 +10,7 @@ use kimberlite_local::abi::{
     Buffer, EngineTable, LogSink, Outcome, Owner, Status, Versions, WakeHandle, contain_panic,
 };
 use kimberlite_local::{
-    Call, Database, KeySources, LogSubscriber, OpenOptions, Payload, PendingReply,
+    Call, Database, KeySources, LogSubscriber, OpenOptions, Payload, PendingReply, Reply,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -84,30 +84,28 @@ enum Stage {
 
 impl Stage {
     fn poll(&mut self, context: &mut Context<'_>) -> Result<Outcome, Error> {
-        // An error or a panic leaves the call ended.
-        let (next, outcome) = match std::mem::replace(self, Stage::Ended) {
-            Stage::Rejected(error) => return Err(error),
-            Stage::Body(mut pending) => match Pin::new(&mut pending).poll(context)? {
-                Poll::Pending => (Stage::Body(pending), empty(Status::Pending)),
-                Poll::Ready(reply) => match reply.payload {
-                    None => (Stage::Ended, encoded(Status::Body, &reply.response)),
-                    Some(payload) => {
-                        (Stage::Payload(payload), encoded(Status::BodyWithPayload, &reply.response))
-                    }
-                },
+        Ok(match self {
+            Stage::Rejected(error) => return Err(error.clone()),
+            Stage::Body(pending) => match Pin::new(pending).poll(context) {
+                Poll::Pending => empty(Status::Pending),
+                Poll::Ready(Err(error)) => return Err(error),
+                Poll::Ready(Ok(Reply { ref response, payload })) => {
+                    let status =
+                        if payload.is_some() { Status::BodyWithPayload } else { Status::Body };
+                    *self = payload.map_or(Stage::Ended, Stage::Payload);
+                    encoded(status, response)
+                }
             },
-            Stage::Payload(mut payload) => match payload.poll_chunk(context)? {
-                Poll::Pending => (Stage::Payload(payload), empty(Status::Pending)),
-                Poll::Ready(None) => (Stage::Ended, empty(Status::End)),
-                Poll::Ready(Some(chunk)) => (
-                    Stage::Payload(payload),
-                    Outcome { status: Status::Chunk, bytes: chunk.into() },
-                ),
+            Stage::Payload(payload) => match payload.poll_chunk(context)? {
+                Poll::Pending => empty(Status::Pending),
+                Poll::Ready(Some(chunk)) => Outcome { status: Status::Chunk, bytes: chunk.into() },
+                Poll::Ready(None) => {
+                    *self = Stage::Ended;
+                    empty(Status::End)
+                }
             },
-            Stage::Ended => (Stage::Ended, empty(Status::End)),
-        };
-        *self = next;
-        Ok(outcome)
+            Stage::Ended => empty(Status::End),
+        })
     }
 }
 
@@ -125,11 +123,15 @@ unsafe extern "C" fn handle(database: &Owner, call: Buffer, payload: Buffer) -> 
 }
 
 unsafe extern "C" fn poll(call: &mut Owner, waker: &WakeHandle) -> Outcome {
-    boundary(|| {
-        // SAFETY: the client passes what `handle` created.
-        let stage = unsafe { call.get_mut::<Box<Stage>>() }.ok_or_else(panicked)?;
-        waker.with_context(|context| stage.poll(context))
-    })
+    // SAFETY: the client passes what `handle` created.
+    let Some(stage) = (unsafe { call.get_mut::<Box<Stage>>() }) else {
+        return encoded(Status::Failed, &panicked());
+    };
+    let outcome = boundary(|| waker.with_context(|context| stage.poll(context)));
+    if outcome.status == Status::Failed {
+        contain_panic(|| **stage = Stage::Ended);
+    }
+    outcome
 }
 
 #[cfg(unix)]

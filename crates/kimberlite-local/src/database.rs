@@ -59,7 +59,7 @@ impl Database {
     }
 
     /// Starts a request. A write is queued before this returns, so writes keep their order.
-    pub fn handle(&self, call: Call, payload: Bytes) -> PendingReply {
+    pub fn handle(&self, call: Call<'_>, payload: Bytes) -> PendingReply {
         PendingReply(match &self.0 {
             #[cfg(feature = "linked")]
             DatabaseKind::Linked(database) => ReplyKind::Linked(database.handle(call, payload)),

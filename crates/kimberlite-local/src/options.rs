@@ -1,5 +1,6 @@
 //! The arguments and results of opening a database, and the arguments of a call.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,11 +74,11 @@ pub struct DatabaseIdentity {
 
 /// A request without its payload.
 #[derive(Debug, PartialEq)]
-pub struct Call {
+pub struct Call<'a> {
     /// The person on whose behalf the request is made.
     pub actor: Option<Arc<Actor>>,
-    /// The request's body.
-    pub request: Tagged<Request>,
+    /// The request's body. The engine library encodes it, and needs no copy.
+    pub request: Cow<'a, Tagged<Request>>,
     /// The engine's timeout for the whole response.
     pub timeout: Duration,
     /// Whether the engine may commit on the calling thread.

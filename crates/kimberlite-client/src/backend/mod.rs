@@ -239,7 +239,7 @@ impl Backend {
                     .call(
                         self.actor.clone(),
                         self.stream.as_deref(),
-                        request,
+                        &mut { request },
                         payload,
                         timeout,
                         stop,

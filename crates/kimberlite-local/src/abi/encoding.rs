@@ -1,6 +1,7 @@
 //! The encoding of everything that crosses the interface as bytes. Bodies and errors have their
 //! wire encoding, and each is encoded and decoded only here.
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,7 @@ pub trait Message: Sized {
     }
 }
 
-impl Message for Call {
+impl Message for Call<'_> {
     fn write(&self, out: &mut Vec<u8>) {
         put_option(out, self.actor.as_deref(), |out, actor| actor.put(out));
         put_duration(out, self.timeout);
@@ -41,15 +42,15 @@ impl Message for Call {
         self.request.encode(out);
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Call, DecodeError> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Call {
             actor: take_option(reader, Actor::take)?.map(Arc::new),
             timeout: Duration::from_nanos(u64::take(reader)?),
             may_block: bool::take(reader)?,
-            request: Tagged {
+            request: Cow::Owned(Tagged {
                 body: Request::read(take_operation(reader)?, reader)?,
                 tags: Tags::decode(reader.take(reader.len())?)?,
-            },
+            }),
         })
     }
 }

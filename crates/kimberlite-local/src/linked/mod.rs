@@ -76,7 +76,7 @@ impl LinkedDatabase {
 
     pub(crate) fn handle(
         &self,
-        call: Call,
+        call: Call<'_>,
         payload: Bytes,
     ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         self.start(call, payload).unwrap_or_else(|e| Box::pin(std::future::ready(Err(e))))
@@ -84,7 +84,7 @@ impl LinkedDatabase {
 
     fn start(
         &self,
-        Call { actor, request, timeout, may_block }: Call,
+        Call { actor, request, timeout, may_block }: Call<'_>,
         payload: Bytes,
     ) -> Result<BoxFuture<'static, Result<TaggedResponse, Error>>, Error> {
         let acting = actor.map(|actor| self.caller.acting_for(actor)).transpose()?;
@@ -93,7 +93,7 @@ impl LinkedDatabase {
             configure_removal(&self.engine, true)?;
         }
         let caller = acting.as_ref().unwrap_or(&self.caller);
-        Ok(self.engine.execute(caller, request, payload, Some(timeout), may_block))
+        Ok(self.engine.execute(caller, request.into_owned(), payload, Some(timeout), may_block))
     }
 
     pub(crate) fn close(&self) {

@@ -29,7 +29,7 @@ impl LoadedDatabase {
         }
     }
 
-    pub(crate) fn handle(&self, call: &Call, payload: Bytes) -> LoadedCall {
+    pub(crate) fn handle(&self, call: &Call<'_>, payload: Bytes) -> LoadedCall {
         let (call, payload) = (call.to_bytes().into(), payload.into());
         // SAFETY: the database is from this engine's `open`.
         let call = unsafe { (self.engine.handle)(&self.database, call, payload) };

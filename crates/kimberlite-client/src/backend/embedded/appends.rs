@@ -64,14 +64,16 @@ impl EmbeddedBackend {
     pub(super) async fn append(
         &self,
         actor: Option<&Arc<Actor>>,
-        request: Tagged<Request>,
+        request: &Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         let _in_progress = InProgress::begin(&self.numbers.in_progress);
         if let Some(key) = request.body.append_key() {
             let acked_below = lock(&self.numbers.producers).acked_below(key);
-            return self.append_once(actor, request, key, acked_below, payload, deadline).await;
+            return self
+                .append_once(actor, request.clone(), key, acked_below, payload, deadline)
+                .await;
         }
         loop {
             let order = self.pending.bounded(self.numbers.order.lock(), deadline).await?;
@@ -110,7 +112,7 @@ impl EmbeddedBackend {
         request.body.set_append_key(key, acked_below);
         let mut number = UsedNumber { numbers: &self.numbers, key, settled: false };
         let timeout = deadline.left();
-        match self.begin(actor, request, payload, timeout, deadline).await {
+        match self.begin(actor, &request, payload, timeout, deadline).await {
             Err(mut e) if !is_certain(&e, is_repeat) => {
                 e.outcome_unknown = Some(key);
                 Err(e)
@@ -143,7 +145,7 @@ impl EmbeddedBackend {
     async fn open_producer(&self, deadline: &CallDeadline<'_>) -> Result<(), Error> {
         let mut opening = ProducerOpening { numbers: &self.numbers, producer_id: None };
         let request = Request::OpenProducer(OpenProducerRequest {}).into();
-        match self.request(None, request, Bytes::new(), deadline).await?.body {
+        match self.request(None, &request, Bytes::new(), deadline).await?.body {
             Response::OpenProducer(body) => opening.producer_id = Some(body.producer_id),
             other => return Err(unexpected_response(&other)),
         }

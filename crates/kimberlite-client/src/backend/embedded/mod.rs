@@ -7,6 +7,7 @@ mod appends;
 mod pending_calls;
 mod stream_names;
 
+use std::borrow::Cow;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -87,7 +88,7 @@ impl EmbeddedBackend {
         &self,
         actor: Option<Arc<Actor>>,
         stream: Option<&NamedStream>,
-        mut request: Tagged<Request>,
+        request: &mut Tagged<Request>,
         payload: Bytes,
         timeout: Duration,
         stop: Option<&Stop>,
@@ -103,12 +104,12 @@ impl EmbeddedBackend {
     async fn send(
         &self,
         actor: Option<&Arc<Actor>>,
-        request: Tagged<Request>,
+        request: &Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         loop {
-            let (request, payload) = (request.clone(), payload.clone());
+            let payload = payload.clone();
             let result = match request.body.operation().has_events() {
                 true => self.append(actor, request, payload, deadline).await,
                 false => self.request(actor, request, payload, deadline).await,
@@ -133,7 +134,7 @@ impl EmbeddedBackend {
     async fn request(
         &self,
         actor: Option<&Arc<Actor>>,
-        request: Tagged<Request>,
+        request: &Tagged<Request>,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
@@ -164,26 +165,24 @@ impl EmbeddedBackend {
     async fn begin(
         &self,
         actor: Option<&Arc<Actor>>,
-        request: Tagged<Request>,
+        request: &Tagged<Request>,
         payload: Bytes,
         timeout: Duration,
         deadline: &CallDeadline<'_>,
     ) -> Result<Reply, Error> {
         let is_single = request.body.operation().has_events() && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
-        let naming = matches!(
-            request.body,
-            Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_)
-        )
-        .then(|| request.body.clone());
-        let call = Call { actor: actor.cloned(), request, timeout, may_block };
+        let call =
+            Call { actor: actor.cloned(), request: Cow::Borrowed(request), timeout, may_block };
         let database = lock(&self.database).clone().ok_or_else(client_closed)?;
         let reply = database.handle(call, payload);
         // A waiting call must not keep the memory of a closed database.
         drop(database);
         let reply = self.pending.bounded(reply, deadline).await??;
-        if let Some(request) = naming {
-            lock(&self.names).learn(&request, &reply.response.body, 0, 0);
+        if let Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_) =
+            request.body
+        {
+            lock(&self.names).learn(&request.body, &reply.response.body, 0, 0);
         }
         Ok(reply)
     }
@@ -200,7 +199,7 @@ impl EmbeddedBackend {
         let actor = actor.as_ref();
         loop {
             let timeout = stream_timeout(&request.body, deadline.left());
-            match self.begin(actor, request.clone(), Bytes::new(), timeout, &deadline).await {
+            match self.begin(actor, &request, Bytes::new(), timeout, &deadline).await {
                 Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
                 result => {
                     let Reply { response, payload } = result?;

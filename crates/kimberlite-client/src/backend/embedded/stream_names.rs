@@ -49,7 +49,7 @@ impl EmbeddedBackend {
                 }
                 let creation = stream.creation().map_or_else(|| stream.lookup(), Ok)?.into();
                 // Boxed, because it is large and rarely needed.
-                match Box::pin(self.send(actor, creation, Bytes::new(), deadline)).await?.body {
+                match Box::pin(self.send(actor, &creation, Bytes::new(), deadline)).await?.body {
                     Response::CreateStream(created) => created.stream_id,
                     other => return Err(unexpected_response(&other)),
                 }
@@ -69,7 +69,7 @@ impl EmbeddedBackend {
     ) -> Result<Option<u64>, Error> {
         let (lookup, timeout) = (stream.lookup()?.into(), deadline.left());
         match self
-            .begin(actor, lookup, Bytes::new(), timeout, deadline)
+            .begin(actor, &lookup, Bytes::new(), timeout, deadline)
             .await
             .map(|reply| reply.response.body)
         {
