@@ -82,9 +82,12 @@ def test_other_files_are_rejected(tmp_path: Path) -> None:
     error = connect(library, engine=other)
     assert error.startswith("VersionMismatchError")
     assert f"{other}: it is version 9.9 (interface 77, protocol 88), but the client" in error
-    assert "(interface 1, protocol " in error
+    assert "(interface 2, protocol " in error
     assert "kimberlite_engine_table" in connect(library, engine=library)
     assert f"{source}: " in connect(library, engine=source)
+    with (built.FOLDER / ENGINE).open("rb") as whole:
+        other.write_bytes(whole.read(1_000_000))
+    assert f"{other}: the file is truncated" in connect(library, engine=other)
 
 
 def test_its_log_records_reach_the_application(tmp_path: Path) -> None:

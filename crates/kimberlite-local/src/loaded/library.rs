@@ -3,6 +3,9 @@
 
 use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
 use std::ffi::CStr;
+use std::fs::File;
+use std::io::Read;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 
@@ -72,8 +75,9 @@ pub(crate) fn load_first(paths: &[PathBuf]) -> Result<&'static EngineTable, Erro
         "an embedded database needs the engine library, which could not be loaded. Tried:",
     );
     for path in paths {
-        // Without a directory, the system would search for the name.
-        let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+        // Without a directory, the system would search for the name. An absolute path must not be
+        // normalized, because Go spells the paths of reused descriptors differently on purpose.
+        let path = std::env::current_dir().unwrap_or_else(|_| ".".into()).join(path);
         match load(&path) {
             Ok(engine) => {
                 (engine.set_log)(LogSink { max_level, write });
@@ -90,6 +94,9 @@ pub(crate) fn load_first(paths: &[PathBuf]) -> Result<&'static EngineTable, Erro
 }
 
 fn load(path: &Path) -> Result<&'static EngineTable, Error> {
+    if is_truncated(path) {
+        return Err(Error::invalid("the file is truncated"));
+    }
     let unusable = |error: libloading::Error| {
         let cause = std::error::Error::source(&error).unwrap_or(&error).to_string();
         let own_prefix = format!("{}: ", path.display());
@@ -110,6 +117,22 @@ fn load(path: &Path) -> Result<&'static EngineTable, Error> {
         std::mem::forget(library);
         Ok(&*table.cast::<EngineTable>())
     }
+}
+
+/// Whether a 64-bit ELF file ends before its section table, which comes last. The loader would map
+/// the missing pages, and the process would die of SIGBUS. Other systems' loaders check the length.
+fn is_truncated(path: &Path) -> bool {
+    let mut header = [0; 64];
+    let read = File::open(path).and_then(|mut file| {
+        file.read_exact(&mut header)?;
+        file.metadata()
+    });
+    let field = |range: Range<usize>| {
+        header[range].iter().rev().fold(0, |value, byte| value << 8 | u64::from(*byte))
+    };
+    let (offset, entry_bytes, entries) = (field(40..48), field(58..60), field(60..62));
+    header.starts_with(b"\x7fELF\x02\x01")
+        && read.is_ok_and(|file| file.len() < offset.saturating_add(entry_bytes * entries))
 }
 
 /// # Safety

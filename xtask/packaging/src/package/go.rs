@@ -102,7 +102,13 @@ pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String>
         let tests = format!("{MODULE}/internal/native");
         project.go(&["test", "-exec", &emulator.join(" "), &tests], target)?;
         let words = [emulator, &[&program, "memory:"]].concat();
-        run(command(words[0], &words[1..]).env_remove("KIMBERLITE_LIBRARY"))?;
+        let mut quickstart = command(words[0], &words[1..]);
+        if cfg!(target_os = "linux") && target.triple == own.triple {
+            // Both libraries are loaded from memory, so no directory needs to be writable.
+            let directories = ["HOME", "TMPDIR", "XDG_CACHE_HOME", "XDG_RUNTIME_DIR"];
+            quickstart.envs(directories.map(|name| (name, "/dev/null")));
+        }
+        run(quickstart.env_remove("KIMBERLITE_LIBRARY"))?;
     }
     project.go(&["get", &format!("{MODULE}/{OTEL_MODULE}@v{}", super::VERSION)], &own)?;
     project.go(&["mod", "vendor"], &own)?;

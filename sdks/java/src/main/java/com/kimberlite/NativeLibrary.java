@@ -184,9 +184,15 @@ final class NativeLibrary {
     }
 
     private static InputStream open(ZipFile jar, String resource) throws IOException {
-        return jar == null
-                ? NativeLibrary.class.getResourceAsStream(resource)
-                : jar.getInputStream(jar.getEntry(resource.substring(1)));
+        if (jar != null) {
+            return jar.getInputStream(jar.getEntry(resource.substring(1)));
+        }
+        InputStream found = NativeLibrary.class.getResourceAsStream(resource);
+        if (found == null) {
+            throw new UnsatisfiedLinkError(
+                    resource + " cannot be read; if the jar was replaced, restart the program");
+        }
+        return found;
     }
 
     private static String extract(ZipFile jar, String resource, String chosen) {
