@@ -3335,7 +3335,7 @@ KmbError kmb_query_result_get_bytes(const KmbQueryResult *result,
                                     KmbDetail **detail_out);
 
 /**
- * The floating-point number in a cell; an integer is converted.
+ * The floating-point number in a cell; an integer is converted if that is exact.
  *
  * value_out: receives the number.
  */

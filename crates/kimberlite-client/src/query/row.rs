@@ -57,12 +57,15 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// A cell as a floating-point number; an integer is converted. INVALID_ARGUMENT names another
-    /// type.
+    /// A cell as a floating-point number; an integer is converted if that is exact.
+    /// INVALID_ARGUMENT names another type.
     pub fn f64(&self, column: usize) -> Result<f64, Error> {
         match self.value(column)? {
             ValueRef::Float64(value) => Ok(value),
-            ValueRef::Int64(value) => Ok(value as f64),
+            ValueRef::Int64(value) if value as f64 as i128 == i128::from(value) => Ok(value as f64),
+            other @ ValueRef::Int64(_) => {
+                Err(self.other_type(column, other, "a number that an f64 holds exactly"))
+            }
             other => Err(self.other_type(column, other, "a number")),
         }
     }

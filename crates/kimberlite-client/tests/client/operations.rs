@@ -208,6 +208,10 @@ fn queries() {
         assert_eq!(row.bool(6).ok(), Some(true));
         let e = row.i64(1).expect_err("text");
         assert!(e.detail.contains("text") && !e.detail.contains("26"), "{e}");
+        let large =
+            client.query("SELECT 1 << 60, (1 << 53) + 1", &[], At::Now, &NONE).expect("rows");
+        let large = large.row(0).expect("a row");
+        assert_eq!((large.f64(0).ok(), large.f64(1).ok()), (Some(2f64.powi(60)), None));
         assert_eq!(row.value(7).expect_err("no such").code, ErrorCode::InvalidArgument);
         assert_eq!(row.value_by_name("x").expect_err("no").code, ErrorCode::InvalidArgument);
         assert_eq!(result.rows().count(), 5);

@@ -263,7 +263,7 @@ pub unsafe extern "C" fn kmb_query_result_free(result: *mut KmbQueryResult) {
     quietly(|| unsafe { free(result) });
 }
 
-/// The floating-point number in a cell; an integer is converted.
+/// The floating-point number in a cell; an integer is converted if that is exact.
 ///
 /// value_out: receives the number.
 #[unsafe(no_mangle)]
@@ -279,7 +279,10 @@ pub unsafe extern "C" fn kmb_query_result_get_f64(
         let value_out = OutParam::new("value_out", value_out)?;
         value_out.write(match table.cell(row, column)? {
             CellRef::Float64(value) => value,
-            CellRef::Int64(value) => value as f64,
+            CellRef::Int64(value) if value as f64 as i128 == i128::from(value) => value as f64,
+            CellRef::Int64(_) => {
+                return Err(table.other_type(row, column, "a number that a double holds exactly"));
+            }
             _ => return Err(table.other_type(row, column, "a number")),
         });
         Ok(())

@@ -31,7 +31,7 @@ static void check_parameters(KmbClient *client) {
   KmbQueryParam params[7];
   memset(params, 0xee, sizeof params);
   params[0].type = KMB_PARAM_INT64;
-  params[0].value.i64 = INT64_MIN;
+  params[0].value.i64 = INT64_MIN + 1;
   params[1].type = KMB_PARAM_STRING;
   params[1].value.str = "grün";
   params[2].type = KMB_PARAM_BYTES;
@@ -56,7 +56,7 @@ static void check_parameters(KmbClient *client) {
   size_t len = 0;
   KmbParamType type = 99;
   uint64_t position = 0;
-  CHECK(kmb_query_result_get_i64(r, 0, 0, &integer) == KMB_OK && integer == INT64_MIN);
+  CHECK(kmb_query_result_get_i64(r, 0, 0, &integer) == KMB_OK && integer == INT64_MIN + 1);
   CHECK(kmb_query_result_get_string(r, 0, 1, &text) == KMB_OK && strcmp(text, "grün") == 0);
   OK(kmb_query_result_get_text(r, 0, 1, &text, &len, DETAIL));
   CHECK(len == 5 && text[5] == 0);
@@ -89,6 +89,7 @@ static void check_parameters(KmbClient *client) {
   LAST(KMB_ERR_INVALID_ARGUMENT, "String", kmb_query_result_get_i64(r, 0, 1, &integer));
   LAST(KMB_ERR_INVALID_ARGUMENT, "Int64", kmb_query_result_get_string(r, 0, 0, &text));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "Bytes", kmb_query_result_get_f64(r, 0, 2, &number, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "exactly", kmb_query_result_get_f64(r, 0, 0, &number, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "Int64", kmb_query_result_get_bool(r, 0, 0, &truth, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "CAST",
         kmb_query_result_get_text(r, 0, 2, &text, &len, DETAIL));

@@ -1296,7 +1296,8 @@ namespace Kimberlite.Client
             UIntPtr* @dataLenOut,
             KmbDetail** @detailOut);
 
-        /// <summary>The floating-point number in a cell; an integer is converted.</summary>
+        /// <summary>The floating-point number in a cell; an integer is converted if that is
+        /// exact.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_query_result_get_f64(
             KmbQueryResult* @result,

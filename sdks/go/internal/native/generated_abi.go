@@ -1039,7 +1039,7 @@ func QueryResultGetBytes(result uintptr, row uintptr, column uintptr, dataOut *u
 	return uint32(r)
 }
 
-// QueryResultGetF64 is kmb_query_result_get_f64: The floating-point number in a cell; an integer is converted.
+// QueryResultGetF64 is kmb_query_result_get_f64: The floating-point number in a cell; an integer is converted if that is exact.
 func QueryResultGetF64(result uintptr, row uintptr, column uintptr, valueOut *float64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inQueryResultGetF64], result, row, column, uintptr(unsafe.Pointer(valueOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
