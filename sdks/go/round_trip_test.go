@@ -154,16 +154,26 @@ func TestChangedValuesAreRejected(t *testing.T) {
 	}
 }
 
+// Built-in values in a field of type any decode to the same JSON values.
+func TestUntypedFieldsKeepBuiltInValues(t *testing.T) {
+	value := held[any](map[string]any{"id": int64(1<<53 + 1), "tags": []string{"a"}})
+	want := held[any](map[string]any{"id": json.Number("9007199254740993"), "tags": []any{"a"}})
+	data := must(codecOf(value).Encode(value)).Data
+	if got := must(decodeAs(value, string(data))); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v", got)
+	}
+}
+
 // The JSON that c4f462cc stored, and the forms of other SDKs, decode to these values.
 func TestStoredFormsDecode(t *testing.T) {
 	for data, want := range map[string]any{
-		`{"Item":5}`:                    held[any](json.Number("5")),
-		`{"Item":"***"}`:                held(redacted("***")),
-		`{"Item":5400000000000}`:        held(90 * time.Minute),
-		`{"Item":"-PT1M0.5S"}`:          held(-60500 * time.Millisecond),
-		`{"Item":"PT-1M-0.5S"}`:         held(-60500 * time.Millisecond),
-		`{"item":["-08:09:00"]}`:        held([]time.Duration{-489 * time.Minute}),
-		`{"Item":1,"item":2,"it_em":3}`: held(1),
+		`{"Item":5}`:             held[any](json.Number("5")),
+		`{"Item":"***"}`:         held(redacted("***")),
+		`{"Item":5400000000000}`: held(90 * time.Minute),
+		`{"Item":"-PT1M0.5S"}`:   held(-60500 * time.Millisecond),
+		`{"Item":"PT-1M-0.5S"}`:  held(-60500 * time.Millisecond),
+		`{"item":["-08:09:00"]}`: held([]time.Duration{-489 * time.Minute}),
+		`{"Item":1,"it_em":3}`:   held(1),
 		`{"item":{"a_B":{"i-tem":"P1W"}}}`: held(
 			map[string]holder[time.Duration]{"a_B": {168 * time.Hour}}),
 	} {
@@ -186,6 +196,7 @@ func TestDecodingNamesTheField(t *testing.T) {
 		example    any
 	}{
 		{"a_b", `{"AB":1}`, twins{}},
+		{"Item", `{"Item":1,"item":2}`, held(0)},
 		{"Other", `{"Quoted":"1","Other":"1"}`, twins{}},
 		{"Quoted", `{"Quoted":1}`, twins{}},
 		{"Item", `{"Item":{"SECRET":1}}`, held(map[int]int{})},
@@ -289,7 +300,10 @@ func generate(random *rand.Rand, depth int, isOrdinary bool) reflect.Value {
 		return pointer
 	}
 	if !isOrdinary && random.IntN(2) == 0 {
-		return reflect.ValueOf(held(item.Interface()))
+		// Numbers, lists and maps of built-in types decode to other types on purpose.
+		if item.Kind() == reflect.String || item.Type().PkgPath() != "" {
+			return reflect.ValueOf(held(item.Interface()))
+		}
 	}
 	return structOf(item)
 }
