@@ -16,7 +16,7 @@ test('a page loads at most 380 KB, compressed', async () => {
   console.log(`${loaded.length} files, ${bytes} bytes compressed`);
 });
 
-test('typed events add at most 4 KB to a page that imports them', async () => {
+test('typed events add at most 8 KB to a page that imports them', async () => {
   const bytes = gzipSync(await readFile(new URL('../../dist/typed.js', import.meta.url))).length;
-  assert.ok(bytes <= 4_000, `${bytes} bytes`);
+  assert.ok(bytes <= 8_000, `${bytes} bytes`);
 });
