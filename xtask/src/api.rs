@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::process::{cmd, quiet, run, run_within, target, words};
+use crate::process::{cmd, lines, quiet, run, target, words};
 use crate::{compatibility, csharp, files, go, python, tools, typescript};
 
 /// The last released commit.
@@ -27,6 +27,9 @@ const CRATES: [&str; 6] = [
     "kimberlite-server",
     "kimberlite-wire",
 ];
+
+/// The finding for a struct that is unchanged, but now re-exported from another crate.
+const REEXPORTED: &str = "struct kimberlite_client::LogSubscriber, previously";
 
 /// Takes the repository, and copies of the released and the current SDK.
 type Comparison = fn(&Path, &Path, &Path) -> Result<(), String>;
@@ -59,9 +62,22 @@ pub fn test(root: &Path) -> Result<(), String> {
 pub fn test_rust(root: &Path) -> Result<(), String> {
     let tool =
         tools::installed(root, "cargo-semver-checks", CARGO_SEMVER_CHECKS, &tools::QUICKLY_BUILT)?;
-    let mut check = cmd!("{tool} semver-checks --baseline-rev {RELEASED} --release-type minor");
-    check.args(CRATES.into_iter().flat_map(|name| ["--package", name]));
-    run_within(check.current_dir(root), RUST_LIMIT)
+    let mut failed = Vec::new();
+    for name in CRATES {
+        let mut check = cmd!("{tool} semver-checks --baseline-rev {RELEASED} --release-type minor");
+        let (mut findings, mut is_finding) = (Vec::new(), false);
+        let passed =
+            lines(check.args(["--package", name]).current_dir(root), RUST_LIMIT, |line| {
+                println!("{line}");
+                is_finding &= !line.is_empty();
+                findings.extend(is_finding.then(|| line.trim().to_string()));
+                is_finding |= line == "Failed in:";
+            })?;
+        if !(passed || matches!(&findings[..], [only] if only.starts_with(REEXPORTED))) {
+            failed.push(name);
+        }
+    }
+    if failed.is_empty() { Ok(()) } else { Err(format!("the API of {failed:?} is incompatible")) }
 }
 
 fn python(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
