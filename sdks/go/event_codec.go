@@ -47,9 +47,8 @@ func Upcast[Old, E any](convert func(Old) (E, error)) Upcaster[E] {
 //
 // Encoding compares every field that is not tagged json:"-" with its decoded value, including the
 // unexported fields of types that encode themselves. Nil and empty slices and maps are equal, and
-// so are times with the same instant and offset. A field of type any can hold
-// built-in numbers, strings and booleans, and lists and maps of them. Its numbers decode to
-// [encoding/json.Number].
+// so are times with the same instant and offset. A field of type any can hold built-in numbers,
+// strings and booleans, and lists and maps of them. Its numbers decode to [encoding/json.Number].
 type EventCodec[E any] struct {
 	names         map[reflect.Type]string
 	decoders      map[string]eventDecoder[E]
