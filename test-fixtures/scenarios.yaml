@@ -465,15 +465,32 @@ scenarios:
           source: /s
           expected_lines:
             - '{"specversion":"1.0","id":"e-1","type":"visit.created","subject":"Zoë","time":"1969-12-31T23:59:59.500Z","source":"/desk","data":{"room": 7}}'
-            - '{"specversion":"1.0","id":"1","source":"/s","type":"kimberlite.event","data_base64":"AP8="}'
+            - '{"specversion":"1.0","id":"1-TIME","source":"/s","type":"kimberlite.event","data_base64":"AP8="}'
       - create_stream: {name: t, data_class: NonPHI}
       - append: {stream: t, events: ["7"], metadata: ['{"source": "web"}']}
       - to_cloud_events:
           stream: t
           source: /t
           expected_lines:
-            - '{"specversion":"1.0","id":"0@599c83a04aedc485","type":"kimberlite.event","source":"web","data":7}'
+            - '{"specversion":"1.0","id":"0-TIME@599c83a04aedc485","type":"kimberlite.event","source":"web","data":7}'
       - to_cloud_events: {stream: s, source: "", expected_error: INVALID_ARGUMENT}
+
+  - name: append_with_a_request_id
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - append: {stream: s, events: [a, b], request_id: r, expected_repeated: false}
+      - append: {stream: s, events: [a, b], request_id: r, expected_repeated: true}
+      - read: {stream: s, expected_event_ids: [r/0, r/1]}
+      - append: {stream: s, events: [c], request_id: r, expected_error: EVENT_ID_CONFLICT}
+      - append: {stream: s, events: [c], event_ids: [own], request_id: q, expected_error: INVALID_ARGUMENT}
+
+  - name: read_checks_its_history
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], save_timestamp_ns: t}
+    steps:
+      - read: {stream: s, from_offset: 1, last_timestamp_ns: $t, expected_events: [b]}
+      - read: {stream: s, from_offset: 1, last_timestamp_ns: $t+1000, expected_error: OFFSET_OUT_OF_RANGE}
 
   - name: attributes_in_sql
     doc: They are hidden columns, whose names give way to those of the statement.
@@ -1963,6 +1980,63 @@ scenarios:
       - consume: {name: g, expected_offsets: [1]}
       - group_status: {name: g, expected_parked: []}
 
+  - name: group_keeps_a_subject_in_order
+    doc: Later events wait behind a parked one, also for the next worker, and follow its replay.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c], subjects: [p, p, q]}
+    steps:
+      - consume: {name: g, partitions: 1, wanted: 2, fail_offsets: [0], max_attempts: 1, expected_offsets: [0, 2]}
+      - append: {stream: s, events: [d, e], subjects: [p, q]}
+      - consume: {name: g, expected_offsets: [4]}
+      - group_status: {name: g, expected_lag_events: 2}
+      - replay_parked: {name: g, expected_events: 1}
+      - consume: {name: g, wanted: 3, expected_offsets: [0, 1, 3]}
+      - blocking_events: {name: g, expected_events: []}
+
+  - name: group_orders_streams_on_request
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b]}
+      - append: {stream: s, events: [c], subjects: [p]}
+    steps:
+      - consume: {name: g, partitions: 1, ordered_streams: true, wanted: 2, fail_offsets: [0], max_attempts: 1, expected_offsets: [0, 2]}
+      - skip_event: {name: g, stream: s, offset: 0, expected_events: 1}
+      - consume: {name: g, ordered_streams: true, expected_offsets: [1]}
+
+  - name: group_obeys_signals
+    doc: An outage does not count as an attempt, and a permanent failure is parked without a retry.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], subjects: [p, q]}
+    steps:
+      - consume: {name: outage, partitions: 1, wanted: 4, fail_offsets: [0, 0], signal: retry_later, max_attempts: 1, backoff_ms: 1, expected_offsets: [0, 0, 0, 1]}
+      - consume: {name: poison, partitions: 1, wanted: 2, fail_offsets: [0], signal: park, handler_timeout_ms: 60000, expected_offsets: [0, 1]}
+      - discard_parked: {name: poison, expected_events: 1}
+
+  - name: group_takes_batches
+    doc: A failed batch is delivered event by event, and a notice is never part of one.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c, d, e], subjects: [p, q, p, q, r]}
+    steps:
+      - consume: {name: g, batch_size: 3, wanted: 2, expected_offsets: [0, 1, 2, 3, 4], expected_batches: [3, 2]}
+      - consume: {name: h, batch_size: 2, wanted: 4, fail_offsets: [1], max_attempts: 1, expected_offsets: [0, 1, 0, 1, 2, 3], expected_batches: [2, 1, 1, 2]}
+      - erase_subject: {reference: r, subject: q}
+      - consume: {name: i, batch_size: 9, removals: true, wanted: 2, expected_batches: [3], expected_removed_offsets: [1, 3]}
+      - consume: {name: j, batch_size: 10001, expected_error: INVALID_ARGUMENT}
+
+  - name: group_can_be_awaited
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], save_position: first}
+      - append: {stream: s, events: [b], save_position: second}
+    steps:
+      - consume: {name: g, expected_identities: [STREAM-0-TIME]}
+      - wait_for_reader: {name: g, position: $first, expected_position: $first}
+      - wait_for_reader: {name: g, position: $second, timeout_ms: 50, expected_error: TIMEOUT}
+      - wait_for_reader: {name: g, position: 1000000, expected_error: OFFSET_OUT_OF_RANGE}
+
   - name: group_receives_removals
     doc: A group that was offline receives the notice, and no worker receives an erased event.
     setup:
@@ -2089,6 +2163,41 @@ scenarios:
       - aggregate: {stream: s, subject: b, expected_total: 10}
       - erase_subject: {reference: r2, subject: a}
       - aggregate: {stream: s, subject: a, expected_total: 0, expected_event_count: 0}
+
+  - name: aggregate_repeats_a_request
+    doc: A repeat decides nothing, even with a later snapshot. After an erasure, it is rejected.
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, subject: a, add: [1, 2], request_id: r, command_metadata: '{"user": "ann"}', expected_repeated: false, save_commit_position: first}
+      - read_filtered: {stream: s, expected_positions: [$first, $first]}
+      - query: {sql: "SELECT metadata ->> 'user', metadata ->> 'subjectsequence' FROM s ORDER BY id", expected_values: [[ann, 0], [ann, 1]]}
+      - aggregate: {stream: s, subject: b, add: [10], request_id: r, expected_repeated: false}
+      - aggregate: {stream: s, subject: a, add: [4], save_snapshot: later}
+      - aggregate: {stream: s, subject: a, add: [1, 2], request_id: r, expected_repeated: true, expected_decided_on: [], expected_total: 7, expected_commit_position: $first}
+      - aggregate: {stream: s, subject: a, snapshot: $later, add: [1, 2], request_id: r, expected_repeated: true, expected_total: 7}
+      - aggregate:
+          stream: s
+          add: [100]
+          request_id: whole
+          during_decide: [{append: {stream: s, events: ['{"amount": 100}'], types: [added], request_id: whole}}]
+          expected_repeated: true
+          expected_total: 117
+      - erase_subject: {reference: e, subject: a}
+      - aggregate: {stream: s, subject: a, add: [1, 2], request_id: r, expected_error: EVENT_ID_CONFLICT}
+
+  - name: aggregate_ignores_the_expired_events_of_other_subjects
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: old, add: [1]}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      - subscribe: {stream: s, from_offset: 1}
+      - next: {timeout_ms: 20, expected_count: 0}
+      - expire: {expected_expired: 1}
+    steps:
+      - aggregate: {stream: s, subject: new, add: [2], expected_decided_on: [0]}
+      - aggregate: {stream: s, subject: new, add: [4], expected_total: 6}
+      - append: {stream: s, events: ['{"amount": 8}'], types: [added], subjects: [unnumbered]}
+      - aggregate: {stream: s, subject: unnumbered, expected_error: REMOVED}
 
   - name: aggregate_retries_after_a_conflict
     doc: A retry keeps the state and reads only the new events. Other subjects do not conflict.

@@ -204,6 +204,33 @@ struct ArrowArrayStream {
 #define KMB_REASON_QUOTA_EXCEEDED 15
 
 /**
+ * EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+ * dropped.
+ */
+#define KMB_REASON_ERASED_EVENT_ID 16
+
+/**
+ * The handler succeeded.
+ */
+#define KMB_HANDLER_HANDLED 0
+
+/**
+ * The failure counts toward max_attempts.
+ */
+#define KMB_HANDLER_FAILED 1
+
+/**
+ * Something that the handler needs is unavailable. The event is retried, and the failure does not
+ * count.
+ */
+#define KMB_HANDLER_RETRY_LATER 2
+
+/**
+ * No retry can succeed, so the event is parked at once.
+ */
+#define KMB_HANDLER_PARK 3
+
+/**
  * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
  * delivered everything.
  */
@@ -447,8 +474,8 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIBE_ALL_STREAMS 1
 
 /**
- * KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which
- * kmb_subscription_settle must follow.
+ * KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at
+ * most batch_size, and kmb_subscription_settle must follow it.
  */
 #define KMB_SUBSCRIBE_WORKER 256
 
@@ -579,6 +606,17 @@ struct ArrowArrayStream {
 #define KMB_AGGREGATE_COMMITTED 16
 
 /**
+ * KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is
+ * decided.
+ */
+#define KMB_AGGREGATE_REPEATED 32
+
+/**
+ * The batch_size that the SDKs' batch handlers use by default.
+ */
+#define KMB_DEFAULT_BATCH_SIZE 100
+
+/**
  * How often an aggregate's command may decide by default.
  */
 #define KMB_AGGREGATE_MAX_ATTEMPTS 100
@@ -640,6 +678,12 @@ struct ArrowArrayStream {
  * events of the selected streams are erased or expire.
  */
 #define KMB_SUBSCRIBE_REMOVAL_NOTICES 4
+
+/**
+ * KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
+ * stream. Set it if each entity has its own stream.
+ */
+#define KMB_SUBSCRIBE_ORDERED_STREAMS 512
 
 /**
  * KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat
@@ -779,19 +823,19 @@ struct ArrowArrayStream {
 
 /**
  * Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
- * partitions.
+ * partitions. `blocking_events` names what causes a lag.
  */
 #define KMB_INVOKE_GROUP_STATUS 32
 
 /**
- * Delivers a group's parked events again, out of order. Each stays parked until a worker has
- * handled it.
+ * Delivers a group's parked events again, each followed by the waiting events of its subject. An
+ * event stays parked until a worker has handled it.
  */
 #define KMB_INVOKE_REPLAY_PARKED 33
 
 /**
- * Removes events from a group's parked list without handling them. The events stay in their
- * streams.
+ * Removes events from a group's parked list without handling them, so that the waiting events of
+ * their subjects continue. The events stay in their streams.
  */
 #define KMB_INVOKE_DISCARD_PARKED 34
 
@@ -800,6 +844,23 @@ struct ArrowArrayStream {
  * READER_TAKEN; workers continue from the new place.
  */
 #define KMB_INVOKE_REWIND_READER 35
+
+/**
+ * Lists the events that hold up a worker group's partitions or subjects.
+ */
+#define KMB_INVOKE_BLOCKING_EVENTS 36
+
+/**
+ * Makes a worker group continue without one of its blocking events. The event stays in its stream,
+ * and the audit trail records the decision.
+ */
+#define KMB_INVOKE_SKIP_EVENT 37
+
+/**
+ * Waits until a named reader or worker group has handled its events up to a position, and fails
+ * with TIMEOUT otherwise. Parked events count only at the position itself.
+ */
+#define KMB_INVOKE_WAIT_FOR_READER 38
 
 /**
  * Saves a query under a name that other queries can use as a table. It stores no data, and runs
@@ -944,6 +1005,21 @@ struct ArrowArrayStream {
  * Parked events per worker group. Further failing events are retried instead.
  */
 #define KMB_LIMIT_PARKED_EVENTS 1000
+
+/**
+ * Events that wait behind a worker group's parked events. A further one blocks its partition.
+ */
+#define KMB_LIMIT_WAITING_EVENTS 100000
+
+/**
+ * The length of an append's or a command's request id.
+ */
+#define KMB_LIMIT_REQUEST_ID_BYTES 200
+
+/**
+ * Events in one call of a worker's batch handler.
+ */
+#define KMB_LIMIT_WORKER_BATCH_EVENTS 10000
 
 /**
  * Bytes of event data and attributes in one read result, unless a single event is larger. Larger
@@ -1242,11 +1318,21 @@ typedef struct {
    * protocol version 4 do not check it.
    */
   uint64_t read_position;
+  /**
+   * Makes the append idempotent, and gives its events ids that consist of this one and their
+   * index. They must have no ids of their own.
+   * UTF-8, or NULL.
+   */
+  const char *request_id;
+  /**
+   * The length of request_id in bytes.
+   */
+  size_t request_id_len;
 } KmbAppendOptions;
 
 /**
  * The progress of an aggregate's command. For the first step, zero the struct and set size. To
- * continue from a saved state, also set the last five fields to those of that state.
+ * continue from a saved state, also set the five fields from resume_offset on to those of that state.
  */
 typedef struct {
   /**
@@ -1285,6 +1371,10 @@ typedef struct {
    * The commit time of that event in nanoseconds since the Unix epoch, or 0.
    */
   uint64_t last_timestamp_ns;
+  /**
+   * The position of the command's events, even of a repeated one. Without any, that of its read.
+   */
+  uint64_t commit_position;
 } KmbAggregate;
 
 /**
@@ -2045,6 +2135,12 @@ typedef struct {
    * The length of stream_name in bytes.
    */
   size_t stream_name_len;
+  /**
+   * Gives the commit time of the last event that the application has read from the stream. The
+   * read fails with KMB_ERR_OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no
+   * longer has that event. In nanoseconds since the Unix epoch; 0 means unset.
+   */
+  uint64_t last_timestamp_ns;
 } KmbReadOptions;
 
 /**
@@ -2089,7 +2185,7 @@ typedef struct {
   /**
    * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
    * KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
-   * KMB_SUBSCRIBE_REMOVAL_NOTICES.
+   * KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ORDERED_STREAMS.
    */
   uint32_t flags;
   /**
@@ -2143,8 +2239,9 @@ typedef struct {
    */
   uint64_t partitions;
   /**
-   * Parks an event after this many failed attempts by one worker, so that its partition
-   * continues. By default, it is retried forever. Requires KMB_SUBSCRIBE_WORKER.
+   * Parks an event after this many failures, including crashes of its worker. Its subject's
+   * later events wait, and other subjects continue. By default, it is retried forever. Requires
+   * KMB_SUBSCRIBE_WORKER.
    */
   uint64_t max_attempts;
   /**
@@ -2157,6 +2254,16 @@ typedef struct {
    * Requires KMB_SUBSCRIBE_WORKER.
    */
   uint64_t max_backoff_ms;
+  /**
+   * Limits one call of the handler. If the call has not ended a second later, it counts as a
+   * failure, and other workers take over until it ends. Requires KMB_SUBSCRIBE_WORKER.
+   */
+  uint64_t handler_timeout_ms;
+  /**
+   * Limits the number of events in one call of a batch handler. A worker never waits to fill a
+   * batch. Requires KMB_SUBSCRIBE_WORKER.
+   */
+  uint64_t batch_size;
 } KmbSubscribeOptions;
 
 /**
@@ -2511,10 +2618,11 @@ uint32_t kmb_abi_version(void);
  *
  * After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
  * With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
- * decide, and pass the events to the next step. Otherwise take the next step without events.
+ * decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
+ * Otherwise take the next step without events.
  *
  * subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
- * kmb_stream_append, or count is 0; with a subject, the library sets the subject and metadata.
+ * kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.
  * options: may be NULL; the key, the expected offset, conditions, read_position and idempotency
  * must be unset. aggregate: the progress, which is updated on success. page_out: receives the
  * page; the caller frees it with kmb_page_free.
@@ -4392,6 +4500,19 @@ KmbError kmb_subscription_settle(KmbSubscription *subscription,
                                  KmbDetail **detail_out);
 
 /**
+ * Like kmb_subscription_settle, with one of the `KMB_HANDLER_*` outcomes. KMB_HANDLER_RETRY_LATER
+ * reports an outage, which does not count toward max_attempts. KMB_HANDLER_PARK parks the event at
+ * once. A notice is never parked, and the events of a failed batch are delivered one by one.
+ *
+ * error_type: as for kmb_subscription_settle, but ignored after a success.
+ */
+KmbError kmb_subscription_settle_with(KmbSubscription *subscription,
+                                      uint32_t outcome,
+                                      const char *error_type,
+                                      size_t error_type_len,
+                                      KmbDetail **detail_out);
+
+/**
  * Waits until kmb_subscription_poll has a result, or has given one to another caller since the
  * ticket was issued. It consumes nothing, so it can be cancelled safely. A timeout also returns OK.
  *
@@ -4422,12 +4543,8 @@ KmbError kmb_subscription_watch(KmbSubscription *subscription,
 void kmb_tenant_list_free(KmbTenantList *list);
 
 /**
- * Writes events as CloudEvents in JSON. It needs no client.
- *
- * data, data_len, lens, count, attributes: as for kmb_append_events. first_offset: the offset of
- * the first event, from which missing ids are derived. source: source_len bytes of UTF-8, a URI
- * such as /clinic/visits, for events whose metadata has no source. page_out: receives a page with
- * one line of JSON as the data of each event; the caller frees it with kmb_page_free.
+ * Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in a stream that was
+ * recreated or restored, so prefer that function.
  */
 KmbError kmb_to_cloud_events(const uint8_t *data,
                              size_t data_len,
@@ -4439,6 +4556,27 @@ KmbError kmb_to_cloud_events(const uint8_t *data,
                              size_t source_len,
                              KmbPage **page_out,
                              KmbDetail **detail_out);
+
+/**
+ * Writes events as CloudEvents in JSON. It needs no client.
+ *
+ * data, data_len, lens, count, attributes: as for kmb_append_events. first_offset, timestamp_ns:
+ * the offset of the first event and the commit time, from which missing ids are derived. source:
+ * source_len bytes of UTF-8, a URI such as /clinic/visits, for events whose metadata has no source.
+ * page_out: receives a page with one line of JSON as the data of each event; the caller frees it
+ * with kmb_page_free.
+ */
+KmbError kmb_to_cloud_events_at(const uint8_t *data,
+                                size_t data_len,
+                                const uint32_t *lens,
+                                size_t count,
+                                uint32_t attributes,
+                                uint64_t first_offset,
+                                uint64_t timestamp_ns,
+                                const char *source,
+                                size_t source_len,
+                                KmbPage **page_out,
+                                KmbDetail **detail_out);
 
 /**
  * Appends to several streams atomically and exactly once if all conditions hold, at a position of

@@ -97,6 +97,9 @@ const (
 	ErrorReasonInvalidData ErrorReason = 14
 	// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
 	ErrorReasonQuotaExceeded ErrorReason = 15
+	// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+	// dropped.
+	ErrorReasonErasedEventId ErrorReason = 16
 )
 
 // String returns the value's name, which is the same in every language.
@@ -134,6 +137,8 @@ func (v ErrorReason) String() string {
 		return "InvalidData"
 	case ErrorReasonQuotaExceeded:
 		return "QuotaExceeded"
+	case ErrorReasonErasedEventId:
+		return "ErasedEventId"
 	}
 	return unknown("ErrorReason", uint64(v))
 }
@@ -361,6 +366,12 @@ const (
 	LimitGroupWorkers = 1024
 	// Parked events per worker group. Further failing events are retried instead.
 	LimitParkedEvents = 1000
+	// Events that wait behind a worker group's parked events. A further one blocks its partition.
+	LimitWaitingEvents = 100000
+	// The length of an append's or a command's request id.
+	LimitRequestIDBytes = 200
+	// Events in one call of a worker's batch handler.
+	LimitWorkerBatchEvents = 10000
 	// Bytes of event data and attributes in one read result, unless a single event is larger.
 	// Larger requests are capped.
 	LimitReadBytes = 16777216

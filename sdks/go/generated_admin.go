@@ -652,7 +652,7 @@ func (c *Client) ConfirmClock(
 }
 
 // GroupStatus reports the workers, partitions, lag and parked events of a worker group. A named
-// reader has no partitions.
+// reader has no partitions. `blocking_events` names what causes a lag.
 //
 // name: the group or reader.
 func (c *Client) GroupStatus(
@@ -678,8 +678,8 @@ type ReplayParkedOptions struct {
 	Offsets *[]Offset
 }
 
-// ReplayParked delivers a group's parked events again, out of order. Each stays parked until a
-// worker has handled it.
+// ReplayParked delivers a group's parked events again, each followed by the waiting events of its
+// subject. An event stays parked until a worker has handled it.
 //
 // name: the group.
 func (c *Client) ReplayParked(
@@ -716,8 +716,8 @@ type DiscardParkedOptions struct {
 	Offsets *[]Offset
 }
 
-// DiscardParked removes events from a group's parked list without handling them. The events stay in
-// their streams.
+// DiscardParked removes events from a group's parked list without handling them, so that the
+// waiting events of their subjects continue. The events stay in their streams.
 //
 // name: the group.
 func (c *Client) DiscardParked(
@@ -772,6 +772,71 @@ func (c *Client) RewindReader(
 		return RewindResult{}, err
 	}
 	return readRewindResult(r), nil
+}
+
+// BlockingEvents lists the events that hold up a worker group's partitions or subjects.
+//
+// name: the group.
+func (c *Client) BlockingEvents(
+	ctx context.Context,
+	name string,
+) (BlockingEvents, error) {
+	var args record
+	args.putText("name", name)
+	traced := TracedCall{Operation: "blocking_events"}
+	r, err := c.invoke(ctx, traced, 36, args, true)
+	if err != nil {
+		return BlockingEvents{}, err
+	}
+	return readBlockingEvents(r), nil
+}
+
+// SkipEvent makes a worker group continue without one of its blocking events. The event stays in
+// its stream, and the audit trail records the decision.
+//
+// name: the group.
+//
+// stream: the event's stream.
+//
+// offset: the event's offset.
+func (c *Client) SkipEvent(
+	ctx context.Context,
+	name string,
+	stream StreamID,
+	offset Offset,
+) (ParkedResult, error) {
+	var args record
+	args.putText("name", name)
+	args.putNumber("stream", uint64(stream))
+	args.putNumber("offset", uint64(offset))
+	traced := TracedCall{Operation: "skip_event"}
+	r, err := c.invoke(ctx, traced, 37, args, true)
+	if err != nil {
+		return ParkedResult{}, err
+	}
+	return readParkedResult(r), nil
+}
+
+// WaitForReader waits until a named reader or worker group has handled its events up to a position,
+// and fails with TIMEOUT otherwise. Parked events count only at the position itself.
+//
+// name: the reader or group, which need not exist yet.
+//
+// position: the position of a write.
+func (c *Client) WaitForReader(
+	ctx context.Context,
+	name string,
+	position uint64,
+) (WaitResult, error) {
+	var args record
+	args.putText("name", name)
+	args.putNumber("position", uint64(position))
+	traced := TracedCall{Operation: "wait_for_reader"}
+	r, err := c.invoke(ctx, traced, 38, args, true)
+	if err != nil {
+		return WaitResult{}, err
+	}
+	return readWaitResult(r), nil
 }
 
 // CreateViewOptions are the options of [Client.CreateView].
@@ -1503,6 +1568,71 @@ func readClockConfirmation(r record) (result ClockConfirmation) {
 	return result
 }
 
+// BlockingEvent is an event that holds up a partition of a worker group, or the later events of its
+// subject.
+type BlockingEvent struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The event's stream.
+	Stream StreamID
+	// The event's offset.
+	Offset Offset
+	// The event's position.
+	Position Position
+	// The event's partition.
+	Partition uint64
+	// `running` (for over a second), `retrying` or `notice` (a removal notice) if it blocks its
+	// partition; `parked`, `replaying` or `expired` if it blocks its subject.
+	State string
+	// The number of failures, without those that the handler reported as outages.
+	Attempts uint64
+	// The name of the last error's type; `WorkerLost` after a crash, and `HandlerTimeout` after a
+	// missed deadline.
+	ErrorType string
+	// The number of its subject's events that wait behind a parked event.
+	Waiting uint64
+}
+
+func readBlockingEvent(r record) (result BlockingEvent) {
+	result.Stream = StreamID(r.number())
+	result.Offset = Offset(r.number())
+	result.Position = Position(r.number())
+	result.Partition = r.number()
+	result.State = string(r.data())
+	result.Attempts = r.number()
+	result.ErrorType = string(r.data())
+	result.Waiting = r.number()
+	return result
+}
+
+// BlockingEvents is the events that hold up a worker group.
+type BlockingEvents struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The events, in commit order.
+	Events []BlockingEvent
+}
+
+func readBlockingEvents(r record) (result BlockingEvents) {
+	result.Events = readList(r.data(), func(r *record) BlockingEvent {
+		return readBlockingEvent(r.data())
+	})
+	return result
+}
+
+// WaitResult is the result of waiting for a named reader or worker group.
+type WaitResult struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The position that it has passed.
+	Position Position
+}
+
+func readWaitResult(r record) (result WaitResult) {
+	result.Position = Position(r.number())
+	return result
+}
+
 // PartitionStatus is the state of one partition of a worker group.
 type PartitionStatus struct {
 	_ keyed
@@ -1571,7 +1701,8 @@ type GroupStatus struct {
 	// Whether it receives removal notices.
 	RemovalNotices bool
 	// The number of events of its streams, of any type and subject, that their partitions have not
-	// passed. It is an upper bound while one partition is far behind.
+	// passed or that wait behind a parked event. It is an upper bound if the partitions are over
+	// 256 MiB apart.
 	LagEvents uint64
 	// The age of the oldest of those events; 0 if there are none.
 	LagMS uint64

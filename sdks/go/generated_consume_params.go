@@ -28,8 +28,8 @@ type ConsumeParams struct {
 	// Partitions sets the number of partitions of a new group, which limits how many workers it can
 	// use. By default, an existing group keeps its number and a new one has 64.
 	Partitions uint64
-	// MaxAttempts parks an event after this many failed attempts by one worker, so that its
-	// partition continues. By default, it is retried forever.
+	// MaxAttempts parks an event after this many failures, including crashes of its worker. Its
+	// subject's later events wait, and other subjects continue. By default, it is retried forever.
 	MaxAttempts uint64
 	// Backoff sets the pause after an event's first failure, which doubles with each further one;
 	// 100 ms by default.
@@ -37,11 +37,20 @@ type ConsumeParams struct {
 	// MaxBackoff limits the pause between two attempts; by default 30 s, or Backoff if that is
 	// longer.
 	MaxBackoff time.Duration
+	// HandlerTimeout limits one call of the handler. If the call has not ended a second later, it
+	// counts as a failure, and other workers take over until it ends.
+	HandlerTimeout time.Duration
+	// BatchSize limits the number of events in one call of a batch handler. A worker never waits to
+	// fill a batch.
+	BatchSize uint64
 	// SkipExpired skips expired events instead of failing with [ErrRemoved].
 	SkipExpired bool
 	// FromNow starts after the existing events, in place of an offset or a place. An existing named
 	// reader or group resumes as usual.
 	FromNow bool
+	// OrderedStreams makes events without a subject wait behind a parked one of their stream. Set
+	// it if each entity has its own stream.
+	OrderedStreams bool
 }
 
 // subscription adds the worker options to the library's struct, and returns the others.
@@ -56,9 +65,17 @@ func (p *ConsumeParams) subscription(options *native.SubscribeOptions) (Subscrib
 		return SubscribeParams{}, failed(ErrInvalidArgument, "MaxBackoff is negative")
 	}
 	options.MaxBackoffMS = (uint64(p.MaxBackoff) + 999_999) / 1_000_000
+	if p.HandlerTimeout < 0 {
+		return SubscribeParams{}, failed(ErrInvalidArgument, "HandlerTimeout is negative")
+	}
+	options.HandlerTimeoutMS = (uint64(p.HandlerTimeout) + 999_999) / 1_000_000
+	options.BatchSize = p.BatchSize
 	params := SubscribeParams{Filter: p.Filter, Prefix: p.Prefix, DataClasses: p.DataClasses}
 	params.OnState, params.RemovalNotices = p.OnState, p.OnRemoval != nil
 	params.SkipExpired = p.SkipExpired
 	params.FromNow = p.FromNow
+	if p.OrderedStreams {
+		options.Flags |= native.SubscribeOrderedStreams
+	}
 	return params, nil
 }

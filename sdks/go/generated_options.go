@@ -20,6 +20,9 @@ func (p *ReadParams) pack(options *native.ReadOptions) {
 	if p.SkipExpired {
 		options.Flags |= native.ReadSkipExpired
 	}
+	if !p.LastTimestamp.IsZero() {
+		options.LastTimestampNS = uint64(p.LastTimestamp.UnixNano())
+	}
 }
 
 // pack adds the generated options to the library's struct.
@@ -69,9 +72,15 @@ func ReadPosition(value uint64) AppendOption {
 	return AppendOption{generated: 4, number: value}
 }
 
+// RequestID makes the append Idempotent, and gives its events ids that consist of this one and
+// their index. They must have no ids of their own.
+func RequestID(value string) AppendOption {
+	return AppendOption{generated: 5, text: value}
+}
+
 // appendStrings has the options that must be pinned for the library.
 type appendStrings struct {
-	traceparent string
+	traceparent, requestId string
 }
 
 // set applies a generated option.
@@ -86,6 +95,8 @@ func (s *appendSettings) set(option AppendOption) {
 		s.traceparent = option.text
 	case 4:
 		s.native.ReadPosition = option.number
+	case 5:
+		s.requestId = option.text
 	}
 }
 
@@ -93,5 +104,9 @@ func (s *appendStrings) pin(pinner *runtime.Pinner, options *native.AppendOption
 	if s.traceparent != "" {
 		options.Traceparent = pinText(pinner, s.traceparent)
 		options.TraceparentLen = uintptr(len(s.traceparent))
+	}
+	if s.requestId != "" {
+		options.RequestID = pinText(pinner, s.requestId)
+		options.RequestIDLen = uintptr(len(s.requestId))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"runtime"
 	// generated: go_imports(read_options)
+	"time"
 	// /generated
 	"unsafe"
 
@@ -49,6 +50,10 @@ type ReadParams struct {
 	BeforeOffset *Offset
 	// SkipExpired skips expired events instead of failing with [ErrRemoved].
 	SkipExpired bool
+	// LastTimestamp gives the commit time of the last event that the application has read from the
+	// stream. The read fails with [ErrOffsetOutOfRange] if the stream was recreated or restored,
+	// and no longer has that event. The zero value means unset.
+	LastTimestamp time.Time
 
 	// /generated
 

@@ -1,8 +1,8 @@
 //! The options of appends and transactions, and the requests that carry them.
 
 use kimberlite_wire::{
-    AppendIfRequest, AppendKey, AppendRequest, DataClass, Error, EventBatch, Request, StreamAppend,
-    SubjectCondition, Tagged, TransactRequest, tag,
+    AppendIfRequest, AppendKey, AppendRequest, Attribute, DataClass, Error, EventBatch, Request,
+    StreamAppend, SubjectCondition, Tagged, TransactRequest, limit, tag,
 };
 
 use crate::backend::Backend;
@@ -35,6 +35,9 @@ pub struct AppendOptions {
     /// stream's events were erased since, the error is REMOVED. Servers before protocol version 4
     /// do not check it. Not for transactions.
     pub read_position: u64,
+    /// Makes the append idempotent, and gives its events the ids `REQUEST_ID/0`, `REQUEST_ID/1` and
+    /// so on. They must have no ids of their own. Not for transactions.
+    pub request_id: Option<String>,
 }
 
 impl AppendOptions {
@@ -74,6 +77,22 @@ impl AppendOptions {
         AppendOptions { read_position, ..self }
     }
 
+    /// Makes the append safe to repeat with the same id.
+    pub fn request_id(self, request_id: impl Into<String>) -> AppendOptions {
+        AppendOptions { request_id: Some(request_id.into()), ..self }
+    }
+
+    pub(crate) fn is_idempotent(&self) -> bool {
+        self.idempotent || self.request_id.is_some()
+    }
+
+    /// Gives the events their ids if there is a request id.
+    pub(crate) fn identified(&self, events: EventBatch) -> Result<EventBatch, Error> {
+        let Some(request_id) = &self.request_id else { return Ok(events) };
+        check_request_id(request_id)?;
+        with_ids(&events, request_id)
+    }
+
     pub(crate) fn append_request(
         &self,
         backend: &Backend,
@@ -102,8 +121,12 @@ impl AppendOptions {
     }
 
     pub(crate) fn transact_request(&self, request: TransactRequest) -> Result<Request, Error> {
-        if self.read_position != 0 {
-            return Err(Error::invalid("read_position is not supported in a transaction"));
+        for (name, is_set) in
+            [("read_position", self.read_position != 0), ("request_id", self.request_id.is_some())]
+        {
+            if is_set {
+                return Err(Error::invalid(format!("{name} is not supported in a transaction")));
+            }
         }
         if self.expected_offset.is_some() {
             return Err(Error::invalid(
@@ -119,7 +142,7 @@ impl AppendOptions {
 
     /// Other requests use `append_if`.
     fn is_plain(&self) -> bool {
-        !self.idempotent && self.conditions.is_empty()
+        !self.is_idempotent() && self.conditions.is_empty()
     }
 
     fn append_if(&self, request: TransactRequest, is_transaction: bool) -> Result<Request, Error> {
@@ -127,7 +150,7 @@ impl AppendOptions {
             appends: request.appends,
             unchanged: request.unchanged,
             conditions: self.conditions.clone(),
-            idempotent: self.idempotent,
+            idempotent: self.is_idempotent(),
             is_transaction,
             count: request.count,
             payload_crc: request.payload_crc,
@@ -142,6 +165,35 @@ impl AppendOptions {
         request.set_append_key(checked_key(self.key)?, 0);
         Ok(request)
     }
+}
+
+pub(crate) fn check_request_id(request_id: &str) -> Result<(), Error> {
+    match request_id.len() as u64 {
+        0 => Err(Error::invalid("request_id is empty")),
+        len if len > limit::REQUEST_ID_BYTES => {
+            Err(Error::limit("the length of request_id in bytes", len, limit::REQUEST_ID_BYTES))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The values of an attribute; none if no event has it.
+pub(crate) fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
+    events.attributes().column(attribute).into_iter().flatten().collect()
+}
+
+/// Gives the events ids that consist of a request id and their index.
+pub(crate) fn with_ids(events: &EventBatch, request_id: &str) -> Result<EventBatch, Error> {
+    let [types, subjects, own, times, metadata] = Attribute::ALL.map(|one| column(events, one));
+    if own.iter().any(|id| !id.is_empty()) {
+        return Err(Error::invalid("request_id is set, but an event has its own id"));
+    }
+    let ids = Vec::from_iter((0..events.count()).map(|index| format!("{request_id}/{index}")));
+    let ids = Vec::from_iter(ids.iter().map(String::as_bytes));
+    EventBatch::from_slices(
+        &Vec::from_iter(events.iter()),
+        [&types, &subjects, &ids, &times, &metadata],
+    )
 }
 
 /// The numbers of a key; zeros for a new number.

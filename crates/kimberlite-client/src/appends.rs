@@ -33,7 +33,7 @@ pub(crate) async fn append(
         }
     };
     let trace = WriteTrace::new(backend, append)?;
-    let events = trace.apply(events);
+    let events = trace.apply(append.identified(events)?);
     let request = append.append_request(backend, stream_id, &events)?;
     let Answer { body, tags, .. } = backend
         .call(request, events.payload().clone(), options, Some(stop))
@@ -88,5 +88,5 @@ fn reject_creation(append: &AppendOptions) -> Result<(), Error> {
 
 /// Servers before protocol version 4 neither report nor relay the field.
 fn repeated(append: &AppendOptions, tags: &Tags) -> Option<bool> {
-    if append.idempotent { tags.get(tag::REPEATED) } else { Some(false) }
+    if append.is_idempotent() { tags.get(tag::REPEATED) } else { Some(false) }
 }

@@ -197,6 +197,15 @@ impl Subscription {
         self.inner.settle(error_type)
     }
 
+    /// See [`crate::Subscription::settle_with`].
+    pub fn settle_with(
+        &self,
+        outcome: crate::HandlerOutcome,
+        error_type: &str,
+    ) -> Result<(), Error> {
+        self.inner.settle_with(outcome, error_type)
+    }
+
     /// See [`crate::Subscription::leave`].
     pub fn leave(&self, options: &CallOptions) -> Result<(), Error> {
         block_on(self.inner.leave(options))

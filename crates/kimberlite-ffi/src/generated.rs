@@ -202,6 +202,23 @@ pub const KMB_REASON_INVALID_DATA: u32 = 14;
 /// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
 pub const KMB_REASON_QUOTA_EXCEEDED: u32 = 15;
 
+/// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+/// dropped.
+pub const KMB_REASON_ERASED_EVENT_ID: u32 = 16;
+
+/// The handler succeeded.
+pub const KMB_HANDLER_HANDLED: u32 = 0;
+
+/// The failure counts toward max_attempts.
+pub const KMB_HANDLER_FAILED: u32 = 1;
+
+/// Something that the handler needs is unavailable. The event is retried, and the failure does not
+/// count.
+pub const KMB_HANDLER_RETRY_LATER: u32 = 2;
+
+/// No retry can succeed, so the event is parked at once.
+pub const KMB_HANDLER_PARK: u32 = 3;
+
 /// Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has
 /// delivered everything.
 pub const KMB_DELIVERY_WAIT: u32 = 0;
@@ -349,8 +366,8 @@ pub const KMB_READER_LEASE_MS: u64 = 4000;
 /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 pub const KMB_SUBSCRIBE_ALL_STREAMS: u32 = 1;
 
-/// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which
-/// kmb_subscription_settle must follow.
+/// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at
+/// most batch_size, and kmb_subscription_settle must follow it.
 pub const KMB_SUBSCRIBE_WORKER: u32 = 256;
 
 /// kmb_subscription_poll flag: the caller still has undelivered events.
@@ -439,6 +456,13 @@ pub const KMB_AGGREGATE_DECIDE: u32 = 8;
 /// KmbAggregate flag: the events have committed, and the progress includes them.
 pub const KMB_AGGREGATE_COMMITTED: u32 = 16;
 
+/// KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is
+/// decided.
+pub const KMB_AGGREGATE_REPEATED: u32 = 32;
+
+/// The batch_size that the SDKs' batch handlers use by default.
+pub const KMB_DEFAULT_BATCH_SIZE: u32 = 100;
+
 /// How often an aggregate's command may decide by default.
 pub const KMB_AGGREGATE_MAX_ATTEMPTS: u32 = 100;
 
@@ -477,6 +501,10 @@ pub const KMB_SUBSCRIBE_UNTIL_NOW: u32 = 128;
 /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever
 /// events of the selected streams are erased or expire.
 pub const KMB_SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
+
+/// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
+/// stream. Set it if each entity has its own stream.
+pub const KMB_SUBSCRIBE_ORDERED_STREAMS: u32 = 512;
 
 /// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat
 /// returns the first result, even in another process. The same id with other content fails with
@@ -567,20 +595,31 @@ pub const KMB_INVOKE_CLOCK_STATUS: u32 = 13;
 pub const KMB_INVOKE_CONFIRM_CLOCK: u32 = 14;
 
 /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
-/// partitions.
+/// partitions. `blocking_events` names what causes a lag.
 pub const KMB_INVOKE_GROUP_STATUS: u32 = 32;
 
-/// Delivers a group's parked events again, out of order. Each stays parked until a worker has
-/// handled it.
+/// Delivers a group's parked events again, each followed by the waiting events of its subject. An
+/// event stays parked until a worker has handled it.
 pub const KMB_INVOKE_REPLAY_PARKED: u32 = 33;
 
-/// Removes events from a group's parked list without handling them. The events stay in their
-/// streams.
+/// Removes events from a group's parked list without handling them, so that the waiting events of
+/// their subjects continue. The events stay in their streams.
 pub const KMB_INVOKE_DISCARD_PARKED: u32 = 34;
 
 /// Moves a named reader or worker group back, never forward. An open reader fails with
 /// READER_TAKEN; workers continue from the new place.
 pub const KMB_INVOKE_REWIND_READER: u32 = 35;
+
+/// Lists the events that hold up a worker group's partitions or subjects.
+pub const KMB_INVOKE_BLOCKING_EVENTS: u32 = 36;
+
+/// Makes a worker group continue without one of its blocking events. The event stays in its stream,
+/// and the audit trail records the decision.
+pub const KMB_INVOKE_SKIP_EVENT: u32 = 37;
+
+/// Waits until a named reader or worker group has handled its events up to a position, and fails
+/// with TIMEOUT otherwise. Parked events count only at the position itself.
+pub const KMB_INVOKE_WAIT_FOR_READER: u32 = 38;
 
 /// Saves a query under a name that other queries can use as a table. It stores no data, and runs
 /// with each caller's grants.
@@ -671,6 +710,15 @@ pub const KMB_LIMIT_GROUP_WORKERS: u64 = 1024;
 
 /// Parked events per worker group. Further failing events are retried instead.
 pub const KMB_LIMIT_PARKED_EVENTS: u64 = 1000;
+
+/// Events that wait behind a worker group's parked events. A further one blocks its partition.
+pub const KMB_LIMIT_WAITING_EVENTS: u64 = 100000;
+
+/// The length of an append's or a command's request id.
+pub const KMB_LIMIT_REQUEST_ID_BYTES: u64 = 200;
+
+/// Events in one call of a worker's batch handler.
+pub const KMB_LIMIT_WORKER_BATCH_EVENTS: u64 = 10000;
 
 /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger
 /// requests are capped.

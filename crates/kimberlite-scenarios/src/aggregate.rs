@@ -1,7 +1,7 @@
 //! The call `aggregate`, whose state is the sum of the events' amounts.
 
 use kimberlite::blocking::Client;
-use kimberlite::typed::{Aggregate, EventCodec, Snapshot, StateSource};
+use kimberlite::typed::{Aggregate, CommandOptions, EventCodec, Snapshot, StateSource};
 use kimberlite_client::Error;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -47,10 +47,17 @@ pub fn call(
         let amounts = a["add"].items().iter().map(Json::number);
         Ok::<_, Error>(amounts.map(|amount| Change::Added { amount }).collect())
     };
-    let s = match a.get("add") {
-        Some(_) => sum.execute_blocking(&client, source, decide)?,
-        None => sum.load_blocking(&client, source)?,
+    let mut options = CommandOptions::default();
+    options = a["request_id"].as_str().into_iter().fold(options, CommandOptions::request_id);
+    options = a["command_metadata"].as_str().into_iter().fold(options, CommandOptions::metadata);
+    let (s, position, repeated) = match a.get("add") {
+        Some(_) => {
+            let done = sum.execute_with_blocking(&client, source, &options, decide)?;
+            (done.snapshot, done.position, done.repeated)
+        }
+        None => (sum.load_blocking(&client, source)?, 0, false),
     };
-    let last = (s.last_offset, s.last_timestamp_ns);
-    Ok(json!([[s.state, s.resume_offset, s.position, s.event_count, last.0, last.1], decided_on]))
+    let snapshot =
+        [s.state, s.resume_offset, s.position, s.event_count, s.last_offset, s.last_timestamp_ns];
+    Ok(json!([snapshot, decided_on, position, repeated]))
 }

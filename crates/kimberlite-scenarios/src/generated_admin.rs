@@ -276,6 +276,27 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             let result = client.rewind_reader(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
+        "blocking_events" => {
+            let result = client.blocking_events(a["name"].text(), &call_options(a))?;
+            Ok(result.to_json())
+        }
+        "skip_event" => {
+            let result = client.skip_event(
+                a["name"].text(),
+                a["stream"].stream(),
+                a["offset"].number(),
+                &call_options(a),
+            )?;
+            Ok(result.to_json())
+        }
+        "wait_for_reader" => {
+            let result = client.wait_for_reader(
+                a["name"].text(),
+                a["position"].number(),
+                &call_options(a),
+            )?;
+            Ok(result.to_json())
+        }
         "create_view" => {
             let mut options = kimberlite_client::CreateViewOptions::default();
             if a.get("columns").is_some() {
@@ -620,6 +641,33 @@ impl ToJson for kimberlite_client::ClockStatus {
 impl ToJson for kimberlite_client::ClockConfirmation {
     fn to_json(&self) -> Json {
         Json::from([self.accepted_jump.to_json(), self.resumed.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::BlockingEvent {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.stream.to_json(),
+            self.offset.to_json(),
+            self.position.to_json(),
+            self.partition.to_json(),
+            self.state.to_json(),
+            self.attempts.to_json(),
+            self.error_type.to_json(),
+            self.waiting.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::BlockingEvents {
+    fn to_json(&self) -> Json {
+        Json::from([self.events.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::WaitResult {
+    fn to_json(&self) -> Json {
+        Json::from([self.position.to_json()])
     }
 }
 

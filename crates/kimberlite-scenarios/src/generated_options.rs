@@ -12,6 +12,7 @@ pub fn append(a: &Json, mut options: AppendOptions) -> Result<AppendOptions, Err
     options.create_stream = a.get("create_stream").map(data_class).transpose()?;
     options.traceparent = a["traceparent"].as_str().map(String::from);
     options.read_position = a["read_position"].as_u64().unwrap_or(0);
+    options.request_id = a["request_id"].as_str().map(String::from);
     Ok(options)
 }
 
@@ -19,6 +20,7 @@ pub fn read(a: &Json, mut options: ReadOptions) -> Result<ReadOptions, Error> {
     options.backwards = a["backwards"] == true;
     options.before_offset = a["before_offset"].as_u64();
     options.skip_expired = a["skip_expired"] == true;
+    options.last_timestamp_ns = a["last_timestamp_ns"].as_u64().unwrap_or(0);
     Ok(options)
 }
 

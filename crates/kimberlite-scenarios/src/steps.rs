@@ -9,7 +9,7 @@ use kimberlite_client::constant::FROM_NOW;
 use kimberlite_client::{
     AppendKey, AppendOptions, At, ClientOptions, Config, Error, EventBatch, Page, Place,
     ReadOptions, Stop, SubjectCondition, SubscribeOptions, SubscriptionState, Transaction, Value,
-    block_on, from_cloud_events, to_cloud_event,
+    block_on, from_cloud_events,
 };
 use serde_json::{Value as Json, json};
 
@@ -177,9 +177,9 @@ fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
         }
         "to_cloud_events" => {
             let page = client.read(a["stream"].stream(), 0, 1000, 0, options)?;
-            let lines = page.events_with_attributes().map(|(event, attributes)| {
-                to_cloud_event(event.data, &attributes, event.offset, a["source"].text())
-            });
+            let lines = page
+                .events_with_attributes()
+                .map(|(event, attributes)| event.to_cloud_event(&attributes, a["source"].text()));
             json!([lines.collect::<Result<Vec<_>, _>>()?])
         }
         "stream_info" => {
@@ -287,27 +287,46 @@ fn consume(core: &Client, a: &Json) -> Result<Json, Error> {
         .partitions(a["partitions"].number())
         .max_attempts(a["max_attempts"].number())
         .backoff_ms(a["backoff_ms"].number())
-        .max_backoff_ms(a["max_backoff_ms"].number());
+        .max_backoff_ms(a["max_backoff_ms"].number())
+        .handler_timeout_ms(a["handler_timeout_ms"].number())
+        .batch_size(a["batch_size"].number())
+        .ordered_streams(a["ordered_streams"] == true);
     let (consumer, mut left) = (Consumer::new(options), a["wanted"].number());
     let mut failing = a["fail_offsets"].items().to_vec();
-    let (mut offsets, mut removed) = (Vec::new(), Vec::new());
-    facade(core, a).consume(&consumer, |message| {
+    let [mut offsets, mut removed, mut batches, mut identities] = [(); 4].map(|()| Vec::new());
+    let mut handle = |messages: Vec<Message>| {
         left = left.saturating_sub(1);
         if left == 0 {
             consumer.stop();
         }
-        match message {
-            Message::Event(event, ()) => {
-                let offset = event.event().offset;
-                offsets.push(offset);
-                let failure = failing.iter().position(|failing| *failing == offset);
-                failure.map_or(Ok(()), |index| Err(failing.remove(index).number()))
-            }
-            Message::Removal(notice) => {
-                removed.extend(notice.ranges.iter().map(|r| (r.first_offset, r.end_offset)));
-                Ok(())
+        let mut events = Vec::new();
+        for message in messages {
+            match message {
+                Message::Event(event, ()) => events.push(event),
+                Message::Removal(notice) => {
+                    removed.extend(
+                        notice.ranges.iter().map(|r| json!([r.first_offset, r.end_offset])),
+                    );
+                }
             }
         }
-    })?;
-    Ok(json!([offsets, removed]))
+        let own = Vec::from_iter(events.iter().map(|event| json!(event.event().offset)));
+        identities.extend(events.iter().map(|event| json!(event.identity())));
+        batches.extend(events.first().map(|_| json!(events.len())));
+        offsets.extend(own.clone());
+        let Some(index) = failing.iter().position(|offset| own.contains(offset)) else {
+            return Ok(());
+        };
+        match a["signal"].text() {
+            "retry_later" => events[0].retry_later(),
+            "park" => events[0].park(),
+            _ => {}
+        }
+        Err(failing.remove(index).number())
+    };
+    match a["batch_size"].number() {
+        0 => facade(core, a).consume(&consumer, |message| handle(vec![message]))?,
+        _ => facade(core, a).consume_batches(&consumer, handle)?,
+    }
+    Ok(json!([offsets, removed, batches, identities]))
 }

@@ -23,7 +23,7 @@ pub mod constant {
     pub const READER_LEASE_MS: u64 = 4000;
     /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
     pub const SUBSCRIBE_ALL_STREAMS: u32 = 1;
-    /// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow.
+    /// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it.
     pub const SUBSCRIBE_WORKER: u32 = 256;
     /// kmb_subscription_poll flag: the caller still has undelivered events.
     pub const POLL_BUFFERED: u32 = 1;
@@ -77,6 +77,10 @@ pub mod constant {
     pub const AGGREGATE_DECIDE: u32 = 8;
     /// KmbAggregate flag: the events have committed, and the progress includes them.
     pub const AGGREGATE_COMMITTED: u32 = 16;
+    /// KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided.
+    pub const AGGREGATE_REPEATED: u32 = 32;
+    /// The batch_size that the SDKs' batch handlers use by default.
+    pub const DEFAULT_BATCH_SIZE: u32 = 100;
     /// How often an aggregate's command may decide by default.
     pub const AGGREGATE_MAX_ATTEMPTS: u32 = 100;
     /// The default number of events per read in the SDKs.
@@ -141,6 +145,8 @@ pub mod constant {
     pub const SUBSCRIBE_UNTIL_NOW: u32 = 128;
     /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
     pub const SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
+    /// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream.
+    pub const SUBSCRIBE_ORDERED_STREAMS: u32 = 512;
     /// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
     pub const APPEND_IDEMPOTENT: u32 = 2;
     /// KmbAppendOptions flag: create_stream is set.
@@ -343,6 +349,12 @@ pub mod limit {
     pub const GROUP_WORKERS: u64 = 1024;
     /// Parked events per worker group. Further failing events are retried instead.
     pub const PARKED_EVENTS: u64 = 1000;
+    /// Events that wait behind a worker group's parked events. A further one blocks its partition.
+    pub const WAITING_EVENTS: u64 = 100000;
+    /// The length of an append's or a command's request id.
+    pub const REQUEST_ID_BYTES: u64 = 200;
+    /// Events in one call of a worker's batch handler.
+    pub const WORKER_BATCH_EVENTS: u64 = 10000;
     /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped.
     pub const READ_BYTES: u64 = 16777216;
     /// Body and payload of one request frame.
@@ -634,11 +646,13 @@ pub enum ErrorReason {
     InvalidData = 14,
     /// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
     QuotaExceeded = 15,
+    /// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped.
+    ErasedEventId = 16,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 16] = [
+    pub const ALL: [ErrorReason; 17] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -655,6 +669,7 @@ impl ErrorReason {
         ErrorReason::UnknownType,
         ErrorReason::InvalidData,
         ErrorReason::QuotaExceeded,
+        ErrorReason::ErasedEventId,
     ];
 
     /// The value with this number, if there is one.
@@ -676,6 +691,7 @@ impl ErrorReason {
             13 => Some(ErrorReason::UnknownType),
             14 => Some(ErrorReason::InvalidData),
             15 => Some(ErrorReason::QuotaExceeded),
+            16 => Some(ErrorReason::ErasedEventId),
             _ => None,
         }
     }
@@ -704,6 +720,57 @@ impl ErrorReason {
             ErrorReason::UnknownType => "UnknownType",
             ErrorReason::InvalidData => "InvalidData",
             ErrorReason::QuotaExceeded => "QuotaExceeded",
+            ErrorReason::ErasedEventId => "ErasedEventId",
+        }
+    }
+}
+
+/// The result of a worker's handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum HandlerOutcome {
+    /// The handler succeeded.
+    Handled = 0,
+    /// The failure counts toward max_attempts.
+    Failed = 1,
+    /// Something that the handler needs is unavailable. The event is retried, and the failure does not count.
+    RetryLater = 2,
+    /// No retry can succeed, so the event is parked at once.
+    Park = 3,
+}
+
+impl HandlerOutcome {
+    /// Every value, by number.
+    pub const ALL: [HandlerOutcome; 4] = [
+        HandlerOutcome::Handled,
+        HandlerOutcome::Failed,
+        HandlerOutcome::RetryLater,
+        HandlerOutcome::Park,
+    ];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<HandlerOutcome> {
+        match number {
+            0 => Some(HandlerOutcome::Handled),
+            1 => Some(HandlerOutcome::Failed),
+            2 => Some(HandlerOutcome::RetryLater),
+            3 => Some(HandlerOutcome::Park),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            HandlerOutcome::Handled => "Handled",
+            HandlerOutcome::Failed => "Failed",
+            HandlerOutcome::RetryLater => "RetryLater",
+            HandlerOutcome::Park => "Park",
         }
     }
 }
@@ -1659,6 +1726,8 @@ pub enum Operation {
     ResolveParked = 51,
     /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
     RewindReader = 52,
+    /// Waits until a named reader or worker group of any principal has handled its events up to a position.
+    WaitForReader = 53,
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream = 80,
     /// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
@@ -1688,7 +1757,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 58] = [
+    pub const ALL: [Operation; 59] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1741,6 +1810,7 @@ impl Operation {
         Operation::DescribeGroup,
         Operation::ResolveParked,
         Operation::RewindReader,
+        Operation::WaitForReader,
         Operation::DeleteStream,
         Operation::SetDeletingPolicy,
         Operation::PendingReaders,
@@ -1804,6 +1874,7 @@ impl Operation {
             50 => Some(Operation::DescribeGroup),
             51 => Some(Operation::ResolveParked),
             52 => Some(Operation::RewindReader),
+            53 => Some(Operation::WaitForReader),
             80 => Some(Operation::DeleteStream),
             81 => Some(Operation::SetDeletingPolicy),
             60 => Some(Operation::PendingReaders),
@@ -1874,6 +1945,7 @@ impl Operation {
             Operation::DescribeGroup => "describe_group",
             Operation::ResolveParked => "resolve_parked",
             Operation::RewindReader => "rewind_reader",
+            Operation::WaitForReader => "wait_for_reader",
             Operation::DeleteStream => "delete_stream",
             Operation::SetDeletingPolicy => "set_deleting_policy",
             Operation::PendingReaders => "pending_readers",
@@ -1938,6 +2010,7 @@ impl Operation {
             Operation::DescribeGroup => Role::Reader,
             Operation::ResolveParked => Role::Reader,
             Operation::RewindReader => Role::Reader,
+            Operation::WaitForReader => Role::Reader,
             Operation::DeleteStream => Role::Admin,
             Operation::SetDeletingPolicy => Role::Admin,
             Operation::PendingReaders => Role::Admin,
@@ -2002,6 +2075,7 @@ impl Operation {
             Operation::DescribeGroup => SentTwice::Same,
             Operation::ResolveParked => SentTwice::Same,
             Operation::RewindReader => SentTwice::Same,
+            Operation::WaitForReader => SentTwice::Read,
             Operation::DeleteStream => SentTwice::Same,
             Operation::SetDeletingPolicy => SentTwice::Same,
             Operation::PendingReaders => SentTwice::Read,

@@ -581,6 +581,338 @@ impl Field for ParkedEntry {
     }
 }
 
+/// An event that has failed, or that a handler has had for a second, and that is not parked.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EventAttempts {
+    /// The event's partition.
+    pub partition: u32,
+    /// The partition's epoch.
+    pub epoch: u64,
+    /// The event's position, stream and offset.
+    pub event: Place,
+    /// The number of failures that count toward parking it.
+    pub attempts: u32,
+    /// As in EventOutcome; empty if it has not failed.
+    pub error_type: String,
+    /// Whether it is a removal notice, which cannot be parked or skipped.
+    pub is_notice: bool,
+}
+
+impl EventAttempts {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.put(out);
+        self.epoch.put(out);
+        self.event.put(out);
+        self.attempts.put(out);
+        self.error_type.put(out);
+        self.is_notice.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<EventAttempts, DecodeError> {
+        EventAttempts::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<EventAttempts, DecodeError> {
+        Ok(EventAttempts {
+            partition: reader.required("partition")?,
+            epoch: reader.required("epoch")?,
+            event: reader.required("event")?,
+            attempts: reader.required("attempts")?,
+            error_type: reader.required("error_type")?,
+            is_notice: reader.required("is_notice")?,
+        })
+    }
+}
+
+impl Field for EventAttempts {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<EventAttempts, DecodeError> {
+        EventAttempts::decode(reader.take_bytes()?)
+    }
+}
+
+/// An event whose subject has a parked one.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WaitingEvent {
+    /// The event's partition.
+    pub partition: u32,
+    /// The partition's epoch.
+    pub epoch: u64,
+    /// The id of the ParkedQueue. If that has ended meanwhile, it starts again with a replay of this event.
+    pub queue: Place,
+    /// The event's position, stream and offset.
+    pub event: Place,
+}
+
+impl WaitingEvent {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.put(out);
+        self.epoch.put(out);
+        self.queue.put(out);
+        self.event.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<WaitingEvent, DecodeError> {
+        WaitingEvent::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<WaitingEvent, DecodeError> {
+        Ok(WaitingEvent {
+            partition: reader.required("partition")?,
+            epoch: reader.required("epoch")?,
+            queue: reader.required("queue")?,
+            event: reader.required("event")?,
+        })
+    }
+}
+
+impl Field for WaitingEvent {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<WaitingEvent, DecodeError> {
+        WaitingEvent::decode(reader.take_bytes()?)
+    }
+}
+
+/// A parked event, and the later events of its subject.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ParkedQueue {
+    /// The event that started the queue.
+    pub id: Place,
+    /// The subject's partition.
+    pub partition: u32,
+    /// An event from which the worker can read the subject; all zero if every event has expired.
+    pub sample: Place,
+    /// Identifies a pending replay; 0 if there is none.
+    pub replay: u64,
+    /// Whether the first event has been parked, as opposed to only waiting.
+    pub was_parked: bool,
+    /// The first events, during a replay. A response has at most 256 in all.
+    pub next: Vec<Place>,
+}
+
+impl ParkedQueue {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.id.put(out);
+        self.partition.put(out);
+        self.sample.put(out);
+        self.replay.put(out);
+        self.was_parked.put(out);
+        self.next.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<ParkedQueue, DecodeError> {
+        ParkedQueue::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ParkedQueue, DecodeError> {
+        Ok(ParkedQueue {
+            id: reader.required("id")?,
+            partition: reader.required("partition")?,
+            sample: reader.required("sample")?,
+            replay: reader.required("replay")?,
+            was_parked: reader.required("was_parked")?,
+            next: reader.required("next")?,
+        })
+    }
+}
+
+impl Field for ParkedQueue {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ParkedQueue, DecodeError> {
+        ParkedQueue::decode(reader.take_bytes()?)
+    }
+}
+
+/// What a heartbeat states in addition to its commits and outcomes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WorkerReport {
+    /// The commits pass only events that the worker does not handle, so the leader may keep them in memory.
+    pub is_passive: bool,
+    /// A handler has exceeded its deadline, so the worker takes no partitions.
+    pub is_stalled: bool,
+    /// Parked events may be forgotten when they expire.
+    pub skips_expired: bool,
+    /// The events that hold up the worker's partitions and replays.
+    pub attempts: Vec<EventAttempts>,
+    /// The first event that a handler may have stored after the worker lost its partition; all zero if there is none.
+    pub overdue: Place,
+    /// The `notices_ns` of the last repetition that the worker has completed, or 0.
+    pub notices_done_ns: u64,
+}
+
+impl WorkerReport {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.is_passive.put(out);
+        self.is_stalled.put(out);
+        self.skips_expired.put(out);
+        self.attempts.put(out);
+        self.overdue.put(out);
+        self.notices_done_ns.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<WorkerReport, DecodeError> {
+        WorkerReport::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<WorkerReport, DecodeError> {
+        Ok(WorkerReport {
+            is_passive: reader.required("is_passive")?,
+            is_stalled: reader.required("is_stalled")?,
+            skips_expired: reader.required("skips_expired")?,
+            attempts: reader.required("attempts")?,
+            overdue: reader.required("overdue")?,
+            notices_done_ns: reader.required("notices_done_ns")?,
+        })
+    }
+}
+
+impl Field for WorkerReport {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<WorkerReport, DecodeError> {
+        WorkerReport::decode(reader.take_bytes()?)
+    }
+}
+
+/// What a worker must know in addition to its partitions.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupState {
+    /// The queues of its partitions, ordered by id.
+    pub queues: Vec<ParkedQueue>,
+    /// The stored failures of its partitions.
+    pub attempts: Vec<EventAttempts>,
+    /// False once the group has reached the limit `waiting_events`.
+    pub may_wait: bool,
+    /// The position of the tenant's newest removal. When it changes, the worker discards the events that it has prefetched.
+    pub last_removal: u64,
+    /// The position at which an owner's lease last expired, or 0.
+    pub crash_position: u64,
+    /// The place from which the worker must deliver removal notices again.
+    pub notices_from: Place,
+    /// Identifies that repetition; 0 if none is due.
+    pub notices_ns: u64,
+}
+
+impl GroupState {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.queues.put(out);
+        self.attempts.put(out);
+        self.may_wait.put(out);
+        self.last_removal.put(out);
+        self.crash_position.put(out);
+        self.notices_from.put(out);
+        self.notices_ns.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<GroupState, DecodeError> {
+        GroupState::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<GroupState, DecodeError> {
+        Ok(GroupState {
+            queues: reader.required("queues")?,
+            attempts: reader.required("attempts")?,
+            may_wait: reader.required("may_wait")?,
+            last_removal: reader.required("last_removal")?,
+            crash_position: reader.required("crash_position")?,
+            notices_from: reader.required("notices_from")?,
+            notices_ns: reader.required("notices_ns")?,
+        })
+    }
+}
+
+impl Field for GroupState {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<GroupState, DecodeError> {
+        GroupState::decode(reader.take_bytes()?)
+    }
+}
+
+/// An event that holds up a partition or a subject.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct BlockingEntry {
+    /// The event's partition.
+    pub partition: u32,
+    /// The event's position, stream and offset.
+    pub event: Place,
+    /// `running`, `retrying`, `notice`, `parked`, `replaying` or `expired`.
+    pub state: String,
+    /// The number of failures that count.
+    pub attempts: u32,
+    /// The name of the last error's type.
+    pub error_type: String,
+    /// The number of events in its queue after it.
+    pub waiting: u64,
+}
+
+impl BlockingEntry {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.partition.put(out);
+        self.event.put(out);
+        self.state.put(out);
+        self.attempts.put(out);
+        self.error_type.put(out);
+        self.waiting.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<BlockingEntry, DecodeError> {
+        BlockingEntry::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<BlockingEntry, DecodeError> {
+        Ok(BlockingEntry {
+            partition: reader.required("partition")?,
+            event: reader.required("event")?,
+            state: reader.required("state")?,
+            attempts: reader.required("attempts")?,
+            error_type: reader.required("error_type")?,
+            waiting: reader.required("waiting")?,
+        })
+    }
+}
+
+impl Field for BlockingEntry {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<BlockingEntry, DecodeError> {
+        BlockingEntry::decode(reader.take_bytes()?)
+    }
+}
+
 /// The state of one partition of a worker group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PartitionProgress {
@@ -4353,7 +4685,7 @@ pub struct GroupHeartbeatRequest {
     pub partition_count: u32,
     /// Where a new group starts; 2^64 - 1 for new events only.
     pub from_position: u64,
-    /// The events to read. All live workers must use the same filter.
+    /// The events to read. A wider filter than that of the live workers replaces it.
     pub filter: EventFilter,
     /// Whether the worker handles removal notices. Once set, every worker must set it.
     pub removal_notices: bool,
@@ -4649,6 +4981,70 @@ impl RewindReaderResponse {
 
     fn read(reader: &mut Reader<'_>) -> Result<RewindReaderResponse, DecodeError> {
         Ok(RewindReaderResponse { position: reader.required("position")? })
+    }
+}
+
+/// Waits until a named reader or worker group of any principal has handled its events up to a position.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WaitForReaderRequest {
+    /// The reader or group.
+    pub name: String,
+    /// The position to wait for.
+    pub position: u64,
+    /// The longest wait.
+    pub wait_ms: u64,
+}
+
+impl WaitForReaderRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.position.put(out);
+        self.wait_ms.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<WaitForReaderRequest, DecodeError> {
+        WaitForReaderRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<WaitForReaderRequest, DecodeError> {
+        Ok(WaitForReaderRequest {
+            name: reader.field("name")?,
+            position: reader.field("position")?,
+            wait_ms: reader.field("wait_ms")?,
+        })
+    }
+}
+
+/// The answer to [`WaitForReaderRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WaitForReaderResponse {
+    /// Whether the reader or group exists.
+    pub exists: bool,
+    /// Whether it has passed those events, and none at the position itself is parked.
+    pub has_passed: bool,
+}
+
+impl WaitForReaderResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.exists.put(out);
+        self.has_passed.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<WaitForReaderResponse, DecodeError> {
+        WaitForReaderResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<WaitForReaderResponse, DecodeError> {
+        Ok(WaitForReaderResponse {
+            exists: reader.required("exists")?,
+            has_passed: reader.required("has_passed")?,
+        })
     }
 }
 
@@ -5101,6 +5497,8 @@ pub enum Request {
     ResolveParked(ResolveParkedRequest),
     /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
     RewindReader(RewindReaderRequest),
+    /// Waits until a named reader or worker group of any principal has handled its events up to a position.
+    WaitForReader(WaitForReaderRequest),
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream(DeleteStreamRequest),
     /// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
@@ -5171,6 +5569,7 @@ impl Request {
             Request::DescribeGroup(_) => Operation::DescribeGroup,
             Request::ResolveParked(_) => Operation::ResolveParked,
             Request::RewindReader(_) => Operation::RewindReader,
+            Request::WaitForReader(_) => Operation::WaitForReader,
             Request::DeleteStream(_) => Operation::DeleteStream,
             Request::SetDeletingPolicy(_) => Operation::SetDeletingPolicy,
             Request::PendingReaders(_) => Operation::PendingReaders,
@@ -5235,6 +5634,7 @@ impl Request {
             Request::DescribeGroup(body) => body.encode(out),
             Request::ResolveParked(body) => body.encode(out),
             Request::RewindReader(body) => body.encode(out),
+            Request::WaitForReader(body) => body.encode(out),
             Request::DeleteStream(body) => body.encode(out),
             Request::SetDeletingPolicy(body) => body.encode(out),
             Request::PendingReaders(body) => body.encode(out),
@@ -5311,6 +5711,7 @@ impl Request {
             Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest::read(reader)?),
             Operation::ResolveParked => Request::ResolveParked(ResolveParkedRequest::read(reader)?),
             Operation::RewindReader => Request::RewindReader(RewindReaderRequest::read(reader)?),
+            Operation::WaitForReader => Request::WaitForReader(WaitForReaderRequest::read(reader)?),
             Operation::DeleteStream => Request::DeleteStream(DeleteStreamRequest::read(reader)?),
             Operation::SetDeletingPolicy => {
                 Request::SetDeletingPolicy(SetDeletingPolicyRequest::read(reader)?)
@@ -5432,6 +5833,8 @@ pub enum Response {
     ResolveParked(ResolveParkedResponse),
     /// Moves a named reader or worker group back, and fences its owners. Another principal's reader requires the admin role.
     RewindReader(RewindReaderResponse),
+    /// Waits until a named reader or worker group of any principal has handled its events up to a position.
+    WaitForReader(WaitForReaderResponse),
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream(DeleteStreamResponse),
     /// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
@@ -5502,6 +5905,7 @@ impl Response {
             Response::DescribeGroup(_) => Operation::DescribeGroup,
             Response::ResolveParked(_) => Operation::ResolveParked,
             Response::RewindReader(_) => Operation::RewindReader,
+            Response::WaitForReader(_) => Operation::WaitForReader,
             Response::DeleteStream(_) => Operation::DeleteStream,
             Response::SetDeletingPolicy(_) => Operation::SetDeletingPolicy,
             Response::PendingReaders(_) => Operation::PendingReaders,
@@ -5566,6 +5970,7 @@ impl Response {
             Response::DescribeGroup(body) => body.encode(out),
             Response::ResolveParked(body) => body.encode(out),
             Response::RewindReader(body) => body.encode(out),
+            Response::WaitForReader(body) => body.encode(out),
             Response::DeleteStream(body) => body.encode(out),
             Response::SetDeletingPolicy(body) => body.encode(out),
             Response::PendingReaders(body) => body.encode(out),
@@ -5658,6 +6063,9 @@ impl Response {
                 Response::ResolveParked(ResolveParkedResponse::read(reader)?)
             }
             Operation::RewindReader => Response::RewindReader(RewindReaderResponse::read(reader)?),
+            Operation::WaitForReader => {
+                Response::WaitForReader(WaitForReaderResponse::read(reader)?)
+            }
             Operation::DeleteStream => Response::DeleteStream(DeleteStreamResponse::read(reader)?),
             Operation::SetDeletingPolicy => {
                 Response::SetDeletingPolicy(SetDeletingPolicyResponse::read(reader)?)

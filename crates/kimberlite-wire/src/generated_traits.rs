@@ -175,6 +175,7 @@ impl Operation {
             Operation::DescribeGroup => Auditor::Listing,
             Operation::ResolveParked => Auditor::No,
             Operation::RewindReader => Auditor::No,
+            Operation::WaitForReader => Auditor::No,
             Operation::DeleteStream => Auditor::No,
             Operation::SetDeletingPolicy => Auditor::No,
             Operation::PendingReaders => Auditor::Trail,
@@ -240,6 +241,7 @@ impl Operation {
             Operation::DescribeGroup => Grant::Read,
             Operation::ResolveParked => Grant::Read,
             Operation::RewindReader => Grant::Read,
+            Operation::WaitForReader => Grant::Read,
             Operation::DeleteStream => Grant::Unrestricted,
             Operation::SetDeletingPolicy => Grant::Unrestricted,
             Operation::PendingReaders => Grant::Unrestricted,
@@ -305,6 +307,7 @@ impl Operation {
             Operation::DescribeGroup => Routing::Direct,
             Operation::ResolveParked => Routing::Direct,
             Operation::RewindReader => Routing::Direct,
+            Operation::WaitForReader => Routing::Direct,
             Operation::DeleteStream => Routing::CatchUp,
             Operation::SetDeletingPolicy => Routing::CatchUp,
             Operation::PendingReaders => Routing::CatchUp,
@@ -370,6 +373,7 @@ impl Operation {
             Operation::DescribeGroup => 4,
             Operation::ResolveParked => 4,
             Operation::RewindReader => 4,
+            Operation::WaitForReader => 5,
             Operation::DeleteStream => 4,
             Operation::SetDeletingPolicy => 4,
             Operation::PendingReaders => 4,
@@ -558,6 +562,16 @@ pub mod tag {
     pub const COMPACTED_THROUGH: Tag<u64> = Tag::new(19, false);
     /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT.
     pub const STREAM_ID: Tag<u64> = Tag::new(20, false);
+    /// The worker's failures and condition. It has taken effect if the response has `group_state`.
+    pub const WORKER_REPORT: Tag<WorkerReport> = Tag::new(21, false);
+    /// Events to queue behind parked ones, in order. Their partitions advance past them.
+    pub const WAITING_EVENTS: Tag<Vec<WaitingEvent>> = Tag::new(22, true);
+    /// What the worker must know about its partitions. It replaces `replays`.
+    pub const GROUP_STATE: Tag<GroupState> = Tag::new(23, false);
+    /// The events that hold up a partition or a subject, in the order of their places.
+    pub const BLOCKING_EVENTS: Tag<Vec<BlockingEntry>> = Tag::new(24, false);
+    /// With `discard`, also advances partitions past the selected events that they are retrying or handling.
+    pub const SKIPS_BLOCKING: Tag<bool> = Tag::new(25, true);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -680,5 +694,35 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::STREAM_ID.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::STREAM_ID, bytes),
+    },
+    TaggedField {
+        name: "worker_report",
+        number: tag::WORKER_REPORT.number,
+        requests: &[Operation::GroupHeartbeat],
+        is_valid: |bytes| is_valid(tag::WORKER_REPORT, bytes),
+    },
+    TaggedField {
+        name: "waiting_events",
+        number: tag::WAITING_EVENTS.number,
+        requests: &[Operation::GroupHeartbeat],
+        is_valid: |bytes| is_valid(tag::WAITING_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "group_state",
+        number: tag::GROUP_STATE.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::GROUP_STATE, bytes),
+    },
+    TaggedField {
+        name: "blocking_events",
+        number: tag::BLOCKING_EVENTS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::BLOCKING_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "skips_blocking",
+        number: tag::SKIPS_BLOCKING.number,
+        requests: &[Operation::ResolveParked],
+        is_valid: |bytes| is_valid(tag::SKIPS_BLOCKING, bytes),
     },
 ];

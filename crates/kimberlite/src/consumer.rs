@@ -3,12 +3,14 @@
 use std::any::type_name;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::Poll;
+use std::time::Duration;
 
+use kimberlite_client::constant::DEFAULT_BATCH_SIZE;
 use kimberlite_client::{
-    Attributes, Error, ErrorCode, Event, EventSource, Page, RemovalNotice, Stop, SubscribeOptions,
-    Subscription, block_on, parse_removal_notice, system_event_type,
+    Attributes, Error, ErrorCode, Event, EventSource, HandlerOutcome, Page, RemovalNotice, Stop,
+    SubscribeOptions, Subscription, block_on, parse_removal_notice, sleep, system_event_type,
 };
 use serde_core::Serialize;
 use serde_core::de::DeserializeOwned;
@@ -26,24 +28,51 @@ pub enum Message<E = ()> {
     Removal(RemovalNotice),
 }
 
+/// The events of one call of the handler, and what its failure means.
+type HandlerCall = Arc<(Page, OnceLock<HandlerOutcome>)>;
+
 /// An event that owns its data.
 #[derive(Debug)]
-pub struct ConsumedEvent(Box<Page>);
+pub struct ConsumedEvent {
+    call: HandlerCall,
+    index: usize,
+}
 
 impl ConsumedEvent {
     /// Its offset, commit time and data.
     pub fn event(&self) -> Event<'_> {
-        self.0.events().next().expect("a worker's page has one event")
+        let (page, index) = (&self.call.0, self.index);
+        let (offset, timestamp_ns) =
+            (page.origin_columns().offsets()[index], page.timestamps()[index]);
+        Event { offset, timestamp_ns, data: page.event(index).unwrap_or_default() }
     }
 
     /// Its type, subject and other attributes.
     pub fn attributes(&self) -> Attributes<'_> {
-        self.0.attributes(0).unwrap_or_default()
+        self.call.0.attributes(self.index).unwrap_or_default()
     }
 
     /// Its stream, position and writer.
     pub fn source(&self) -> EventSource<'_> {
-        self.0.source(0).expect("a worker's page has origins")
+        self.call.0.source(self.index).expect("a worker's page has origins")
+    }
+
+    /// Its stream id, offset and commit time, separated by hyphens. No other event has this
+    /// identity, even after a restore.
+    pub fn identity(&self) -> String {
+        let Event { offset, timestamp_ns, .. } = self.event();
+        format!("{}-{offset}-{timestamp_ns}", self.source().stream_id.0)
+    }
+
+    /// Marks the error that the handler is about to return as an outage, which does not count
+    /// toward `max_attempts`.
+    pub fn retry_later(&self) {
+        self.call.1.get_or_init(|| HandlerOutcome::RetryLater);
+    }
+
+    /// Marks the error that the handler is about to return as permanent, which parks the event.
+    pub fn park(&self) {
+        self.call.1.get_or_init(|| HandlerOutcome::Park);
     }
 }
 
@@ -92,8 +121,14 @@ impl<E> Consumer<E> {
         self.workers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn join(&self, client: &Client) -> Result<Worker<'_, E>, Error> {
-        let subscription = client.subscribe_with(self.options.clone()).await?;
+    async fn join(&self, client: &Client, takes_batches: bool) -> Result<Worker<'_, E>, Error> {
+        let batch_size = match (takes_batches, self.options.handler_limits().1) {
+            (true, 0) => DEFAULT_BATCH_SIZE.into(),
+            (false, 1..) => return Err(Error::invalid("batch_size requires consume_batches")),
+            (_, given) => given,
+        };
+        let subscription =
+            client.subscribe_with(self.options.clone().batch_size(batch_size)).await?;
         let stop = Arc::new(Stop::default());
         match &mut *self.workers() {
             Some(workers) => {
@@ -120,22 +155,55 @@ struct Worker<'a, E> {
 
 impl<E> Worker<'_, E> {
     /// `None` once the consumer is stopped or the client is closed.
-    async fn next(&self) -> Result<Option<Message<E>>, Error> {
+    async fn next(&self) -> Result<Option<(HandlerCall, Vec<Message<E>>)>, Error> {
         while let Some(page) = self.next_page().await? {
-            let event = ConsumedEvent(Box::new(page));
+            let call = Arc::new((page, OnceLock::new()));
+            let event = |index| ConsumedEvent { call: Arc::clone(&call), index };
             if self.consumer.has_notices
-                && event.attributes().event_type == Some(system_event_type::REMOVAL)
+                && event(0).attributes().event_type == Some(system_event_type::REMOVAL)
             {
-                let notice = parse_removal_notice(&String::from_utf8_lossy(event.event().data))?;
-                return Ok(Some(Message::Removal(notice)));
+                let notice = parse_removal_notice(&String::from_utf8_lossy(call.0.data()))?;
+                return Ok(Some((call, vec![Message::Removal(notice)])));
             }
-            match (self.consumer.decode)(&event) {
-                Ok(Some(value)) => return Ok(Some(Message::Event(event, value))),
-                Ok(None) => self.settle(None)?,
-                Err(_) => self.settle(Some("EventDecodeError"))?,
+            let decode = |event| {
+                (self.consumer.decode)(&event).map(|v| Some(Message::Event(event, v?))).transpose()
+            };
+            match (0..call.0.count()).map(event).filter_map(decode).collect::<Result<Vec<_>, _>>() {
+                Ok(messages) if messages.is_empty() => self.settle(&call, None)?,
+                Ok(messages) => return Ok(Some((call, messages))),
+                Err(_) => self.settle(&call, Some("EventDecodeError"))?,
             }
         }
         Ok(None)
+    }
+
+    /// Returns the type of a handler's error. At its deadline, its future is dropped.
+    async fn bounded<X>(
+        &self,
+        handled: impl Future<Output = Result<(), X>>,
+    ) -> Option<&'static str> {
+        let timeout_ms = self.consumer.options.handler_limits().0;
+        let (mut handled, mut deadline) =
+            (pin!(handled), pin!(sleep(Duration::from_millis(timeout_ms))));
+        poll_fn(|context| match handled.as_mut().poll(context) {
+            Poll::Pending if timeout_ms > 0 => {
+                deadline.as_mut().poll(context).map(|_| Some("HandlerTimeout"))
+            }
+            polled => polled.map(|result| result.err().map(|_| type_name::<X>())),
+        })
+        .await
+    }
+
+    fn run_blocking<X>(
+        &self,
+        client: &Client,
+        mut handler: impl FnMut(Vec<Message<E>>) -> Result<(), X>,
+    ) -> Result<(), Error> {
+        // The handler runs outside `block_on`, so that it can make blocking calls.
+        while let Some((call, messages)) = block_on(self.next())? {
+            self.settle(&call, handler(messages).is_err().then(type_name::<X>))?;
+        }
+        block_on(self.subscription.leave(&client.options))
     }
 
     async fn next_page(&self) -> Result<Option<Page>, Error> {
@@ -147,8 +215,12 @@ impl<E> Worker<'_, E> {
         page.await.or_else(unless_closed)
     }
 
-    fn settle(&self, error_type: Option<&str>) -> Result<(), Error> {
-        self.subscription.settle(error_type).or_else(unless_closed)
+    fn settle(&self, call: &HandlerCall, error_type: Option<&str>) -> Result<(), Error> {
+        let failure = call.1.get().copied().unwrap_or(HandlerOutcome::Failed);
+        let outcome = error_type.map_or(HandlerOutcome::Handled, |_| failure);
+        self.subscription
+            .settle_with(outcome, error_type.unwrap_or_default())
+            .or_else(unless_closed)
     }
 }
 
@@ -168,10 +240,26 @@ impl Client {
         consumer: &Consumer<E>,
         mut handler: impl AsyncFnMut(Message<E>) -> Result<(), X>,
     ) -> Result<(), Error> {
-        let worker = consumer.join(self).await?;
-        while let Some(message) = worker.next().await? {
-            let has_failed = handler(message).await.is_err();
-            worker.settle(has_failed.then(type_name::<X>))?;
+        let worker = consumer.join(self, false).await?;
+        while let Some((call, mut messages)) = worker.next().await? {
+            let failure = worker.bounded(handler(messages.remove(0))).await;
+            worker.settle(&call, failure)?;
+        }
+        worker.subscription.leave(&self.options).await
+    }
+
+    /// [`Client::consume`] with up to [`SubscribeOptions::batch_size`] events in each call, by
+    /// default 100. A removal notice is always alone. If a batch fails, its events are delivered
+    /// one by one.
+    pub async fn consume_batches<E, X>(
+        &self,
+        consumer: &Consumer<E>,
+        mut handler: impl AsyncFnMut(Vec<Message<E>>) -> Result<(), X>,
+    ) -> Result<(), Error> {
+        let worker = consumer.join(self, true).await?;
+        while let Some((call, messages)) = worker.next().await? {
+            let failure = worker.bounded(handler(messages)).await;
+            worker.settle(&call, failure)?;
         }
         worker.subscription.leave(&self.options).await
     }
@@ -184,11 +272,16 @@ impl blocking::Client {
         consumer: &Consumer<E>,
         mut handler: impl FnMut(Message<E>) -> Result<(), X>,
     ) -> Result<(), Error> {
-        let worker = block_on(consumer.join(&self.inner))?;
-        // The handler runs outside `block_on`, so that it can make blocking calls.
-        while let Some(message) = block_on(worker.next())? {
-            worker.settle(handler(message).is_err().then(type_name::<X>))?;
-        }
-        block_on(worker.subscription.leave(&self.inner.options))
+        let worker = block_on(consumer.join(&self.inner, false))?;
+        worker.run_blocking(&self.inner, |mut messages| handler(messages.remove(0)))
+    }
+
+    /// See [`Client::consume_batches`].
+    pub fn consume_batches<E, X>(
+        &self,
+        consumer: &Consumer<E>,
+        handler: impl FnMut(Vec<Message<E>>) -> Result<(), X>,
+    ) -> Result<(), Error> {
+        block_on(consumer.join(&self.inner, true))?.run_blocking(&self.inner, handler)
     }
 }

@@ -4,15 +4,16 @@
 
 use kimberlite_client::Error;
 pub use kimberlite_client::{
-    ClockConfirmation, ClockStatus, CreateViewOptions, CreateViewResult, DeleteStreamOptions,
-    DeleteStreamResult, DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseOptions,
-    EraseStreamOptions, EraseSubjectOptions, ErasureReaders, ErasureReceipt, ErasureSettlement,
-    EventRange, ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IssueProofOptions,
-    IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions,
-    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
-    RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult, SetPolicyOptions,
-    SetPolicyResult, SignedCheckpointOptions, TenantUsage, TokenIdentity, VerifiedCheckpoint,
-    ViewInfo, ViewList, parse_removal_notice, verify_checkpoint, verify_proof,
+    BlockingEvent, BlockingEvents, ClockConfirmation, ClockStatus, CreateViewOptions,
+    CreateViewResult, DeleteStreamOptions, DeleteStreamResult, DiscardParkedOptions,
+    DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions, EraseSubjectOptions,
+    ErasureReaders, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
+    GroupStatus, HistoryReport, IssueProofOptions, IssuedProof, MemberRemoval, ParkedEvent,
+    ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent,
+    ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions,
+    RewindReaderOptions, RewindResult, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions,
+    TenantUsage, TokenIdentity, VerifiedCheckpoint, ViewInfo, ViewList, WaitResult,
+    parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -230,15 +231,15 @@ impl Client {
     }
 
     /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has
-    /// no partitions.
+    /// no partitions. `blocking_events` names what causes a lag.
     ///
     /// `name`: The group or reader.
     pub async fn group_status(&self, name: &str) -> Result<GroupStatus, Error> {
         self.as_core().group_status(name, &self.options).await
     }
 
-    /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
-    /// handled it.
+    /// Delivers a group's parked events again, each followed by the waiting events of its subject.
+    /// An event stays parked until a worker has handled it.
     ///
     /// `name`: The group.
     pub async fn replay_parked(
@@ -249,8 +250,8 @@ impl Client {
         self.as_core().replay_parked(name, options, &self.options).await
     }
 
-    /// Removes events from a group's parked list without handling them. The events stay in their
-    /// streams.
+    /// Removes events from a group's parked list without handling them, so that the waiting events
+    /// of their subjects continue. The events stay in their streams.
     ///
     /// `name`: The group.
     pub async fn discard_parked(
@@ -271,6 +272,40 @@ impl Client {
         options: &RewindReaderOptions,
     ) -> Result<RewindResult, Error> {
         self.as_core().rewind_reader(name, options, &self.options).await
+    }
+
+    /// Lists the events that hold up a worker group's partitions or subjects.
+    ///
+    /// `name`: The group.
+    pub async fn blocking_events(&self, name: &str) -> Result<BlockingEvents, Error> {
+        self.as_core().blocking_events(name, &self.options).await
+    }
+
+    /// Makes a worker group continue without one of its blocking events. The event stays in its
+    /// stream, and the audit trail records the decision.
+    ///
+    /// `name`: The group.
+    ///
+    /// `stream`: The event's stream.
+    ///
+    /// `offset`: The event's offset.
+    pub async fn skip_event(
+        &self,
+        name: &str,
+        stream: crate::StreamId,
+        offset: impl Into<crate::Offset>,
+    ) -> Result<ParkedResult, Error> {
+        self.as_core().skip_event(name, stream, offset.into().0, &self.options).await
+    }
+
+    /// Waits until a named reader or worker group has handled its events up to a position, and
+    /// fails with TIMEOUT otherwise. Parked events count only at the position itself.
+    ///
+    /// `name`: The reader or group, which need not exist yet.
+    ///
+    /// `position`: The position of a write.
+    pub async fn wait_for_reader(&self, name: &str, position: u64) -> Result<WaitResult, Error> {
+        self.as_core().wait_for_reader(name, position, &self.options).await
     }
 
     /// Saves a query under a name that other queries can use as a table. It stores no data, and
@@ -501,6 +536,26 @@ mod blocking {
             options: &RewindReaderOptions,
         ) -> Result<RewindResult, Error> {
             block_on(self.to_async().rewind_reader(name, options))
+        }
+
+        /// See [`crate::Client::blocking_events`].
+        pub fn blocking_events(&self, name: &str) -> Result<BlockingEvents, Error> {
+            block_on(self.to_async().blocking_events(name))
+        }
+
+        /// See [`crate::Client::skip_event`].
+        pub fn skip_event(
+            &self,
+            name: &str,
+            stream: crate::StreamId,
+            offset: impl Into<crate::Offset>,
+        ) -> Result<ParkedResult, Error> {
+            block_on(self.to_async().skip_event(name, stream, offset))
+        }
+
+        /// See [`crate::Client::wait_for_reader`].
+        pub fn wait_for_reader(&self, name: &str, position: u64) -> Result<WaitResult, Error> {
+            block_on(self.to_async().wait_for_reader(name, position))
         }
 
         /// See [`crate::Client::create_view`].

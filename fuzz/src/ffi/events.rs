@@ -120,8 +120,8 @@ impl World {
         let Packed { data, data_len: len, lens, count, attributes } =
             Packed::new(&mut self.arena, count, input);
         let options = &KmbAppendOptions { attributes, ..KmbAppendOptions::from_packed(0, []) };
-        let mut numbers = [0; 8].map(|_| input.number());
-        numbers[0] %= 40;
+        let mut numbers = [0; 9].map(|_| input.number());
+        numbers[0] %= 72;
         let mut progress = KmbAggregate::from(numbers);
         let progress = &raw mut progress;
         let page = self.either(
@@ -270,9 +270,14 @@ impl World {
                 Packed::new(&mut self.arena, count, input);
             self.called(|detail| unsafe {
                 let out = slot.pointer();
-                kmb_to_cloud_events(
-                    data, len, lens, count, set, first, source, source_len, out, detail,
-                )
+                match first % 2 {
+                    0 => kmb_to_cloud_events(
+                        data, len, lens, count, set, first, source, source_len, out, detail,
+                    ),
+                    _ => kmb_to_cloud_events_at(
+                        data, len, lens, count, set, first, !first, source, source_len, out, detail,
+                    ),
+                }
             })
         } else {
             let (json, len) = self.arena.text(input, CLOUD_EVENTS);

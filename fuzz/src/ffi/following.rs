@@ -218,7 +218,13 @@ impl World {
         self.pages.extend(page.take(error).filter(|page| !page.is_null()));
         let (name, len) =
             if input.flag() { self.arena.text(input, &["Failure"]) } else { (std::ptr::null(), 0) };
-        self.called(|detail| unsafe { kmb_subscription_settle(open, name, len, detail) });
+        let outcome = input.below(6) as u32;
+        self.called(|detail| unsafe {
+            match outcome.checked_sub(1) {
+                Some(outcome) => kmb_subscription_settle_with(open, outcome, name, len, detail),
+                None => kmb_subscription_settle(open, name, len, detail),
+            }
+        });
         let ticket = delivery.take(error).map_or(input.number(), |delivery| delivery.ticket);
         self.either::<()>(
             submit,

@@ -182,6 +182,28 @@ inline Json fields_of(const kimberlite::ClockConfirmation &r) {
       r.resumed);
 }
 
+inline Json fields_of(const kimberlite::BlockingEvent &r) {
+  return row(
+      r.stream.value,
+      r.offset,
+      r.position,
+      r.partition,
+      r.state,
+      r.attempts,
+      r.error_type,
+      r.waiting);
+}
+
+inline Json fields_of(const kimberlite::BlockingEvents &r) {
+  return row(
+      each(r.events, [](const auto &e) { return fields_of(e); }));
+}
+
+inline Json fields_of(const kimberlite::WaitResult &r) {
+  return row(
+      r.position);
+}
+
 inline Json fields_of(const kimberlite::PartitionStatus &r) {
   return row(
       r.partition,
@@ -443,6 +465,24 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     options.timeout = timeout(a);
     if (a.contains("to_position")) options.to_position = number(a["to_position"]);
     const auto result = client.rewind_reader(text(a["name"]), options);
+    return fields_of(result);
+  }
+  if (op == "blocking_events") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout(a);
+    const auto result = client.blocking_events(text(a["name"]), options);
+    return fields_of(result);
+  }
+  if (op == "skip_event") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout(a);
+    const auto result = client.skip_event(text(a["name"]), stream(a["stream"]), number(a["offset"]), options);
+    return fields_of(result);
+  }
+  if (op == "wait_for_reader") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout(a);
+    const auto result = client.wait_for_reader(text(a["name"]), number(a["position"]), options);
     return fields_of(result);
   }
   if (op == "create_view") {

@@ -14,6 +14,7 @@ void add_append_options(const Json &a, Options &options) {
   if (a.contains("create_stream")) options.create_stream = data_class(a["create_stream"]);
   if (a.contains("traceparent")) options.traceparent = text(a["traceparent"]);
   if (a.contains("read_position")) options.read_position = number(a["read_position"]);
+  if (a.contains("request_id")) options.request_id = text(a["request_id"]);
 }
 
 template <typename Options>
@@ -21,6 +22,7 @@ void add_read_options(const Json &a, Options &options) {
   if (a.contains("backwards")) options.backwards = a["backwards"].get<bool>();
   if (a.contains("before_offset")) options.before_offset = number(a["before_offset"]);
   if (a.contains("skip_expired")) options.skip_expired = a["skip_expired"].get<bool>();
+  if (a.contains("last_timestamp_ns")) options.last_timestamp = timestamp(a["last_timestamp_ns"]);
 }
 
 template <typename Options>

@@ -140,6 +140,21 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"name": "name", "to_position": "to_position", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "blocking_events": (
+        "blocking_events",
+        {"name": "name", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
+    "skip_event": (
+        "skip_event",
+        {"name": "name", "stream": "stream", "offset": "offset", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
+    "wait_for_reader": (
+        "wait_for_reader",
+        {"name": "name", "position": "position", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "create_view": (
         "create_view",
         {"name": "name", "sql": "sql", "columns": "columns", "replace": "replace", "timeout_ms": "timeout_ms"},

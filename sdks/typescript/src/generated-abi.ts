@@ -61,7 +61,7 @@ export const READER_LEASE_MS = 4000;
 /** KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter. */
 export const SUBSCRIBE_ALL_STREAMS = 1;
 
-/** KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow. */
+/** KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it. */
 export const SUBSCRIBE_WORKER = 256;
 
 /** kmb_subscription_poll flag: the caller still has undelivered events. */
@@ -142,6 +142,12 @@ export const AGGREGATE_DECIDE = 8;
 /** KmbAggregate flag: the events have committed, and the progress includes them. */
 export const AGGREGATE_COMMITTED = 16;
 
+/** KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided. */
+export const AGGREGATE_REPEATED = 32;
+
+/** The batch_size that the SDKs' batch handlers use by default. */
+export const DEFAULT_BATCH_SIZE = 100;
+
 /** How often an aggregate's command may decide by default. */
 export const AGGREGATE_MAX_ATTEMPTS = 100;
 
@@ -178,11 +184,29 @@ export const SUBSCRIBE_UNTIL_NOW = 128;
 /** KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire. */
 export const SUBSCRIBE_REMOVAL_NOTICES = 4;
 
+/** KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream. */
+export const SUBSCRIBE_ORDERED_STREAMS = 512;
+
 /** KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT. */
 export const APPEND_IDEMPOTENT = 2;
 
 /** KmbAppendOptions flag: create_stream is set. */
 export const APPEND_CREATE_STREAM = 16;
+
+/** The result of a worker's handler. */
+export const HandlerOutcome = {
+  /** The handler succeeded. */
+  Handled: 0,
+  /** The failure counts toward max_attempts. */
+  Failed: 1,
+  /** Something that the handler needs is unavailable. The event is retried, and the failure does not count. */
+  RetryLater: 2,
+  /** No retry can succeed, so the event is parked at once. */
+  Park: 3,
+} as const;
+
+/** The result of a worker's handler. */
+export type HandlerOutcome = (typeof HandlerOutcome)[keyof typeof HandlerOutcome];
 
 /** What the consumer does after polling a subscription. */
 export const DeliveryAction = {

@@ -909,6 +909,91 @@ function readClockConfirmation(r: RecordReader): ClockConfirmation {
 }
 
 /**
+ * An event that holds up a partition of a worker group, or the later events of its subject.
+ */
+export interface BlockingEvent {
+  /**
+   * The event's stream.
+   */
+  readonly stream: StreamId;
+  /**
+   * The event's offset.
+   */
+  readonly offset: Offset;
+  /**
+   * The event's position.
+   */
+  readonly position: Position;
+  /**
+   * The event's partition.
+   */
+  readonly partition: number;
+  /**
+   * `running` (for over a second), `retrying` or `notice` (a removal notice) if it blocks its
+   * partition; `parked`, `replaying` or `expired` if it blocks its subject.
+   */
+  readonly state: string;
+  /**
+   * The number of failures, without those that the handler reported as outages.
+   */
+  readonly attempts: number;
+  /**
+   * The name of the last error's type; `WorkerLost` after a crash, and `HandlerTimeout` after a
+   * missed deadline.
+   */
+  readonly errorType: string;
+  /**
+   * The number of its subject's events that wait behind a parked event.
+   */
+  readonly waiting: number;
+}
+
+function readBlockingEvent(r: RecordReader): BlockingEvent {
+  return withJson({
+    stream: r.number() as StreamId,
+    offset: r.number(),
+    position: r.number(),
+    partition: r.number(),
+    state: r.text(),
+    attempts: r.number(),
+    errorType: r.text(),
+    waiting: r.number(),
+  });
+}
+
+/**
+ * The events that hold up a worker group.
+ */
+export interface BlockingEvents {
+  /**
+   * The events, in commit order.
+   */
+  readonly events: readonly BlockingEvent[];
+}
+
+function readBlockingEvents(r: RecordReader): BlockingEvents {
+  return withJson({
+    events: r.nested().elements((r) => readBlockingEvent(r.nested())),
+  });
+}
+
+/**
+ * The result of waiting for a named reader or worker group.
+ */
+export interface WaitResult {
+  /**
+   * The position that it has passed.
+   */
+  readonly position: Position;
+}
+
+function readWaitResult(r: RecordReader): WaitResult {
+  return withJson({
+    position: r.number(),
+  });
+}
+
+/**
  * The state of one partition of a worker group.
  */
 export interface PartitionStatus {
@@ -1013,7 +1098,8 @@ export interface GroupStatus {
   readonly removalNotices: boolean;
   /**
    * The number of events of its streams, of any type and subject, that their partitions have not
-   * passed. It is an upper bound while one partition is far behind.
+   * passed or that wait behind a parked event. It is an upper bound if the partitions are over 256
+   * MiB apart.
    */
   readonly lagEvents: number;
   /**
@@ -1674,7 +1760,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
 
   /**
    * Reports the workers, partitions, lag and parked events of a worker group. A named reader has no
-   * partitions.
+   * partitions. `blocking_events` names what causes a lag.
    * @param name The group or reader.
    */
   async groupStatus(
@@ -1689,8 +1775,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
   }
 
   /**
-   * Delivers a group's parked events again, out of order. Each stays parked until a worker has
-   * handled it.
+   * Delivers a group's parked events again, each followed by the waiting events of its subject. An
+   * event stays parked until a worker has handled it.
    * @param name The group.
    */
   async replayParked(
@@ -1711,8 +1797,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
   }
 
   /**
-   * Removes events from a group's parked list without handling them. The events stay in their
-   * streams.
+   * Removes events from a group's parked list without handling them, so that the waiting events of
+   * their subjects continue. The events stay in their streams.
    * @param name The group.
    */
   async discardParked(
@@ -1749,6 +1835,62 @@ export abstract class AdminMethods extends CompatibilityMethods {
     }
     const r = await this[INVOKE]('rewind_reader', call, options);
     return readRewindResult(r);
+  }
+
+  /**
+   * Lists the events that hold up a worker group's partitions or subjects.
+   * @param name The group.
+   */
+  async blockingEvents(
+    name: string,
+    options: CallOptions = {},
+  ): Promise<BlockingEvents> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(36);
+    call.text('name', name);
+    const r = await this[INVOKE]('blocking_events', call, options);
+    return readBlockingEvents(r);
+  }
+
+  /**
+   * Makes a worker group continue without one of its blocking events. The event stays in its
+   * stream, and the audit trail records the decision.
+   * @param name The group.
+   * @param stream The event's stream.
+   * @param offset The event's offset.
+   */
+  async skipEvent(
+    name: string,
+    stream: StreamId,
+    offset: number | bigint,
+    options: CallOptions = {},
+  ): Promise<ParkedResult> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(37);
+    call.text('name', name);
+    call.number('stream', stream);
+    call.number('offset', offset);
+    const r = await this[INVOKE]('skip_event', call, options);
+    return readParkedResult(r);
+  }
+
+  /**
+   * Waits until a named reader or worker group has handled its events up to a position, and fails
+   * with TIMEOUT otherwise. Parked events count only at the position itself.
+   * @param name The reader or group, which need not exist yet.
+   * @param position The position of a write.
+   */
+  async waitForReader(
+    name: string,
+    position: number,
+    options: CallOptions = {},
+  ): Promise<WaitResult> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(38);
+    call.text('name', name);
+    call.number('position', position);
+    const r = await this[INVOKE]('wait_for_reader', call, options);
+    return readWaitResult(r);
   }
 
   /**

@@ -16,11 +16,11 @@ import type { PackedAppend, PackedOptions } from './native.js';
 import type { AppendOptions, RangeOptions, StateOptions } from './types.js';
 
 /** @internal */
-export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition'] as const;
+export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition', 'requestId'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packAppend(options: AppendOptions): PackedAppend {
-  const { idempotent, createStream, traceparent, readPosition } = options;
+  const { idempotent, createStream, traceparent, readPosition, requestId } = options;
   let flags = 0;
   flags |= flag(idempotent, 'idempotent') ? APPEND_IDEMPOTENT : 0;
   flags |= createStream !== undefined ? APPEND_CREATE_STREAM : 0;
@@ -30,25 +30,27 @@ export function packAppend(options: AppendOptions): PackedAppend {
   ];
   const strings = [
     traceparent === undefined ? '' : text(traceparent, 'traceparent'),
+    requestId === undefined ? '' : text(requestId, 'requestId'),
   ];
   return { flags, numbers, strings };
 }
 
 /** @internal */
-export const READ_OPTIONS = ['backwards', 'beforeOffset', 'skipExpired'] as const;
+export const READ_OPTIONS = ['backwards', 'beforeOffset', 'skipExpired', 'lastTimestampNs'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packRead(options: RangeOptions): PackedOptions {
-  const { backwards, beforeOffset, skipExpired } = options;
+  const { backwards, beforeOffset, skipExpired, lastTimestampNs } = options;
   let flags = 0;
   flags |= flag(backwards, 'backwards') ? READ_BACKWARDS : 0;
   flags |= beforeOffset !== undefined ? READ_BEFORE_OFFSET : 0;
   flags |= flag(skipExpired, 'skipExpired') ? READ_SKIP_EXPIRED : 0;
-  if (beforeOffset === undefined) {
+  if (beforeOffset === undefined && lastTimestampNs === undefined) {
     return { flags, numbers: undefined };
   }
   const numbers = [
-    u64(beforeOffset, 'beforeOffset'),
+    beforeOffset === undefined ? 0 : u64(beforeOffset, 'beforeOffset'),
+    lastTimestampNs === undefined ? 0 : u64(lastTimestampNs, 'lastTimestampNs'),
   ];
   return { flags, numbers };
 }
@@ -79,5 +81,5 @@ export const TRANSACT_OPTIONS = ['idempotent', 'traceparent'] as const;
 
 /** Lets a plain append skip the packing. @internal */
 export function hasAppendOptions(options: AppendOptions): boolean {
-  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined;
+  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined || options.requestId !== undefined;
 }

@@ -34,6 +34,8 @@ export const ErrorReason = {
   InvalidData: 14,
   /** LIMIT_EXCEEDED: the write would exceed the tenant's storage quota. */
   QuotaExceeded: 15,
+  /** EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped. */
+  ErasedEventId: 16,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -3,6 +3,7 @@
 import {
   SUBSCRIBE_SKIP_EXPIRED,
   SUBSCRIBE_FROM_NOW,
+  SUBSCRIBE_ORDERED_STREAMS,
   SUBSCRIBE_REMOVAL_NOTICES,
   SUBSCRIBE_WORKER,
 } from './generated-abi.js';
@@ -17,8 +18,8 @@ export interface WorkerOptions {
    */
   partitions?: number | undefined;
   /**
-   * Parks an event after this many failed attempts by one worker, so that its partition continues.
-   * By default, it is retried forever.
+   * Parks an event after this many failures, including crashes of its worker. Its subject's later
+   * events wait, and other subjects continue. By default, it is retried forever.
    */
   maxAttempts?: number | undefined;
   /**
@@ -31,6 +32,16 @@ export interface WorkerOptions {
    */
   maxBackoffMs?: number | undefined;
   /**
+   * Limits one call of the handler. If the call has not ended a second later, it counts as a
+   * failure, and other workers take over until it ends.
+   */
+  handlerTimeoutMs?: number | undefined;
+  /**
+   * Limits the number of events in one call of a batch handler. A worker never waits to fill a
+   * batch.
+   */
+  batchSize?: number | undefined;
+  /**
    * Skips expired events instead of failing with {@link RemovedError}.
    */
   skipExpired?: boolean | undefined;
@@ -39,6 +50,11 @@ export interface WorkerOptions {
    * group resumes as usual.
    */
   fromNow?: boolean | undefined;
+  /**
+   * Makes events without a subject wait behind a parked one of their stream. Set it if each entity
+   * has its own stream.
+   */
+  orderedStreams?: boolean | undefined;
 }
 
 /** @internal */
@@ -47,8 +63,11 @@ export const WORKER_OPTIONS = [
   'maxAttempts',
   'backoffMs',
   'maxBackoffMs',
+  'handlerTimeoutMs',
+  'batchSize',
   'skipExpired',
   'fromNow',
+  'orderedStreams',
 ] as const;
 
 /** Checks the options and packs them for the library. @internal */
@@ -56,11 +75,14 @@ export function packWorker(options: WorkerOptions, notices: boolean): PackedOpti
   let flags = SUBSCRIBE_WORKER | (notices ? SUBSCRIBE_REMOVAL_NOTICES : 0);
   flags |= flag(options.skipExpired, 'skipExpired') ? SUBSCRIBE_SKIP_EXPIRED : 0;
   flags |= flag(options.fromNow, 'fromNow') ? SUBSCRIBE_FROM_NOW : 0;
+  flags |= flag(options.orderedStreams, 'orderedStreams') ? SUBSCRIBE_ORDERED_STREAMS : 0;
   const numbers = [
     u64(options.partitions ?? 0, 'partitions'),
     u64(options.maxAttempts ?? 0, 'maxAttempts'),
     u64(options.backoffMs ?? 0, 'backoffMs'),
     u64(options.maxBackoffMs ?? 0, 'maxBackoffMs'),
+    u64(options.handlerTimeoutMs ?? 0, 'handlerTimeoutMs'),
+    u64(options.batchSize ?? 0, 'batchSize'),
   ];
   return { flags, numbers: [0, 0, ...numbers] };
 }

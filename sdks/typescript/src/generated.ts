@@ -798,6 +798,12 @@ export const Limit = {
   GROUP_WORKERS: 1024,
   /** Parked events per worker group. Further failing events are retried instead. */
   PARKED_EVENTS: 1000,
+  /** Events that wait behind a worker group's parked events. A further one blocks its partition. */
+  WAITING_EVENTS: 100000,
+  /** The length of an append's or a command's request id. */
+  REQUEST_ID_BYTES: 200,
+  /** Events in one call of a worker's batch handler. */
+  WORKER_BATCH_EVENTS: 10000,
   /** Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped. */
   READ_BYTES: 16777216,
   /** Body and payload of one request frame. */

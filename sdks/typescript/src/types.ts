@@ -147,6 +147,11 @@ export interface AppendOptions extends WriteOptions {
    * protocol version 4 do not check it.
    */
   readPosition?: number | bigint | undefined;
+  /**
+   * Makes the append `idempotent`, and gives its events ids that consist of this one and their
+   * index. They must have no ids of their own.
+   */
+  requestId?: string | undefined;
   // /generated
   /**
    * Appends only if this is the stream's next offset. Otherwise the call fails with
@@ -290,6 +295,12 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
    * Skips expired events instead of failing with {@link RemovedError}.
    */
   skipExpired?: boolean | undefined;
+  /**
+   * Gives the commit time of the last event that the application has read from the stream. The read
+   * fails with {@link OffsetOutOfRangeError} if the stream was recreated or restored, and no longer
+   * has that event. In nanoseconds since the Unix epoch; 0 means unset.
+   */
+  lastTimestampNs?: bigint | undefined;
   // /generated
   /**
    * The approximate size limit of a page in bytes, but at least one event is read; by default the

@@ -40,11 +40,13 @@ impl Templates {
         } = contract;
         let (worker_options, subscribe_options): (Vec<_>, Vec<_>) =
             contract.subscribe_options.iter().partition(|option| option.worker);
+        let (worker_flags, worker_options): (Vec<_>, Vec<_>) =
+            worker_options.into_iter().partition(|option| option.flag.is_some());
         let globals = context! {
             protocol, operations, structs, enums, errors, constants, limits, options,
             tagged_fields => contract.tagged_fields,
             read_options => contract.read_options,
-            subscribe_options, worker_options,
+            subscribe_options, worker_options, worker_flags,
             all_subscribe_options => contract.subscribe_options,
             append_options => contract.append_options,
             calls => contract.calls,

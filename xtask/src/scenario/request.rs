@@ -63,6 +63,10 @@ pub fn normalize<'a>(operation: &'a str, args: &mut Json) -> Result<&'a str, Str
                 "max_attempts": 0,
                 "backoff_ms": 0,
                 "max_backoff_ms": 0,
+                "handler_timeout_ms": 0,
+                "batch_size": 0,
+                "ordered_streams": false,
+                "signal": "",
             });
             (operation, defaults)
         }

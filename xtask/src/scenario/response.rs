@@ -53,8 +53,8 @@ pub fn success(
         "next" => vec!["stored", "state"],
         "take" => vec!["stored", "transaction_ends", "state"],
         "from_cloud_events" => vec!["contents"],
-        "aggregate" => vec!["snapshot", "decided_on"],
-        "consume" => vec!["offsets", "removed_ranges"],
+        "aggregate" => vec!["snapshot", "decided_on", "commit_position", "repeated"],
+        "consume" => vec!["offsets", "removed_ranges", "batches", "identities"],
         "query" => vec!["values", "columns", "position", "first_times"],
         _ => shape.results.iter().map(|key| key.0).filter(|name| *name != "first_line").collect(),
     };
@@ -89,6 +89,18 @@ pub fn success(
         fields
             .insert("removed_offsets".into(), ranges.into_iter().flat_map(|(a, b)| a..b).collect());
     }
+    for name in ["lines", "identities"] {
+        if let Some(Json::Array(texts)) = fields.get_mut(name) {
+            texts.iter_mut().for_each(mask_commit_times);
+        }
+    }
+    for identity in fields.get_mut("identities").and_then(Json::as_array_mut).into_iter().flatten()
+    {
+        let parts = identity.as_str().and_then(|text| text.split_once('-'));
+        if let Some((_, rest)) = parts.filter(|(id, _)| id.parse::<u64>().is_ok_and(|id| id > 0)) {
+            *identity = format!("STREAM-{rest}").into();
+        }
+    }
     if let Some(times) = fields.remove("first_times") {
         fields.insert("rows".into(), list(&fields["values"])?.len().into());
         fields.insert("times".into(), elements(&times).map(|time| json!([time])).collect());
@@ -102,6 +114,15 @@ pub fn success(
         }
     }
     Ok(fields)
+}
+
+/// Replaces the commit time after a hyphen in a generated id, which differs in every run.
+fn mask_commit_times(text: &mut Json) {
+    let mask = |part: &str| match part.bytes().take_while(u8::is_ascii_digit).count() {
+        19 => format!("TIME{}", &part[19..]),
+        _ => part.to_string(),
+    };
+    *text = text.as_str().map(|text| Vec::from_iter(text.split('-').map(mask)).join("-")).into();
 }
 
 pub fn named(names: &[&str], values: Vec<Json>) -> Result<Fields, String> {

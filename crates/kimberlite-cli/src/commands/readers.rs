@@ -23,7 +23,8 @@ const COLUMNS: [&str; 6] = ["name", "principal", "active", "position", "lag_even
     after_help = "Examples:
   kimberlite readers
   kimberlite readers --format ndjson | jq 'select(.lag_ms > 60000)'
-  kimberlite readers parked billing
+  kimberlite readers blocking billing
+  kimberlite readers skip billing --stream orders --offset 40
   kimberlite readers replay billing --stream orders --offsets 41
   kimberlite readers rewind billing --to 0
   kimberlite readers delete billing"
@@ -76,7 +77,23 @@ enum Action {
     Partitions(ShowArgs),
     /// Lists the events that a group has parked after repeated failures
     Parked(ShowArgs),
-    /// Delivers parked events to a group's workers again, out of order
+    /// Lists the events that hold up a group's partitions or subjects
+    Blocking(ShowArgs),
+    /// Makes a group continue without a blocking event
+    Skip {
+        /// The event's stream
+        #[arg(long, value_name = "NAME")]
+        stream: String,
+        /// The event's offset
+        #[arg(long)]
+        offset: u64,
+        /// Proceeds without asking
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Delivers parked events to a group's workers again, followed by those that wait behind them
     Replay {
         #[command(flatten)]
         selection: ParkedSelection,
@@ -116,6 +133,13 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         Some(Action::Groups(args)) => args.print(signals, worker_groups::list).await,
         Some(Action::Partitions(args)) => args.print(signals, worker_groups::partitions).await,
         Some(Action::Parked(args)) => args.print(signals, worker_groups::parked).await,
+        Some(Action::Blocking(args)) => args.print(signals, worker_groups::blocking).await,
+        Some(Action::Skip { stream, offset, yes, target }) => {
+            let skip = async |client: &Client, reader: ReaderInfo| {
+                worker_groups::skip(client, &reader.name, (stream, *offset), *yes).await
+            };
+            target.change(signals, skip).await
+        }
         Some(Action::Replay { selection, target }) => {
             target.change(signals, async |c, reader| selection.replay(c, &reader.name).await).await
         }

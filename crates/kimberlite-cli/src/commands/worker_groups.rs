@@ -65,22 +65,71 @@ pub(super) async fn partitions(client: &Client, name: &str) -> CliResult<QueryRe
     Ok(QueryResult::from_rows(&["partition", "worker", "position", "lag_ms"], &rows)?)
 }
 
+async fn stream_name(
+    client: &Client,
+    names: &mut HashMap<u64, String>,
+    stream: StreamId,
+) -> CliResult<Value> {
+    let name = match names.remove(&stream.0) {
+        Some(known) => known,
+        None => match client.stream_info(stream).await {
+            // It was deleted, or its grant has been withdrawn.
+            Err(e) if e.code == ErrorCode::StreamNotFound => format!("stream {}", stream.0),
+            info => info?.name,
+        },
+    };
+    names.insert(stream.0, name.clone());
+    Ok(Value::String(name))
+}
+
+pub(super) async fn blocking(client: &Client, name: &str) -> CliResult<QueryResult> {
+    let (mut names, mut rows) = (HashMap::new(), Vec::new());
+    for event in client.blocking_events(name).await?.events {
+        rows.push(vec![
+            stream_name(client, &mut names, event.stream).await?,
+            integer(event.offset),
+            integer(event.partition),
+            Value::String(event.state),
+            integer(event.attempts),
+            Value::String(event.error_type),
+            integer(event.waiting),
+        ]);
+    }
+    let columns = ["stream", "offset", "partition", "state", "attempts", "error_type", "waiting"];
+    Ok(QueryResult::from_rows(&columns, &rows)?)
+}
+
+/// Returns the line to print. The stream is named as [`blocking`] shows it, even if it was deleted.
+pub(super) async fn skip(
+    client: &Client,
+    name: &str,
+    (stream, offset): (&str, u64),
+    yes: bool,
+) -> CliResult<String> {
+    let mut names = HashMap::new();
+    for event in client.blocking_events(name).await?.events {
+        if event.offset == offset
+            && event.state != "notice"
+            && let Value::String(shown) = stream_name(client, &mut names, event.stream).await?
+            && shown.eq_ignore_ascii_case(stream)
+        {
+            confirm("The group will never handle this event. Skip it?", yes).await?;
+            return Ok(format!(
+                "skipped: {}",
+                client.skip_event(name, event.stream, offset).await?.events
+            ));
+        }
+    }
+    let message = format!("offset {offset} of stream {stream:?} does not block group {name:?}");
+    Err(Failure::new(exit::NOT_FOUND, message)
+        .hint("`kimberlite readers blocking` shows the events that do"))
+}
+
 pub(super) async fn parked(client: &Client, name: &str) -> CliResult<QueryResult> {
     let (mut names, mut rows) = (HashMap::new(), Vec::new());
     for event in status(client, name).await?.parked {
-        let stream = match names.remove(&event.stream.0) {
-            Some(known) => known,
-            None => match client.stream_info(event.stream).await {
-                // Its grant has been withdrawn.
-                Err(e) if e.code == ErrorCode::StreamNotFound => {
-                    format!("stream {}", event.stream.0)
-                }
-                info => info?.name,
-            },
-        };
-        names.insert(event.stream.0, stream.clone());
         rows.push(vec![
-            Value::String(stream),
+            stream_name(client, &mut names, event.stream).await?,
             integer(event.offset),
             integer(event.attempts),
             Value::String(event.error_type),

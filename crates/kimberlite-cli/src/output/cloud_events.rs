@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{Attributes, Event, EventSource, to_cloud_event};
+use kimberlite::{Attributes, Event, EventSource};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -75,6 +75,8 @@ fn identity<'a, T: Deserialize<'a>>(line: &'a str) -> CliResult<Identity<T>> {
 #[derive(Default)]
 pub(crate) struct CloudEventWriter {
     ids: IdSet,
+    /// Set to continue the export of an earlier release, whose ids have no commit times.
+    pub(crate) omits_times: bool,
 }
 
 impl CloudEventWriter {
@@ -92,6 +94,10 @@ impl CloudEventWriter {
         origin: Option<&EventSource<'_>>,
         stream_source: &str,
     ) -> CliResult<String> {
+        let event = &Event {
+            timestamp_ns: if self.omits_times { 0 } else { event.timestamp_ns },
+            ..*event
+        };
         let mut line = convert(event, attributes, origin, stream_source)?;
         let Identity::<String> { mut source, id } = identity(&line)?;
         // Both members precede the data, so the first match of their text is the member itself.
@@ -105,7 +111,9 @@ impl CloudEventWriter {
         while !self.ids.insert(&source, &unique)? {
             attempts += 1;
             let stream = crc32c::crc32c(stream_source.as_bytes());
-            unique = format!("{}@{stream:08x}-{attempts}", event.offset);
+            let time =
+                if self.omits_times { String::new() } else { format!("-{}", event.timestamp_ns) };
+            unique = format!("{}{time}@{stream:08x}-{attempts}", event.offset);
         }
         if attempts == 0 {
             return Ok(line);
@@ -126,7 +134,8 @@ fn convert(
     let cleaned = attributes.metadata.and_then(without_origin);
     let mut attributes = *attributes;
     attributes.metadata = cleaned.as_deref().or(attributes.metadata);
-    let mut line = to_cloud_event(event.data, &attributes, event.offset, source)
+    let mut line = event
+        .to_cloud_event(&attributes, source)
         .map_err(|error| Failure::from(error).during(format!("offset {}", event.offset)))?;
     if let Some(origin) = origin {
         // The integers of CloudEvents have only 32 bits, so these are strings.

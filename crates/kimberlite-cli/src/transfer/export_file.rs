@@ -85,6 +85,14 @@ impl ExportEncoder {
         Ok(last.saturating_add(skipped.unwrap_or(0)))
     }
 
+    /// Starts over with the ids that earlier releases generated. `false` if that changes nothing.
+    pub(crate) fn use_earlier_ids(&mut self) -> bool {
+        let changes = self.format == ExportFormat::CloudEvents && !self.cloud_events.omits_times;
+        (self.cloud_events, self.stated_offset) = (CloudEventWriter::default(), None);
+        self.cloud_events.omits_times = true;
+        changes
+    }
+
     /// Takes note of an exported event that cannot be encoded again.
     pub(crate) fn keep(&mut self, exported: &[u8]) -> CliResult<()> {
         if self.format != ExportFormat::CloudEvents {

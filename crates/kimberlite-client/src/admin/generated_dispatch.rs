@@ -42,6 +42,9 @@ pub async fn invoke(
         33 => Box::pin(replay_parked(client, record, call)).await,
         34 => Box::pin(discard_parked(client, record, call)).await,
         35 => Box::pin(rewind_reader(client, record, call)).await,
+        36 => Box::pin(blocking_events(client, record, call)).await,
+        37 => Box::pin(skip_event(client, record, call)).await,
+        38 => Box::pin(wait_for_reader(client, record, call)).await,
         70 => Box::pin(create_view(client, record, call)).await,
         71 => Box::pin(drop_view(client, record, call)).await,
         72 => Box::pin(list_views(client, record, call)).await,
@@ -68,7 +71,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         40 => parse_removal_notice(record),
         _ if [
             6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34, 35,
-            70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            36, 37, 38, 70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -396,6 +399,38 @@ async fn rewind_reader(
     let name: String = given.required("name")?;
     let options = RewindReaderOptions { to_position: given.optional("to_position")? };
     let result = client.rewind_reader(&name, &options, call).await?;
+    result.to_record()
+}
+
+async fn blocking_events(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name"])?;
+    let name: String = given.required("name")?;
+    let result = client.blocking_events(&name, call).await?;
+    result.to_record()
+}
+
+async fn skip_event(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name", "stream", "offset"])?;
+    let name: String = given.required("name")?;
+    let stream: crate::types::StreamId = given.required("stream")?;
+    let offset: u64 = given.required("offset")?;
+    let result = client.skip_event(&name, stream, offset, call).await?;
+    result.to_record()
+}
+
+async fn wait_for_reader(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name", "position"])?;
+    let name: String = given.required("name")?;
+    let position: u64 = given.required("position")?;
+    let result = client.wait_for_reader(&name, position, call).await?;
     result.to_record()
 }
 
@@ -738,6 +773,33 @@ impl ToRecord for ClockStatus {
 impl ToRecord for ClockConfirmation {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("accepted_jump", &self.accepted_jump), ("resumed", &self.resumed)])
+    }
+}
+
+impl ToRecord for BlockingEvent {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("stream", &self.stream),
+            ("offset", &self.offset),
+            ("position", &self.position),
+            ("partition", &self.partition),
+            ("state", &self.state),
+            ("attempts", &self.attempts),
+            ("error_type", &self.error_type),
+            ("waiting", &self.waiting),
+        ])
+    }
+}
+
+impl ToRecord for BlockingEvents {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("events", &self.events)])
+    }
+}
+
+impl ToRecord for WaitResult {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("position", &self.position)])
     }
 }
 

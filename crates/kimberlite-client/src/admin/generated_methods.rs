@@ -352,7 +352,7 @@ impl Client {
     }
 
     /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has
-    /// no partitions.
+    /// no partitions. `blocking_events` names what causes a lag.
     ///
     /// `name`: The group or reader.
     pub async fn group_status(&self, name: &str, call: &CallOptions) -> Result<GroupStatus, Error> {
@@ -360,8 +360,8 @@ impl Client {
         super::groups::group_status(self, name, call).await
     }
 
-    /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
-    /// handled it.
+    /// Delivers a group's parked events again, each followed by the waiting events of its subject.
+    /// An event stays parked until a worker has handled it.
     ///
     /// `name`: The group.
     pub async fn replay_parked(
@@ -380,8 +380,8 @@ impl Client {
         super::groups::replay_parked(self, name, options, call).await
     }
 
-    /// Removes events from a group's parked list without handling them. The events stay in their
-    /// streams.
+    /// Removes events from a group's parked list without handling them, so that the waiting events
+    /// of their subjects continue. The events stay in their streams.
     ///
     /// `name`: The group.
     pub async fn discard_parked(
@@ -412,6 +412,54 @@ impl Client {
     ) -> Result<RewindResult, Error> {
         name.check("name")?;
         super::groups::rewind_reader(self, name, options, call).await
+    }
+
+    /// Lists the events that hold up a worker group's partitions or subjects.
+    ///
+    /// `name`: The group.
+    pub async fn blocking_events(
+        &self,
+        name: &str,
+        call: &CallOptions,
+    ) -> Result<BlockingEvents, Error> {
+        name.check("name")?;
+        super::groups::blocking_events(self, name, call).await
+    }
+
+    /// Makes a worker group continue without one of its blocking events. The event stays in its
+    /// stream, and the audit trail records the decision.
+    ///
+    /// `name`: The group.
+    ///
+    /// `stream`: The event's stream.
+    ///
+    /// `offset`: The event's offset.
+    pub async fn skip_event(
+        &self,
+        name: &str,
+        stream: crate::StreamId,
+        offset: u64,
+        call: &CallOptions,
+    ) -> Result<ParkedResult, Error> {
+        name.check("name")?;
+        stream.check("stream")?;
+        super::groups::skip_event(self, name, stream, offset, call).await
+    }
+
+    /// Waits until a named reader or worker group has handled its events up to a position, and
+    /// fails with TIMEOUT otherwise. Parked events count only at the position itself.
+    ///
+    /// `name`: The reader or group, which need not exist yet.
+    ///
+    /// `position`: The position of a write.
+    pub async fn wait_for_reader(
+        &self,
+        name: &str,
+        position: u64,
+        call: &CallOptions,
+    ) -> Result<WaitResult, Error> {
+        name.check("name")?;
+        super::groups::wait_for_reader(self, name, position, call).await
     }
 
     /// Saves a query under a name that other queries can use as a table. It stores no data, and
@@ -693,6 +741,36 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<RewindResult, Error> {
             block_on(self.to_async().rewind_reader(name, options, call))
+        }
+
+        /// See [`crate::Client::blocking_events`].
+        pub fn blocking_events(
+            &self,
+            name: &str,
+            call: &CallOptions,
+        ) -> Result<BlockingEvents, Error> {
+            block_on(self.to_async().blocking_events(name, call))
+        }
+
+        /// See [`crate::Client::skip_event`].
+        pub fn skip_event(
+            &self,
+            name: &str,
+            stream: crate::StreamId,
+            offset: u64,
+            call: &CallOptions,
+        ) -> Result<ParkedResult, Error> {
+            block_on(self.to_async().skip_event(name, stream, offset, call))
+        }
+
+        /// See [`crate::Client::wait_for_reader`].
+        pub fn wait_for_reader(
+            &self,
+            name: &str,
+            position: u64,
+            call: &CallOptions,
+        ) -> Result<WaitResult, Error> {
+            block_on(self.to_async().wait_for_reader(name, position, call))
         }
 
         /// See [`crate::Client::create_view`].

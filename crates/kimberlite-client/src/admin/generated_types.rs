@@ -798,6 +798,46 @@ pub struct ClockConfirmation {
     pub resumed: bool,
 }
 
+/// An event that holds up a partition of a worker group, or the later events of its subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BlockingEvent {
+    /// The event's stream.
+    pub stream: crate::types::StreamId,
+    /// The event's offset.
+    pub offset: u64,
+    /// The event's position.
+    pub position: u64,
+    /// The event's partition.
+    pub partition: u64,
+    /// `running` (for over a second), `retrying` or `notice` (a removal notice) if it blocks its
+    /// partition; `parked`, `replaying` or `expired` if it blocks its subject.
+    pub state: String,
+    /// The number of failures, without those that the handler reported as outages.
+    pub attempts: u64,
+    /// The name of the last error's type; `WorkerLost` after a crash, and `HandlerTimeout` after a
+    /// missed deadline.
+    pub error_type: String,
+    /// The number of its subject's events that wait behind a parked event.
+    pub waiting: u64,
+}
+
+/// The events that hold up a worker group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BlockingEvents {
+    /// The events, in commit order.
+    pub events: Vec<BlockingEvent>,
+}
+
+/// The result of waiting for a named reader or worker group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WaitResult {
+    /// The position that it has passed.
+    pub position: u64,
+}
+
 /// The state of one partition of a worker group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -849,7 +889,8 @@ pub struct GroupStatus {
     /// Whether it receives removal notices.
     pub removal_notices: bool,
     /// The number of events of its streams, of any type and subject, that their partitions have not
-    /// passed. It is an upper bound while one partition is far behind.
+    /// passed or that wait behind a parked event. It is an upper bound if the partitions are over
+    /// 256 MiB apart.
     pub lag_events: u64,
     /// The age of the oldest of those events; 0 if there are none.
     pub lag_ms: u64,

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "local")]
 mod embedded;
+mod read_streams;
 mod response_stream;
 pub(crate) mod server;
 
@@ -45,6 +46,7 @@ struct SharedBackend {
     tenant_id: u64,
     /// Set when the client is closed: buffered data is not returned after that.
     closed: ClosedFlag,
+    read_streams: read_streams::ReadStreams,
 }
 
 impl fmt::Debug for Backend {
@@ -92,7 +94,9 @@ impl Backend {
                 )));
             }
         };
-        let shared = Arc::new(SharedBackend { kind, addresses, options, tenant_id, closed });
+        let read_streams = Default::default();
+        let shared =
+            Arc::new(SharedBackend { kind, addresses, options, tenant_id, closed, read_streams });
         Ok(Backend { shared, actor: None, stream: None })
     }
 
@@ -133,6 +137,20 @@ impl Backend {
             #[cfg(feature = "local")]
             BackendKind::Embedded(_) => None,
         }
+    }
+
+    pub(crate) fn read_streams(&self) -> &read_streams::ReadStreams {
+        &self.shared.read_streams
+    }
+
+    /// The stream's name, unless a call has already reached the stream.
+    pub(crate) fn unresolved_name(&self) -> Option<&str> {
+        self.stream.as_ref().filter(|stream| stream.stream_id() == 0).map(|stream| stream.name())
+    }
+
+    /// Makes calls by name fail unless the name has this id.
+    pub(crate) fn pin(&self, stream_id: u64) {
+        self.stream.iter().for_each(|stream| stream.reached(stream_id));
     }
 
     /// The stream that a successful request for `requested` has reached.

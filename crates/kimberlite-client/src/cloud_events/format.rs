@@ -12,18 +12,43 @@ use super::members::{
     members_of, object, quoted, text, texts,
 };
 use super::syntax::{escaped, is_string, to_reference};
+use crate::read::page::Event;
 
 /// The type of an event that has none, because CloudEvents require one.
 const DEFAULT_TYPE: &str = "kimberlite.event";
 
-/// An event as a CloudEvent, in one line of JSON. `source` identifies the event's stream, and is
-/// written unless the metadata has a source. An event without an id gets its offset, followed by a
-/// hash of `source` if it has its own. INVALID_ARGUMENT if `source` is empty or the metadata is not
-/// a JSON object.
+/// [`Event::to_cloud_event`] without a commit time. Its generated ids repeat in a stream that was
+/// recreated or restored, so prefer that method.
 pub fn to_cloud_event(
     data: &[u8],
     attributes: &Attributes<'_>,
     offset: u64,
+    source: &str,
+) -> Result<String, Error> {
+    Event { offset, timestamp_ns: 0, data }.to_cloud_event(attributes, source)
+}
+
+impl Event<'_> {
+    /// The event as a CloudEvent, in one line of JSON. `source` identifies its stream, and is
+    /// written unless the metadata has a source. An event without an id gets its offset and commit
+    /// time, followed by a hash of `source` if it has its own. INVALID_ARGUMENT if `source` is empty
+    /// or the metadata is not a JSON object.
+    pub fn to_cloud_event(
+        &self,
+        attributes: &Attributes<'_>,
+        source: &str,
+    ) -> Result<String, Error> {
+        let Event { offset, timestamp_ns, data } = *self;
+        let place =
+            if timestamp_ns == 0 { offset.to_string() } else { format!("{offset}-{timestamp_ns}") };
+        format(data, attributes, place, source)
+    }
+}
+
+fn format(
+    data: &[u8],
+    attributes: &Attributes<'_>,
+    place: String,
     source: &str,
 ) -> Result<String, Error> {
     if source.is_empty() {
@@ -35,9 +60,9 @@ pub fn to_cloud_event(
     let own_source = metadata.get("source").and_then(|own| text(own)).filter(|own| !own.is_empty());
     let id = match (attributes.event_id, &own_source) {
         (Some(id), _) => id.to_string(),
-        (None, None) => offset.to_string(),
+        (None, None) => place,
         // Other streams may have the same source and offset.
-        (None, Some(_)) => format!("{offset}@{:016x}", short_hash(source)),
+        (None, Some(_)) => format!("{place}@{:016x}", short_hash(source)),
     };
     let source = to_reference(own_source.as_deref().unwrap_or(source));
     let imported_bytes = stored.len() + r#","source":"""#.len() + source.len();

@@ -11,6 +11,7 @@ use super::page::{Page, PageBuilder};
 use super::run_assembler::RunAssembler;
 use crate::backend::Backend;
 use crate::config::CallOptions;
+use crate::subscription::history::find_commit;
 use crate::types::{StreamId, unexpected_response};
 
 /// How often one read continues after an expiry.
@@ -28,6 +29,29 @@ pub(crate) async fn fetch_page(
     if !read.backwards && read.before_offset.is_some() {
         return Err(Error::invalid("before_offset requires backwards"));
     }
+    let name = backend.unresolved_name();
+    let has_saved_offset = read.before_offset.unwrap_or(read.from_offset) != 0;
+    let known = name.and_then(|name| backend.read_streams().get(name));
+    if let Some(known) = known.filter(|_| has_saved_offset && read.last_timestamp_ns == 0) {
+        backend.pin(known);
+    }
+    let page = skip_expired(backend, stream, read, call).await?;
+    let stream = backend.reached(stream);
+    if read.last_timestamp_ns != 0 {
+        find_commit(&backend.without_stream(), stream.0, read.last_timestamp_ns, call).await?;
+    }
+    if let Some(name) = name.filter(|_| known != Some(stream.0)) {
+        backend.read_streams().set(name, stream.0);
+    }
+    Ok(page)
+}
+
+async fn skip_expired(
+    backend: &Backend,
+    stream: StreamId,
+    read: &ReadOptions,
+    call: &CallOptions,
+) -> Result<Page, Error> {
     let mut from_offset = read.from_offset;
     for _ in 0..MAX_SKIPS {
         let page = match read.is_plain() {

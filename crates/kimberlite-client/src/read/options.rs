@@ -20,6 +20,9 @@ pub struct ReadOptions {
     pub filter: Option<EventFilter>,
     /// Skips expired events instead of failing with REMOVED.
     pub skip_expired: bool,
+    /// The commit time of the last event that the application has read, or 0. The read fails with
+    /// OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no longer has that event.
+    pub last_timestamp_ns: u64,
 }
 
 impl Default for ReadOptions {
@@ -32,6 +35,7 @@ impl Default for ReadOptions {
             max_bytes: 0,
             filter: None,
             skip_expired: false,
+            last_timestamp_ns: 0,
         }
     }
 }
@@ -65,6 +69,11 @@ impl ReadOptions {
     /// Skips expired events instead of failing with REMOVED.
     pub fn skip_expired(self, skip_expired: bool) -> ReadOptions {
         ReadOptions { skip_expired, ..self }
+    }
+
+    /// Checks that the stream still has the event that was committed at this time.
+    pub fn last_timestamp_ns(self, last_timestamp_ns: u64) -> ReadOptions {
+        ReadOptions { last_timestamp_ns, ..self }
     }
 
     /// Whether the response consists of whole blocks.

@@ -99,20 +99,22 @@ impl Page {
 
     /// A copy of one event of a page that has origins.
     #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn select(&self, index: usize) -> Page {
-        let (mut buffers, data) = (POOL.take(), self.data_of(index));
-        buffers.data.extend_from_slice(data);
-        buffers.ends.push(data.len() as u32);
-        buffers.lens.push(data.len() as u32);
-        buffers.timestamps.push(self.buffers.timestamps[index]);
-        buffers.attributes = self.buffers.attributes.select(index, self.count());
-        let first_offset = self.origins.offsets()[index];
+    pub(crate) fn select(&self, indexes: &[usize]) -> Page {
+        let mut buffers = POOL.take();
+        for &index in indexes {
+            buffers.data.extend_from_slice(self.data_of(index));
+            buffers.ends.push(buffers.data.len() as u32);
+            buffers.lens.push(self.buffers.lens[index]);
+            buffers.timestamps.push(self.buffers.timestamps[index]);
+        }
+        buffers.attributes = self.buffers.attributes.select(indexes, self.count());
+        let last = indexes[indexes.len() - 1];
         Page {
             buffers,
-            origins: self.origins.select(index),
-            first_offset,
-            next_offset: first_offset + 1,
-            position: self.origins.positions()[index],
+            origins: self.origins.select(indexes),
+            first_offset: self.origins.offsets()[indexes[0]],
+            next_offset: self.origins.offsets()[last] + 1,
+            position: self.origins.positions()[last],
             end_offset: 0,
             credit: None,
         }

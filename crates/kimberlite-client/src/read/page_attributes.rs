@@ -51,14 +51,15 @@ impl AttributeColumns {
 
     /// The columns of one of `count` events.
     #[cfg(not(target_family = "wasm"))]
-    pub(super) fn select(&self, index: usize, count: usize) -> AttributeColumns {
-        let mut one = AttributeColumns { set: self.set, ..AttributeColumns::default() };
-        for at in (index..self.ends.len()).step_by(count) {
+    pub(super) fn select(&self, indexes: &[usize], count: usize) -> AttributeColumns {
+        let mut some = AttributeColumns { set: self.set, ..AttributeColumns::default() };
+        let columns = (0..self.ends.len()).step_by(count);
+        for at in columns.flat_map(|column| indexes.iter().map(move |index| column + index)) {
             let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
-            one.data.extend_from_slice(&self.data[start as usize..self.ends[at] as usize]);
-            one.ends.push(one.data.len() as u32);
+            some.data.extend_from_slice(&self.data[start as usize..self.ends[at] as usize]);
+            some.ends.push(some.data.len() as u32);
         }
-        one
+        some
     }
 
     /// Those of an event that the page has.

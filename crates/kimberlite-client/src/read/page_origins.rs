@@ -88,22 +88,24 @@ impl OriginColumns {
         })
     }
 
-    /// The columns of one event.
+    /// The columns of some events.
     #[cfg(not(target_family = "wasm"))]
-    pub(super) fn select(&self, index: usize) -> OriginColumns {
-        let source = self.sources[index];
-        let mut one = OriginColumns {
-            offsets: vec![self.offsets[index]],
-            positions: vec![self.positions[index]],
-            sources: vec![0],
-            stream_ids: vec![self.stream_ids[source as usize]],
-            ..OriginColumns::default()
-        };
-        for text in self.texts(source) {
-            one.text.push_str(text);
-            one.text_ends.push(one.text.len() as u32);
+    pub(super) fn select(&self, indexes: &[usize]) -> OriginColumns {
+        let (mut some, mut last_source) = (OriginColumns::default(), None);
+        for &index in indexes {
+            let source = self.sources[index];
+            if last_source.replace(source) != Some(source) {
+                some.stream_ids.push(self.stream_ids[source as usize]);
+                for text in self.texts(source) {
+                    some.text.push_str(text);
+                    some.text_ends.push(some.text.len() as u32);
+                }
+            }
+            some.offsets.push(self.offsets[index]);
+            some.positions.push(self.positions[index]);
+            some.sources.push(some.stream_ids.len() as u32 - 1);
         }
-        one
+        some
     }
 
     /// The place after an event.

@@ -78,7 +78,7 @@ impl Pages {
             true => self.next.before_offset = Some(page.resume_offset()),
             false => self.next.from_offset = page.resume_offset(),
         }
-        self.ended = page.is_empty();
+        (self.ended, self.next.last_timestamp_ns) = (page.is_empty(), 0);
         // A page that reaches the end is not followed by a read-ahead: events may come until the
         // next call, which must return them.
         if let Some(worked) = worked

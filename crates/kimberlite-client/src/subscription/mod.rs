@@ -18,6 +18,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[cfg(not(target_family = "wasm"))]
+use kimberlite_wire::HandlerOutcome;
 use kimberlite_wire::{Error, ErrorCode, Place, SubscriptionState};
 
 use self::feed::{BlockFeed, Feed, RunFeed};
@@ -103,7 +105,9 @@ impl Subscription {
             if guard.is_some() { *call } else { history::remaining(backend, call, started_ms)? };
         let mut receiver = SubscriptionReceiver::new(source, feed, guard, opening);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
+        let stream_name = options.stream_name.clone();
         saved_start::check(backend, options, call, started_ms).await?;
+        stream_name.inspect(|name| backend.read_streams().set(name, stream.0));
         let receiver: Box<dyn PageSource> = Box::new(receiver);
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone(), lease));
         Ok(Subscription {
@@ -242,7 +246,14 @@ impl Subscription {
     /// type, which is stored if the event is parked and so must not contain personal data. The
     /// worker delivers nothing more until then, and commits in the background.
     pub fn settle(&self, error_type: Option<&str>) -> Result<(), Error> {
-        self.membership()?.settle(error_type)
+        let outcome = error_type.map_or(HandlerOutcome::Handled, |_| HandlerOutcome::Failed);
+        self.settle_with(outcome, error_type.unwrap_or_default())
+    }
+
+    /// [`Subscription::settle`] with an outcome that can also ask to retry without counting the
+    /// failure, or to park the event at once.
+    pub fn settle_with(&self, outcome: HandlerOutcome, error_type: &str) -> Result<(), Error> {
+        self.membership()?.settle(outcome, error_type)
     }
 
     /// Closes a worker, and waits until its progress is durable and its partitions are released.

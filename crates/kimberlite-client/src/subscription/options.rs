@@ -30,6 +30,9 @@ pub(super) struct WorkerOptions {
     pub(super) max_attempts: u64,
     pub(super) backoff_ms: u64,
     pub(super) max_backoff_ms: u64,
+    pub(super) handler_timeout_ms: u64,
+    pub(super) batch_size: u64,
+    pub(super) ordered_streams: bool,
 }
 
 impl SubscribeOptions {
@@ -126,8 +129,8 @@ impl SubscribeOptions {
         SubscribeOptions::reader(name, 0).worker(true)
     }
 
-    /// Shares the name's events with other workers. Each page then has one event, which
-    /// [`Subscription::settle`](crate::Subscription::settle) must follow.
+    /// Shares the name's events with other workers. Each page then has one event or one batch,
+    /// which [`Subscription::settle`](crate::Subscription::settle) must follow.
     pub fn worker(self, is_worker: bool) -> SubscribeOptions {
         SubscribeOptions { is_worker, ..self }
     }
@@ -138,8 +141,8 @@ impl SubscribeOptions {
         SubscribeOptions { worker: WorkerOptions { partitions, ..self.worker }, ..self }
     }
 
-    /// Parks an event after this many failed attempts by one worker, so that its partition
-    /// continues. By default, it is retried forever.
+    /// Parks an event after this many failures, including crashes of its worker. Its subject's
+    /// later events wait, and other subjects continue. By default, it is retried forever.
     pub fn max_attempts(self, max_attempts: u64) -> SubscribeOptions {
         SubscribeOptions { worker: WorkerOptions { max_attempts, ..self.worker }, ..self }
     }
@@ -155,9 +158,35 @@ impl SubscribeOptions {
         SubscribeOptions { worker: WorkerOptions { max_backoff_ms, ..self.worker }, ..self }
     }
 
+    /// Limits one call of the handler. If the call has not ended a second later, it counts as a
+    /// failure, and other workers take over until it ends.
+    pub fn handler_timeout_ms(self, handler_timeout_ms: u64) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { handler_timeout_ms, ..self.worker }, ..self }
+    }
+
+    /// Lets a worker's page have up to this many events. A removal notice is always alone. If a
+    /// batch fails, its events are delivered one by one.
+    pub fn batch_size(self, batch_size: u64) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { batch_size, ..self.worker }, ..self }
+    }
+
+    /// Makes events without a subject wait behind a parked one of their stream. Set it if each
+    /// entity has its own stream.
+    pub fn ordered_streams(self, ordered_streams: bool) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { ordered_streams, ..self.worker }, ..self }
+    }
+
+    /// The values of `handler_timeout_ms` and `batch_size`, for wrappers that call handlers.
+    #[doc(hidden)]
+    pub fn handler_limits(&self) -> (u64, u64) {
+        (self.worker.handler_timeout_ms, self.worker.batch_size)
+    }
+
     pub(super) fn check(&self) -> Result<(), Error> {
         if !self.is_worker && self.worker != WorkerOptions::default() {
-            return Err(Error::invalid("partitions, max_attempts and backoffs require a worker"));
+            return Err(Error::invalid(
+                "options such as partitions and max_attempts require a worker",
+            ));
         }
         let is_position = self.stream.is_none() && self.from == Place::before(self.from.position);
         if self.name.is_some() && !is_position {

@@ -7,10 +7,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use kimberlite_wire::constant::FROM_NOW;
-use kimberlite_wire::{CheckHistoryRequest, Error, ErrorCode, Place, SubscriptionState};
+use kimberlite_wire::{Error, ErrorCode, SubscriptionState};
 
 use super::feed::RunFeed;
-use super::history::{check_history, remaining};
+use super::history::{find_commit, remaining};
 use super::options::SubscribeOptions;
 use super::receiver::SubscriptionReceiver;
 use super::shared::PageSource;
@@ -30,10 +30,8 @@ pub(super) async fn check(
         return Ok(());
     }
     let stream_id = saved.stream.map_or(0, |stream| stream.0);
-    let place = Place { stream_id, ..Place::default() };
-    let request = CheckHistoryRequest { place, timestamp_ns: 0, last_timestamp_ns };
-    let found = check_history(backend, request, &remaining(backend, call, started_ms)?).await;
-    let after_last = found.map_err(name_the_option)?.after_last;
+    let first_call = remaining(backend, call, started_ms)?;
+    let after_last = find_commit(backend, stream_id, last_timestamp_ns, &first_call).await?;
     if after_last >= from || saved.name.is_some() || saved.from_now || from.position == FROM_NOW {
         return Ok(());
     }
@@ -57,14 +55,6 @@ pub(super) async fn check(
         }
         _ => Ok(()),
     }
-}
-
-fn name_the_option(error: Error) -> Error {
-    if error.code != ErrorCode::VersionMismatch {
-        return error;
-    }
-    let detail = "the server is too old to check last_timestamp_ns; upgrade it, or omit the option";
-    Error::new(error.code, detail)
 }
 
 fn skips_events(value: u64) -> Error {

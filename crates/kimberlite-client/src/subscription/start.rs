@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::session::NamedStream;
-use kimberlite_wire::{Error, Request, Response, StreamInfoRequest};
+use kimberlite_wire::{Error, ErrorCode, Request, Response, StreamInfoRequest};
 
 use super::options::SubscribeOptions;
 use crate::backend::Backend;
@@ -43,6 +43,14 @@ pub(super) async fn resolve(
             StreamId(found.stream_id)
         }
     };
+    if let Some(name) = name {
+        let is_unchecked =
+            options.from.offset != 0 && !options.from_now && options.last_timestamp_ns == 0;
+        if is_unchecked && backend.read_streams().get(name).is_some_and(|known| known != stream.0) {
+            let detail = format!("the stream {name:?} was replaced; read it again from its start");
+            return Err(Error::new(ErrorCode::StreamNotFound, detail));
+        }
+    }
     (options.stream, options.from.stream_id) = (Some(stream), stream.0);
     Ok(name.map_or_else(|| Arc::clone(backend), |name| Arc::new(backend.pinned_to(name, stream))))
 }

@@ -2,7 +2,7 @@
 //! and the group for staged ones. A group starts only when all earlier entries are applied.
 
 use kimberlite_wire::{
-    Attribute, Error, ErrorCode, Response, SubjectCondition, TransactResponse, limit,
+    Attribute, Error, ErrorCode, ErrorReason, Response, SubjectCondition, TransactResponse, limit,
 };
 
 use super::sequencer::CommitGroup;
@@ -49,13 +49,10 @@ impl CommitGroup<'_> {
         let tails = lock(&guards.applied.tails);
         for guard in &guards.ids {
             let next_offset = self.next_offset(&write.request, guard.stream_id)?;
+            self.check_erased_ids(guard, guards, next_offset)?;
             if let Some(matched) = self.find_id(&tails, guard, next_offset)? {
                 *lock(&guards.matched) = Some(matched);
                 return Err(id_conflict(matched));
-            }
-            if let Some(matched) = self.find_erased_id(guard, next_offset)? {
-                *lock(&guards.matched) = Some(matched);
-                return Err(erased_id_conflict(matched));
             }
         }
         // An erasure changes no offset, so the other conditions cannot detect it.
@@ -119,19 +116,37 @@ impl CommitGroup<'_> {
         }))
     }
 
-    /// The first id that an erased event in the window had.
-    fn find_erased_id(
+    /// Rejects the id of an erased event in the window, even in a deleted stream of the same name.
+    /// Its content is gone, so a correction cannot be told from a repeat. A hash of the content
+    /// would let writers confirm guesses about it.
+    fn check_erased_ids(
         &self,
         IdGuard { stream_id, batch, .. }: &IdGuard,
+        guards: &WriteGuards,
         next_offset: u64,
-    ) -> Result<Option<MatchedEvent>, Error> {
+    ) -> Result<(), Error> {
         let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
-        let erased = self.catalogue.removals.notes.streams.get(stream_id);
-        let Some(erased) = erased.filter(|erased| erased.ids_end > start) else { return Ok(None) };
+        let own =
+            self.catalogue.removals.notes.streams.get(stream_id).filter(|e| e.ids_end > start);
+        let former = self.catalogue.stream(*stream_id).filter(|_| start == 0).and_then(|stream| {
+            self.catalogue.tenant(stream.identity.tenant_id)?.former_stream(&stream.identity.name)
+        });
+        let former = former.map_or(&[][..], |former| &former.erased);
+        if own.is_none() && former.is_empty() {
+            return Ok(());
+        }
         let ids = column_values(batch.attributes(), Attribute::EventId, batch.count())?;
-        Ok(ids.into_iter().enumerate().find_map(|(index, id)| {
-            Some(MatchedEvent { stream_id: *stream_id, offset: erased.find(id, start)?, index })
-        }))
+        for (index, id) in ids.into_iter().enumerate() {
+            if let Some(offset) = own.and_then(|erased| erased.find(id, start)) {
+                *lock(&guards.matched) =
+                    Some(MatchedEvent { stream_id: *stream_id, offset, index });
+                return Err(erased_id_conflict(*stream_id, index).with_value(offset));
+            }
+            if former.iter().any(|erased| erased.find(id, 0).is_some()) {
+                return Err(erased_id_conflict(*stream_id, index));
+            }
+        }
+        Ok(())
     }
 
     /// Whether an erased event may have violated a condition. Such an event is newer than the
@@ -180,10 +195,13 @@ fn id_conflict(MatchedEvent { stream_id, offset, index }: MatchedEvent) -> Error
     Error::conflict(ErrorCode::EventIdConflict, &what, stream_id, &rest).with_value(offset)
 }
 
-fn erased_id_conflict(MatchedEvent { stream_id, offset, index }: MatchedEvent) -> Error {
-    let rest = format!("had the id of event {index}; do not append that event again");
+fn erased_id_conflict(stream_id: u64, index: usize) -> Error {
+    let rest = format!(
+        "had the id of event {index}, so nothing was stored; drop a redelivery, and give a \
+         correction a new id"
+    );
     Error::conflict(ErrorCode::EventIdConflict, "an erased event", stream_id, &rest)
-        .with_value(offset)
+        .with_reason(ErrorReason::ErasedEventId)
 }
 
 fn erased_after_read(stream_id: u64, position: u64) -> Error {

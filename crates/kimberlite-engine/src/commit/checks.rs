@@ -174,8 +174,10 @@ pub(crate) fn change_reader(
 ) -> Result<WriteOperation, Error> {
     let (operation, name, owner) = match &change {
         ReaderChange::Claim { claim, .. } => (Operation::ClaimReader, &claim.name, claim.owner),
-        ReaderChange::Heartbeat(beat) => (Operation::GroupHeartbeat, &beat.name, beat.worker),
-        ReaderChange::ResolveParked(request) => (Operation::ResolveParked, &request.name, 1),
+        ReaderChange::Heartbeat(beat) => {
+            (Operation::GroupHeartbeat, &beat.request.name, beat.request.worker)
+        }
+        ReaderChange::ResolveParked { request, .. } => (Operation::ResolveParked, &request.name, 1),
         ReaderChange::Rewind(request) => (Operation::RewindReader, &request.name, 1),
         ReaderChange::Commit(commit) => (Operation::CommitReader, &commit.name, commit.owner),
         ReaderChange::Delete { name } => (Operation::DeleteReader, name, 1),
@@ -192,7 +194,9 @@ pub(crate) fn change_reader(
     match &change {
         ReaderChange::Claim { claim, .. } => claim.filter.check(false)?,
         ReaderChange::Heartbeat(heartbeat) => worker_groups::check_heartbeat(heartbeat)?,
-        ReaderChange::ResolveParked(request) => worker_groups::check_selection(request)?,
+        ReaderChange::ResolveParked { request, .. } => {
+            super::failed_events::check_selection(request)?
+        }
         _ => {}
     }
     Ok(WriteOperation::Reader { caller: caller.clone(), change })

@@ -92,7 +92,18 @@ impl MemberCommitter {
             || catalogue.has_quotas
             || catalogue.gaps.has_confirmations()
             || catalogue.has_format_3_readers;
-        if has_format_3 { 3 } else { 1 + u16::from(self.has_format_2()) }
+        match (catalogue.has_format_4_groups, has_format_3) {
+            (true, _) => 4,
+            (_, true) => 3,
+            _ => 1 + u16::from(self.has_format_2()),
+        }
+    }
+
+    /// Sets whether every member supports format 4. Until then, worker groups store only their
+    /// partitions and parked events.
+    #[doc(hidden)]
+    pub fn allow_format_4(&mut self, is_allowed: bool) {
+        self.decider.machine.allows_format_4 = is_allowed;
     }
 
     /// Sets whether every member supports format 3. Until then, erasures write no notes, and

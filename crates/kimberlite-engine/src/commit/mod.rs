@@ -11,13 +11,16 @@ pub(crate) mod checks;
 mod committer;
 mod decider;
 mod deduplication;
+mod failed_events;
 mod failures;
 pub(crate) mod forwarding;
+mod group_settings;
 #[cfg(test)]
 mod group_tests;
 mod ledger;
 pub(crate) mod member;
 mod named_readers;
+mod owed_notices;
 mod partitions;
 mod quotas;
 mod removal;

@@ -29,6 +29,13 @@ pub(super) struct FoundReader {
     is_active: bool,
 }
 
+pub(super) fn missed_notices(name: &str, position: u64) -> Error {
+    Error::invalid(format!(
+        "reader {name:?} may have passed removals in its streams; to turn on removal notices, stop \
+         it and rewind it to position {position} or earlier"
+    ))
+}
+
 impl CommitGroup<'_> {
     pub(super) fn change_reader(&mut self, caller: &Caller, change: &ReaderChange) -> CommitResult {
         self.check_tenant(caller.tenant_id())?;
@@ -37,7 +44,9 @@ impl CommitGroup<'_> {
                 self.claim_reader(caller, claim, *removal_notices).map(Some)
             }
             ReaderChange::Heartbeat(request) => self.heartbeat(caller, request).map(Some),
-            ReaderChange::ResolveParked(request) => self.resolve_parked(caller, request).map(Some),
+            ReaderChange::ResolveParked { request, skips_blocking } => {
+                self.resolve_parked(caller, request, *skips_blocking).map(Some)
+            }
             ReaderChange::Rewind(request) => self.rewind_reader(caller, request).map(Some),
             ReaderChange::Commit(request) => self.commit_reader(caller, request).map(Some),
             ReaderChange::Delete { name } => self.delete_reader(caller, name).map(Some),
@@ -79,9 +88,9 @@ impl CommitGroup<'_> {
         let mut record =
             ReaderRecord::claimed(before, caller.principal(), place, filter, removal_notices);
         if removal_notices {
-            before
-                .into_iter()
-                .try_for_each(|before| self.check_missed_notices(caller, name, before))?;
+            if let Some(position) = before.and_then(|b| self.first_missed_notice(caller, name, b)) {
+                return Err(missed_notices(name, position));
+            }
             record.widen_scope(name, caller.grants())?;
         }
         let position =
@@ -89,19 +98,19 @@ impl CommitGroup<'_> {
         Ok(Response::ClaimReader(ClaimReaderResponse { place, position }))
     }
 
-    /// Rejects turning on notices for a reader that may have passed some. Only the ledger has the
-    /// positions of removals, so any place after the creation of a stream with removals counts.
-    pub(super) fn check_missed_notices(
+    /// The position from which a reader without notices may have passed some. Only the ledger has
+    /// the positions of removals, so any place after the creation of a stream with removals counts.
+    pub(super) fn first_missed_notice(
         &self,
         caller: &Caller,
         name: &str,
         before: &ReaderRecord,
-    ) -> Result<(), Error> {
+    ) -> Option<u64> {
         if before.removal_notices {
-            return Ok(());
+            return None;
         }
-        let group = self.current_reader(caller.tenant_id(), name).and_then(|r| r.group.as_ref());
-        let furthest = group.and_then(|group| group.partitions.iter().map(|p| p.place).max());
+        let places = self.current_reader(caller.tenant_id(), name)?.current_places();
+        let furthest = places.into_iter().max()?;
         // Stream ids ascend in order of creation.
         let ids = self.catalogue.removals.streams.keys();
         let oldest = ids.filter_map(|id| self.catalogue.stream(*id)).find(|stream| {
@@ -114,15 +123,8 @@ impl CommitGroup<'_> {
         let deleted =
             self.catalogue.tenant(caller.tenant_id()).map(|t| t.deletions.first_created_at);
         let existing = oldest.map(|stream| stream.identity.created_at);
-        match deleted.filter(|position| *position > 0).into_iter().chain(existing).min() {
-            Some(position) if position < furthest.unwrap_or(before.place).position => {
-                Err(Error::invalid(format!(
-                    "reader {name:?} may have passed removals in its streams; to turn on removal \
-                     notices, stop it and rewind it to position {position} or earlier"
-                )))
-            }
-            _ => Ok(()),
-        }
+        let first = deleted.filter(|position| *position > 0).into_iter().chain(existing).min();
+        first.filter(|position| *position < furthest.position)
     }
 
     /// Where a new reader starts.
@@ -196,8 +198,8 @@ impl CommitGroup<'_> {
             records::reader_rewound(caller.origin(), name, record.place.position, to.position)?;
         self.audit(caller.tenant_id(), &audit)?;
         let position = if let Some(mut group) = group {
-            self.rewind_group(&mut group, to);
-            self.set_group(caller, name, record, group)?
+            self.rewind_group(&record, &mut group, to);
+            self.set_group(caller.tenant_id(), name, record, group)?
         } else {
             let (owner, place) = (if is_active { REWOUND } else { 0 }, record.place.min(to));
             self.set_reader(caller, name, Some(ReaderRecord { owner, place, ..record }))
@@ -218,7 +220,7 @@ impl CommitGroup<'_> {
         Ok(Some(FoundReader { record, group, is_active: reader.is_active() }))
     }
 
-    fn current_reader(&self, tenant_id: u64, name: &str) -> Option<&NamedReader> {
+    pub(super) fn current_reader(&self, tenant_id: u64, name: &str) -> Option<&NamedReader> {
         match self.staged.readers.get(&(tenant_id, name.to_string())) {
             Some(staged) => staged.as_ref(),
             None => self.catalogue.tenant(tenant_id)?.readers.get(name),
@@ -249,21 +251,26 @@ impl CommitGroup<'_> {
     /// Logs what has changed, if anything has. Returns a position that includes it.
     pub(super) fn set_group(
         &mut self,
-        caller: &Caller,
+        tenant_id: u64,
         name: &str,
         mut record: ReaderRecord,
         group: WorkerGroup,
     ) -> Result<u64, Error> {
-        let (tenant_id, empty) = (caller.tenant_id(), WorkerGroup::default());
-        record.place = group.place();
-        let before = self.current_reader(tenant_id, name);
-        let changes = group.changes_since(before.and_then(|r| r.group.as_ref()).unwrap_or(&empty));
-        if changes.is_empty() && before.is_some_and(|reader| reader.record == record) {
+        let (before, empty) = (self.current_reader(tenant_id, name), WorkerGroup::default());
+        let old = before.and_then(|reader| reader.group.as_ref()).unwrap_or(&empty);
+        let changes = group.changes_since(old);
+        record.place = old.place();
+        let has_same_record = before.is_some_and(|reader| reader.record == record);
+        if changes.is_empty() && has_same_record {
             return Ok(self.decided_position());
         }
+        let is_compact = has_same_record && self.allows_format_4;
+        let advance = changes.as_advance(tenant_id, old).filter(|_| is_compact);
         self.check_space()?;
+        record.place = group.place();
         let (name, staged) = (name.to_string(), NamedReader::new(record.clone(), Some(group)));
         self.staged.readers.insert((tenant_id, name.clone()), Some(staged));
-        Ok(self.push_command(&Command::SetGroup { tenant_id, name, record, changes }))
+        let full = Command::SetGroup { tenant_id, name, record, changes };
+        Ok(self.push_command(&advance.map_or(full, Command::AdvanceGroup)))
     }
 }

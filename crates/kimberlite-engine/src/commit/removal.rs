@@ -41,6 +41,9 @@ impl CommitGroup<'_> {
                 if !batch.records.is_empty() && self.is_outdated(tenant_id, batch) {
                     return Ok(None);
                 }
+                if batch.records.iter().any(|record| deleted_stream(record).is_some()) {
+                    self.forget_erased(tenant_id)?;
+                }
                 self.push_notes(&batch.notes);
                 if !batch.records.is_empty() {
                     self.push_release(tenant_id, batch.released_bytes);

@@ -164,8 +164,7 @@ impl CommitGroup<'_> {
         let (tenant_id, scope) = (caller.tenant_id(), PolicyScope::new(stream_id, &request.prefix));
         let streams = self.count_streams(tenant_id, &scope)?;
         let old = self.staged_retention(tenant_id).policy(&scope);
-        let Policy { keep_for_ms, locked, expire_after_ms, whole_stream, pack_blocks, .. } = new;
-        if old.locked && (!locked || keep_for_ms < old.keep_for_ms) {
+        if old.locked && (!new.locked || new.keep_for_ms < old.keep_for_ms) {
             let detail = format!(
                 "the policy is locked with a keep_for of {}; it can only be replaced by a locked \
                  policy with at least that period",
@@ -176,18 +175,46 @@ impl CommitGroup<'_> {
         if new == old {
             return Ok(streams);
         }
-        let (is_added, is_removed) = (old == Policy::default(), new == Policy::default());
-        if is_added {
+        if old == Policy::default() {
             self.staged_retention(tenant_id).check_room()?;
         }
         self.check_format_2()?;
         if new.delete_empty {
             self.check_format_3("delete_empty")?;
         }
-        if request.dry_run {
-            return Ok(streams);
+        if !request.dry_run {
+            self.log_policy(caller, scope, new, false)?;
         }
-        let prefix = scope.prefix.clone();
+        Ok(streams)
+    }
+
+    /// The policy of the deleted stream that had this name, if it had its own and the tenant has
+    /// room for it.
+    pub(super) fn former_policy(
+        &mut self,
+        tenant_id: u64,
+        name: &str,
+    ) -> Result<Option<Policy>, Error> {
+        let Some(tenant) = self.catalogue.tenant(tenant_id) else { return Ok(None) };
+        let policy = match tenant.by_name(name).map(|stream| stream.identity.stream_id) {
+            // This commit group has deleted it.
+            Some(id) => tenant.retention.policies.get(&PolicyScope::new(id, "")).copied(),
+            None => tenant.former_stream(name).map(|former| former.policy),
+        };
+        let Some(policy) = policy.filter(|p| *p != Policy::default()) else { return Ok(None) };
+        self.staged_retention(tenant_id).check_room().map(|()| Some(policy))
+    }
+
+    pub(super) fn log_policy(
+        &mut self,
+        caller: &Caller,
+        scope: PolicyScope,
+        new: Policy,
+        is_inherited: bool,
+    ) -> Result<(), Error> {
+        let (tenant_id, stream_id, prefix) =
+            (caller.tenant_id(), scope.stream_id, scope.prefix.clone());
+        let Policy { keep_for_ms, locked, expire_after_ms, whole_stream, pack_blocks, .. } = new;
         let mut fields = json!({
             "event": "policy_set",
             "scope": { "stream_id": stream_id, "prefix": prefix },
@@ -197,8 +224,10 @@ impl CommitGroup<'_> {
             "whole_stream": whole_stream,
             "pack_blocks": pack_blocks,
         });
-        if new.delete_empty {
-            fields["delete_empty"] = true.into();
+        for (name, is_set) in [("delete_empty", new.delete_empty), ("inherited", is_inherited)] {
+            if is_set {
+                fields[name] = true.into();
+            }
         }
         let audit = encode_record(caller.origin(), fields)?;
         let record = kimberlite_proof::Policy {
@@ -214,9 +243,10 @@ impl CommitGroup<'_> {
         self.ledger(tenant_id, &[kind(record)])?;
         self.audit(tenant_id, &audit)?;
         let staged = self.staged_retention(tenant_id);
+        let [is_added, is_removed] = [staged.policy(&scope), new].map(|p| p == Policy::default());
         staged.rules = staged.rules + u64::from(is_added) - u64::from(is_removed);
         staged.policies.insert(scope, new);
-        Ok(streams)
+        Ok(())
     }
 
     fn check_stream(&self, tenant_id: u64, stream_id: u64) -> Result<(), Error> {

@@ -17,6 +17,7 @@ use crate::state::{
     Catalogue, Command, EngineStateMachine, Producers, Retention, RetentionTime, tenant_not_found,
 };
 use crate::sync::RwLockReadGuard;
+use crate::waiters::Waiters;
 
 /// A group that has reached this many bytes of blocks takes no more operations.
 pub(super) const GROUP_BYTES: usize = 8 << 20;
@@ -46,11 +47,13 @@ pub(super) struct SpaceLimit<'a> {
 /// A group of operations that one write makes durable.
 pub(super) struct CommitGroup<'a> {
     pub(super) catalogue: RwLockReadGuard<'a, Catalogue>,
+    pub(super) reader_waiters: &'a Waiters,
     pub(super) producers: &'a Producers,
     pub(super) streams_per_tenant: u64,
     pub(super) staged: StagedChanges,
     outdated_member: Option<&'a str>,
     pub(super) allows_format_3: bool,
+    pub(super) allows_format_4: bool,
     next_entry: NextEntry,
     drafts: Vec<EntryDraft>,
     /// The producers' appends in the current append entry.
@@ -81,11 +84,13 @@ impl<'a> CommitGroup<'a> {
         };
         CommitGroup {
             catalogue,
+            reader_waiters: &machine.applied.reader_waiters,
             producers: &machine.producers,
             streams_per_tenant: machine.streams_per_tenant,
             staged,
             outdated_member: machine.outdated_member.as_deref(),
             allows_format_3: machine.allows_format_3,
+            allows_format_4: machine.allows_format_4,
             next_entry,
             drafts: Vec::new(),
             rows: Vec::new(),

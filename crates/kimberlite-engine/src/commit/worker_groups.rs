@@ -1,161 +1,190 @@
-//! Decides on worker groups: who may join one, and what happens to its parked events.
-
-use std::sync::Arc;
+//! Handles the heartbeats of worker groups.
 
 use kimberlite_wire::attributes::check_name;
-use kimberlite_wire::constant::DEFAULT_PARTITIONS;
 use kimberlite_wire::{
-    Error, ErrorCode, GroupHeartbeatRequest, GroupHeartbeatResponse, Operation, ParkedEntry, Place,
-    ResolveParkedRequest, ResolveParkedResponse, Response, limit,
+    Error, GroupHeartbeatResponse, GroupState, ParkedQueue, Place, Response, WorkerReport, limit,
 };
 
-use super::partitions;
+use super::owed_notices;
+use super::partitions::{self, Moment};
 use super::sequencer::CommitGroup;
-use crate::audit::records;
 use crate::caller::Caller;
-use crate::grants::Action;
-use crate::permissions;
-use crate::state::{ReaderRecord, WorkerGroup, check_position, reader_not_found};
+use crate::queue::Heartbeat;
+use crate::state::{OwedNotices, ReaderRecord, SubjectQueue, WorkerGroup, check_position};
+use crate::sync::lock;
 
-/// Limits the size of a heartbeat's response.
+/// These limit the size of a heartbeat's response: its `replays`, and the events in its queues.
 const REPLAYS_PER_HEARTBEAT: usize = 64;
+const QUEUED_PER_HEARTBEAT: usize = 256;
 
 /// The checks of a heartbeat that need no state.
-pub(super) fn check_heartbeat(request: &GroupHeartbeatRequest) -> Result<(), Error> {
+pub(super) fn check_heartbeat(beat: &Heartbeat) -> Result<(), Error> {
+    let request = &beat.request;
     request.filter.check(false)?;
+    let attempts = beat.report.as_ref().map_or(&[][..], |report| &report.attempts);
     let most_outcomes = limit::GROUP_PARTITIONS + limit::PARKED_EVENTS;
     for (what, count, most) in [
         ("the number of partitions", u64::from(request.partition_count), limit::GROUP_PARTITIONS),
         ("the number of commits", request.commits.len() as u64, limit::GROUP_PARTITIONS),
         ("the number of outcomes", request.outcomes.len() as u64, most_outcomes),
+        ("the number of failed events", attempts.len() as u64, 2 * most_outcomes),
     ] {
         if count > most {
             return Err(Error::limit(what, count, most));
         }
     }
-    let mut named = request.outcomes.iter().filter(|outcome| !outcome.error_type.is_empty());
-    named.try_for_each(|outcome| check_name("error_type", &outcome.error_type))
-}
-
-pub(super) fn check_selection(request: &ResolveParkedRequest) -> Result<(), Error> {
-    match request.offsets.len() as u64 {
-        1.. if request.stream_id == 0 => Err(Error::invalid("offsets need a stream")),
-        count if count > limit::PARKED_EVENTS => {
-            Err(Error::limit("the number of offsets", count, limit::PARKED_EVENTS))
-        }
-        _ => Ok(()),
-    }
+    let outcomes = request.outcomes.iter().map(|outcome| &outcome.error_type);
+    let names = outcomes.chain(attempts.iter().map(|failed| &failed.error_type));
+    names.filter(|name| !name.is_empty()).try_for_each(|name| check_name("error_type", name))
 }
 
 impl CommitGroup<'_> {
     pub(super) fn heartbeat(
         &mut self,
         caller: &Caller,
-        request: &GroupHeartbeatRequest,
+        beat: &Heartbeat,
     ) -> Result<Response, Error> {
-        let (tenant_id, name, worker) = (caller.tenant_id(), &request.name, request.worker);
-        let (mut record, mut group) = self.join(caller, request)?;
-        record.widen_scope(name, caller.grants())?;
-        self.check_progress(request, group.partitions.len())?;
-        let last_event = self.catalogue.tenant(tenant_id).map_or(0, |t| t.changes.last_position());
-        let last_change = last_event.max(self.catalogue.removals.last_of(tenant_id).any);
-        if partitions::store_progress(&mut group, request, last_change, self.timestamp_ns()) {
-            record.filters = record.filters.advanced();
+        let (request, worker) = (&beat.request, beat.request.worker);
+        let report = beat.report.as_ref().filter(|_| self.allows_format_4);
+        let (mut record, mut group, is_current) = self.join(caller, request, report.is_some())?;
+        if is_current {
+            record.widen_scope(&request.name, caller.grants())?;
         }
-        match request.leave {
-            true => group.end_lease(worker),
-            false => group.renew_lease(worker),
+        self.check_progress(beat, group.partitions.len())?;
+        let moment = self.moment(caller.tenant_id());
+        if !is_current {
+            // Its filter may have hidden events, so the next owner repeats its last work.
+        } else if report.is_some_and(|report| report.is_passive) {
+            for commit in &request.commits {
+                if group.is_owner(worker, commit.partition, commit.epoch) {
+                    group.members().pass(commit.partition, commit.epoch, commit.place);
+                }
+            }
+            self.reader_waiters.wake_all();
+        } else {
+            if partitions::store_progress(&mut group, beat, moment) {
+                record.filters = record.filters.advanced();
+            }
+            report
+                .inspect(|report| partitions::store_attempts(&mut group, worker, &report.attempts));
         }
-        let (live, epoch) = (group.live_workers(), self.decided_position() + 1);
+        update_member(&mut group, beat, report, is_current);
+        self.release_expired(&record, &mut group, moment);
+        if let Some(report) = report {
+            if report.overdue != Place::default() && record.removal_notices {
+                let (from, since_ns) = (Place::before(report.overdue.position), moment.now_ns);
+                let owed = OwedNotices { from, since_ns, are_missed: false };
+                owed_notices::add(&mut group.owed_notices, owed);
+            }
+            let (catalogue, skips) = (&self.catalogue, report.skips_expired && is_current);
+            let is_gone = |e| catalogue.is_erased(e) || (skips && catalogue.has_expired(e));
+            group.parked.pop_all_while(moment.position, is_gone);
+        }
+        group.forget_settled();
+        let takers = group.members().live(|member| !member.is_superseded && !member.is_stalled);
         let (owned, is_rebalancing) =
-            partitions::assign(&mut group.partitions, &live, worker, epoch);
-        let is_due = |entry: &&ParkedEntry| {
-            let partition = group.partitions.get(entry.partition as usize);
-            entry.replay != 0 && partition.is_some_and(|partition| partition.worker == worker)
-        };
-        let replays = group.parked.values().filter(is_due).take(REPLAYS_PER_HEARTBEAT);
+            partitions::assign(&mut group.partitions, &takers, worker, moment.position);
+        *lock(&beat.state) = report.map(|r| self.state_of(caller, &mut group, (worker, r), moment));
+        let queues = queues_of(&group, worker).filter(|_| report.is_none());
+        let replays = queues.map(|(_, queue)| &queue.first).filter(|first| first.replay != 0);
         let mut response = GroupHeartbeatResponse {
             group_id: group.id,
             partition_count: group.partitions.len() as u32,
             owned,
-            replays: replays.cloned().collect(),
+            replays: replays.take(REPLAYS_PER_HEARTBEAT).cloned().collect(),
             is_rebalancing,
             same_filter: record.filters.is_unchanged(),
             position: 0,
         };
-        response.position = self.set_group(caller, name, record, group)?;
+        response.position = self.set_group(caller.tenant_id(), &request.name, record, group)?;
         Ok(Response::GroupHeartbeat(response))
     }
 
-    /// The group, if the worker may belong to it, and its record with the worker's settings.
-    fn join(
-        &self,
-        caller: &Caller,
-        request: &GroupHeartbeatRequest,
-    ) -> Result<(ReaderRecord, WorkerGroup), Error> {
-        let GroupHeartbeatRequest { name, filter, partition_count, .. } = request;
-        let settings = |before: Option<&ReaderRecord>, place| {
-            ReaderRecord::claimed(
-                before,
-                caller.principal(),
-                place,
-                filter,
-                request.removal_notices,
-            )
-        };
-        let deleted =
-            || Error::new(ErrorCode::ReaderTaken, format!("worker group {name:?} was deleted"));
-        let Some(found) = self.reader(caller, Operation::GroupHeartbeat, name)? else {
-            if request.group_id != 0 || request.leave {
-                return Err(deleted());
-            }
-            self.check_format_3("worker groups")?;
-            self.check_reader_count(caller.tenant_id(), name)?;
-            let place = self.first_place(request.from_position)?;
-            let count = if *partition_count == 0 { DEFAULT_PARTITIONS } else { *partition_count };
-            let group = WorkerGroup::new(self.decided_position() + 1, count, place);
-            return Ok((settings(None, place), group));
-        };
-        if request.group_id != 0 && found.group.as_ref().is_none_or(|g| g.id != request.group_id) {
-            return Err(deleted());
-        }
-        let (before, group) = (found.record, found.group.ok_or_else(|| not_a_group(name))?);
-        if request.leave {
-            return Ok((before, group));
-        }
-        before.check_notices(name, request.removal_notices)?;
-        let count = group.partitions.len() as u32;
-        if ![0, count].contains(partition_count) {
-            return Err(Error::invalid(format!(
-                "worker group {name:?} has {count} partitions, not {partition_count}; the number is \
-                 fixed, so omit it or use another name"
-            )));
-        }
-        let others = group.live_workers().iter().filter(|id| **id != request.worker).count() as u64;
-        if others >= limit::GROUP_WORKERS {
-            let what = format!("the number of workers of group {name:?}");
-            return Err(Error::limit(&what, others + 1, limit::GROUP_WORKERS));
-        }
-        let record = settings(Some(&before), before.place);
-        if (record.filters, record.removal_notices) == (before.filters, before.removal_notices) {
-            return Ok((before, group));
-        }
-        if others > 0 {
-            return Err(Error::invalid(format!(
-                "worker group {name:?} has live workers with another filter or removal_notices \
-                 setting; stop them first, or use another name"
-            )));
-        }
-        if request.removal_notices {
-            self.check_missed_notices(caller, name, &before)?;
-        }
-        Ok((record, group))
+    pub(super) fn moment(&mut self, tenant_id: u64) -> Moment {
+        let last_event = self.catalogue.tenant(tenant_id).map_or(0, |t| t.changes.last_position());
+        let last_change = last_event.max(self.catalogue.removals.last_of(tenant_id).any);
+        Moment { position: self.decided_position() + 1, now_ns: self.timestamp_ns(), last_change }
     }
 
-    fn check_progress(&self, request: &GroupHeartbeatRequest, count: usize) -> Result<(), Error> {
-        let commits = request.commits.iter().map(|commit| (commit.partition, commit.place));
-        let outcomes = request.outcomes.iter().map(|outcome| (outcome.partition, outcome.event));
-        for (partition, place) in commits.chain(outcomes) {
+    /// Frees the partitions of workers that have crashed or are unreachable.
+    pub(super) fn release_expired(
+        &self,
+        record: &ReaderRecord,
+        group: &mut WorkerGroup,
+        moment: Moment,
+    ) {
+        let live = group.live_workers();
+        let lost =
+            partitions::release(group, |_, state| live.binary_search(&state.worker).is_err());
+        let Some(from) = lost else { return };
+        group.members().crash_position = moment.position;
+        if record.removal_notices && self.allows_format_4 {
+            let owed = OwedNotices { from, since_ns: moment.now_ns, are_missed: false };
+            owed_notices::add(&mut group.owed_notices, owed);
+        }
+    }
+
+    fn state_of(
+        &self,
+        caller: &Caller,
+        group: &mut WorkerGroup,
+        (worker, report): (u64, &WorkerReport),
+        moment: Moment,
+    ) -> GroupState {
+        let last_removal = self.catalogue.removals.last_of(caller.tenant_id()).any;
+        let mut notices_from = None;
+        // One worker suffices, because all of them write to the same read model.
+        if group.partitions[0].worker == worker && !group.members().is_superseded(worker) {
+            let (owed, done_ns) = (&mut group.owed_notices, report.notices_done_ns);
+            notices_from = owed_notices::due(owed, last_removal, done_ns, moment.now_ns);
+        }
+        let catalogue = &self.catalogue;
+        let is_retained = |e: &Place| !catalogue.is_erased(*e) && !catalogue.has_expired(*e);
+        let replaying = queues_of(group, worker).filter(|(_, q)| q.first.replay != 0).count();
+        let (each, mut room) =
+            (QUEUED_PER_HEARTBEAT.div_ceil(replaying.max(1)), QUEUED_PER_HEARTBEAT);
+        let queues = queues_of(group, worker).map(|(id, queue)| {
+            let count = if queue.first.replay == 0 { 0 } else { each.min(room) };
+            let next = Vec::from_iter(queue.events().take(count).take_while(is_retained));
+            room -= next.len();
+            ParkedQueue {
+                id: *id,
+                partition: queue.first.partition,
+                sample: queue.events().rfind(is_retained).unwrap_or_default(),
+                replay: if catalogue.has_expired(queue.first.event) {
+                    0
+                } else {
+                    queue.first.replay
+                },
+                was_parked: queue.first.attempts > 0,
+                next,
+            }
+        });
+        let owned = |partition: u32| group.partitions[partition as usize].worker == worker;
+        GroupState {
+            queues: queues.collect(),
+            attempts: group.attempts.values().filter(|f| owned(f.partition)).cloned().collect(),
+            may_wait: group.parked.waiting() < limit::WAITING_EVENTS,
+            last_removal,
+            crash_position: group.members().crash_position,
+            notices_from: notices_from.unwrap_or_default(),
+            notices_ns: notices_from.map_or(0, |_| moment.now_ns),
+        }
+    }
+
+    fn check_progress(&self, beat: &Heartbeat, count: usize) -> Result<(), Error> {
+        let commits = beat.request.commits.iter().map(|commit| (commit.partition, commit.place));
+        let outcomes = beat.request.outcomes.iter().map(|one| (one.partition, one.event));
+        let waiting = beat.waiting.iter().map(|one| (one.partition, one.event));
+        let attempts = beat.report.iter().flat_map(|report| &report.attempts);
+        let attempts = attempts.map(|failed| (failed.partition, failed.event));
+        let overdue = beat.report.iter().map(|report| (0, report.overdue));
+        if !beat.waiting.is_empty() && !self.allows_format_4 {
+            return Err(Error::invalid("waiting_events requires a response with group_state"));
+        }
+        for (partition, place) in
+            commits.chain(outcomes).chain(waiting).chain(attempts).chain(overdue)
+        {
             if partition as usize >= count {
                 let detail = format!("partition is {partition}, but the group has only {count}");
                 return Err(Error::invalid(detail));
@@ -164,49 +193,31 @@ impl CommitGroup<'_> {
         }
         Ok(())
     }
-
-    pub(super) fn resolve_parked(
-        &mut self,
-        caller: &Caller,
-        request: &ResolveParkedRequest,
-    ) -> Result<Response, Error> {
-        let ResolveParkedRequest { name, stream_id, offsets, discard } = request;
-        let found = self.reader(caller, Operation::ResolveParked, name)?;
-        let found = found.ok_or_else(|| reader_not_found(name))?;
-        let mut group = found.group.ok_or_else(|| not_a_group(name))?;
-        let (mut events, replay) = (Vec::new(), self.decided_position() + 1);
-        Arc::make_mut(&mut group.parked).retain(|event, entry| {
-            let is_selected = [0, event.stream_id].contains(stream_id)
-                && (offsets.is_empty() || offsets.contains(&event.offset))
-                && self.catalogue.stream(event.stream_id).is_none_or(|stream| {
-                    permissions::allows(caller.grants(), Action::Read, stream)
-                });
-            if is_selected {
-                events.push([event.stream_id, event.offset]);
-                entry.replay = if entry.replay == 0 { replay } else { entry.replay };
-            }
-            !(is_selected && *discard)
-        });
-        if !events.is_empty() {
-            let record = records::parked_resolved(caller.origin(), name, *discard, &events)?;
-            self.audit(caller.tenant_id(), &record)?;
-        }
-        let position = self.set_group(caller, name, found.record, group)?;
-        Ok(Response::ResolveParked(ResolveParkedResponse { events: events.len() as u64, position }))
-    }
-
-    /// Live workers keep their partitions, so that no two of them ever handle the same one. Parked
-    /// events from the place on are delivered again, so they are no longer parked.
-    pub(super) fn rewind_group(&self, group: &mut WorkerGroup, to: Place) {
-        let (live, epoch) = (group.live_workers(), self.decided_position() + 1);
-        partitions::release_expired(&mut group.partitions, &live);
-        for partition in &mut group.partitions {
-            (partition.place, partition.epoch) = (partition.place.min(to), epoch);
-        }
-        Arc::make_mut(&mut group.parked).retain(|event, _| *event < to);
-    }
 }
 
-fn not_a_group(name: &str) -> Error {
-    Error::invalid(format!("{name:?} is a named reader, not a worker group; use another name"))
+/// Frees the partitions that a worker releases, and renews or ends its lease.
+fn update_member(
+    group: &mut WorkerGroup,
+    Heartbeat { request, .. }: &Heartbeat,
+    report: Option<&WorkerReport>,
+    is_current: bool,
+) {
+    let released = Vec::from_iter(request.commits.iter().filter(|commit| commit.release));
+    partitions::release(group, |number, state| {
+        let is_listed = || released.iter().any(|c| (c.partition, c.epoch) == (number, state.epoch));
+        state.worker == request.worker && (request.leave || is_listed())
+    });
+    let mut members = group.members();
+    if request.leave {
+        return members.end_lease(request.worker);
+    }
+    let member = members.renew_lease(request.worker);
+    member.is_superseded = !is_current;
+    member.is_stalled = report.is_some_and(|report| report.is_stalled);
+    member.attempts = report.filter(|_| is_current).map_or(Vec::new(), |r| r.attempts.clone());
+}
+
+fn queues_of(group: &WorkerGroup, worker: u64) -> impl Iterator<Item = (&Place, &SubjectQueue)> {
+    let owner = |queue: &SubjectQueue| group.partitions.get(queue.first.partition as usize);
+    group.parked.0.iter().filter(move |(_, queue)| owner(queue).is_some_and(|p| p.worker == worker))
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{
-    AppendIfResponse, Attribute, DataClass, Error, ErrorCode, EventBatch, Operation, Place,
-    Response, TransactResponse, tag,
+    AppendIfResponse, Attribute, DataClass, Error, ErrorCode, ErrorReason, EventBatch, Operation,
+    Place, Response, TransactResponse, tag,
 };
 
 use super::lookup::{STEP_BYTES, visit_blocks};
@@ -19,7 +19,7 @@ use crate::permissions;
 use crate::queue::{Deadline, MatchedEvent};
 use crate::read::{ReadPath, stream_access};
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{OffsetSet, Stream, column_values};
+use crate::state::{Stream, column_values};
 use crate::sync::{Mutex, lock};
 
 /// A submitted write.
@@ -67,7 +67,8 @@ impl PendingOutcome {
         matched: MatchedEvent,
     ) -> Result<AppendIfResponse, Error> {
         let LookupQueue { reads, pool, .. } = &*self.lookups;
-        if conflict.code == ErrorCode::EventIdConflict {
+        let is_erased = conflict.reason() == ErrorReason::ErasedEventId;
+        if conflict.code == ErrorCode::EventIdConflict && !is_erased {
             let write = self.clone();
             let original = reads.on(pool, &self.caller, move |_| write.original(matched)).await?;
             if let Some(original) = original {
@@ -81,6 +82,9 @@ impl PendingOutcome {
         }
         self.audit(vec![(matched.stream_id, matched.offset..matched.offset + 1)]).await?;
         if self.required_writer(&*reads.known_stream(&self.caller, matched.stream_id)?).is_some() {
+            if is_erased {
+                return Err(conflict.with_value(0));
+            }
             let rest = "has one of these event ids, so the events may already be stored; a retry \
                         must have exactly the original events and, without a read grant, the same \
                         principal";
@@ -106,7 +110,6 @@ impl PendingOutcome {
     fn original(&self, matched: MatchedEvent) -> Result<Option<AppendIfResponse>, Error> {
         let reads = &self.lookups.reads;
         let stream = reads.known_stream(&self.caller, matched.stream_id)?;
-        // An erased id outlasts the expiry of its event, and a restore to an earlier position.
         if !(stream.first_offset()..stream.head().0).contains(&matched.offset) {
             return Ok(None);
         }
@@ -154,8 +157,7 @@ impl PendingOutcome {
     }
 }
 
-/// Whether the stream has these data and attributes, starting at an offset. Of an erased
-/// event, only the id can be compared.
+/// Whether the stream has these data and attributes, starting at an offset.
 fn is_stored(
     reads: &ReadPath,
     stream: &Stream,
@@ -167,25 +169,17 @@ fn is_stored(
     for attribute in Attribute::ALL {
         columns.push((attribute, column_values(batch.attributes(), attribute, batch.count())?));
     }
-    let ids = column_values(batch.attributes(), Attribute::EventId, batch.count())?;
-    let had_id = |offset: u64| {
-        let catalogue = reads.applied.catalogue();
-        let erased = catalogue.removals.notes.streams.get(&stream.identity.stream_id);
-        erased.and_then(|e| e.find(ids[(offset - first) as usize], offset)) == Some(offset)
-    };
     let (mut next, end, mut is_equal) = (first, first + u64::from(batch.count()), true);
     while is_equal && next < end {
         let blocks = reads.loader.find_blocks(stream, &mut None, next..end, STEP_BYTES)?;
         is_equal = !blocks.is_empty();
         visit_blocks(reads, stream, &blocks, |view: BlockView<'_>| {
             let upto = view.end_offset().min(end);
-            let erased = OffsetSet::from_iter(stream.erased(next..upto));
-            is_equal &= erased.ranges().flatten().all(had_id);
+            is_equal &= !stream.has_removed(next..upto);
             let indexes =
                 |at: u64| ((at - view.header.first_offset) as usize, (at - first) as usize);
-            let pairs =
-                Vec::from_iter((next..upto).filter(|at| !erased.contains(*at)).map(indexes));
-            is_equal &= writer.filter(|_| !pairs.is_empty()).is_none_or(|writer| {
+            let pairs = Vec::from_iter((next..upto).map(indexes));
+            is_equal &= writer.is_none_or(|writer| {
                 view.attributes().origin().is_some_and(|origin| origin.written_by == writer)
             });
             for (attribute, values) in &columns {

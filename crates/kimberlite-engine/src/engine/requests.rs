@@ -16,10 +16,11 @@ use crate::conditional;
 use crate::ledger;
 use crate::permissions;
 use crate::query;
-use crate::queue::{Deadline, ReaderChange, RetentionChange};
+use crate::queue::{Deadline, Heartbeat, ReaderChange, RetentionChange};
 use crate::read;
 use crate::removal;
 use crate::response::{BoxFuture, TaggedResponse, ready, translating};
+use crate::sync::lock;
 
 impl Engine {
     /// [`Engine::handle_blocking`] for the current protocol: the request is not a twin, and both
@@ -96,13 +97,28 @@ impl Engine {
                 let removal_notices = tags.or_default(tag::REMOVAL_NOTICES);
                 change_reader(ReaderChange::Claim { claim, removal_notices })
             }
-            Request::GroupHeartbeat(beat) => {
-                let (position, time) = (beat.seen_position, beat.seen_timestamp_ns);
-                let change = ReaderChange::Heartbeat(Box::new(beat));
-                let job = checks::change_reader(applied, caller, change);
-                write(job.and_then(|job| read::check_seen(reads, position, time).map(|()| job)))
+            Request::GroupHeartbeat(request) => {
+                let (position, time) = (request.seen_position, request.seen_timestamp_ns);
+                let (report, waiting) =
+                    (tags.get(tag::WORKER_REPORT), tags.or_default(tag::WAITING_EVENTS));
+                let beat = Arc::new(Heartbeat { request, report, waiting, ..Heartbeat::default() });
+                let job =
+                    checks::change_reader(applied, caller, ReaderChange::Heartbeat(beat.clone()));
+                let done = write(
+                    job.and_then(|job| read::check_seen(reads, position, time).map(|()| job)),
+                );
+                Box::pin(async move {
+                    let mut response = done.await?;
+                    if let Some(state) = lock(&beat.state).take() {
+                        response.tags.set(tag::GROUP_STATE, state);
+                    }
+                    Ok(response)
+                })
             }
-            Request::ResolveParked(request) => change_reader(ReaderChange::ResolveParked(request)),
+            Request::ResolveParked(request) => {
+                let skips_blocking = tags.or_default(tag::SKIPS_BLOCKING);
+                change_reader(ReaderChange::ResolveParked { request, skips_blocking })
+            }
             Request::RewindReader(request) => change_reader(ReaderChange::Rewind(request)),
             Request::CommitReader(commit) => {
                 let job = checks::change_reader(applied, caller, ReaderChange::Commit(commit));
@@ -159,7 +175,7 @@ impl Engine {
             }
             Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
             Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),
-            Request::ListReaders(_) | Request::DescribeGroup(_) => {
+            Request::ListReaders(_) | Request::DescribeGroup(_) | Request::WaitForReader(_) => {
                 self.describe_readers(caller.clone(), request, deadline)
             }
             Request::ReadFiltered(request) => {
@@ -268,6 +284,11 @@ impl Engine {
             match request {
                 Request::DescribeGroup(group) => {
                     read::describe_group(reads, caller, group.name, now_ns, deadline).await
+                }
+                Request::WaitForReader(request) => {
+                    let wait = deadline.remaining(Duration::from_millis(request.wait_ms));
+                    let wait = Deadline::after(Some(wait), &writes.queue);
+                    read::wait_for_reader(reads, caller, request, wait).await
                 }
                 _ => read::list_readers(reads, caller, now_ns, deadline).await,
             }

@@ -8,8 +8,9 @@ use kimberlite_proof::{Head, LedgerEntry};
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
     AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
-    GroupHeartbeatRequest, Operation, PlaceHoldRequest, ReleaseHoldRequest, ResolveParkedRequest,
-    Response, RewindReaderRequest, SetPolicyRequest, StreamOffset,
+    GroupHeartbeatRequest, GroupState, Operation, PlaceHoldRequest, ReleaseHoldRequest,
+    ResolveParkedRequest, Response, RewindReaderRequest, SetPolicyRequest, StreamOffset,
+    WaitingEvent, WorkerReport,
 };
 use tokio::sync::watch;
 
@@ -180,8 +181,11 @@ pub(crate) enum ReaderChange {
         claim: ClaimReaderRequest,
         removal_notices: bool,
     },
-    Heartbeat(Box<GroupHeartbeatRequest>),
-    ResolveParked(ResolveParkedRequest),
+    Heartbeat(Arc<Heartbeat>),
+    ResolveParked {
+        request: ResolveParkedRequest,
+        skips_blocking: bool,
+    },
     Rewind(RewindReaderRequest),
     Commit(CommitReaderRequest),
     Delete {
@@ -191,12 +195,26 @@ pub(crate) enum ReaderChange {
     Look(Operation),
 }
 
+/// A worker's heartbeat with its tagged fields.
+#[derive(Debug, Default)]
+pub(crate) struct Heartbeat {
+    pub(crate) request: GroupHeartbeatRequest,
+    pub(crate) report: Option<WorkerReport>,
+    pub(crate) waiting: Vec<WaitingEvent>,
+    /// The committer puts the tagged field of the response here.
+    pub(crate) state: crate::sync::Mutex<Option<GroupState>>,
+}
+
 impl ReaderChange {
     /// An estimate of what it adds to the log beyond a reader's record.
     fn bytes(&self) -> usize {
         match self {
-            ReaderChange::Heartbeat(beat) => 56 * beat.commits.len() + 384 * beat.outcomes.len(),
-            ReaderChange::ResolveParked(_) | ReaderChange::Rewind(_) => 64 << 10,
+            ReaderChange::Heartbeat(beat) => {
+                let attempts = beat.report.as_ref().map_or(0, |report| report.attempts.len());
+                56 * (beat.request.commits.len() + beat.waiting.len())
+                    + 384 * (beat.request.outcomes.len() + attempts)
+            }
+            ReaderChange::ResolveParked { .. } | ReaderChange::Rewind(_) => 64 << 10,
             _ => 0,
         }
     }

@@ -153,8 +153,8 @@ fn place_after_commit(
     }
     let detail = format!(
         "last_timestamp_ns is {timestamp_ns}, but the {scope} has no commit at that time, so the \
-         value is wrong or the database was restored from an older backup or copy; rebuild what \
-         was derived from the lost events"
+         value is wrong, the stream was recreated, or the database was restored from an older \
+         backup or copy; rebuild what was derived from the lost events"
     );
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(value))
 }

@@ -1,39 +1,40 @@
 //! Reports on named readers and worker groups: their lag, and whether an owner has changed the filter.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_wire::attributes::check_name;
-use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{
-    Attribute, CheckReaderRequest, CheckReaderResponse, DescribeGroupResponse, Error, EventFilter,
-    ListReadersResponse, Operation, PartitionProgress, Place, ReaderInfo, Response,
+    BlockingEntry, CheckReaderRequest, CheckReaderResponse, DescribeGroupResponse, Error,
+    EventAttempts, EventFilter, ListReadersResponse, Operation, ParkedEntry, PartitionProgress,
+    Place, ReaderInfo, Response, tag,
 };
 
 use super::read_path::ReadPath;
+use super::reader_lag::LagMoment;
 use crate::caller::Caller;
-use crate::errors;
 use crate::grants::Action;
 use crate::permissions;
-use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{NamedReader, Stream, StreamChanges, parse_block, reader_not_found};
+use crate::state::{Catalogue, NamedReader, WorkerGroup, reader_not_found};
 
 /// A list counts lags in this many streams. Each reader gets an equal share of what those before it
 /// have left, so that many readers far behind in many streams are still listed in time.
 const COUNTED_STREAMS: usize = 1 << 18;
-/// A list reads about this much per group to find out which events its faster partitions have passed.
-const EXAMINED_BYTES: usize = 1 << 20;
-/// The least that reading a block counts for.
-const MIN_BLOCK_BYTES: usize = 4 << 10;
+/// A list examines about this much per group, and the status of one group far more.
+pub(super) const LISTED_BYTES: usize = 1 << 20;
+const DESCRIBED_BYTES: usize = 256 << 20;
+/// The error type with which a status shows a parked event that has expired.
+const EXPIRED: &str = "EventExpired";
 
 /// Where a lag is measured.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct LagScope {
     streams: EventFilter,
     /// The place of each partition. Empty if the reader's place applies to all events.
     partitions: Vec<Place>,
+    /// The number of events that wait behind parked ones, and the position of the oldest.
+    waiting: Option<(u64, u64)>,
 }
 
 pub(crate) fn check_reader(
@@ -62,9 +63,13 @@ pub(crate) async fn list_readers(
         let catalogue = reads.applied.catalogue();
         let all = catalogue.live(caller.tenant_id())?.readers.iter();
         let visible = all.filter(|(_, reader)| is_visible(&caller, reader));
-        visible.map(|(name, reader)| without_lag(name, reader)).collect()
+        let describe = |(name, reader): (&String, &NamedReader)| {
+            without_lag(name, reader, &visible_group(&catalogue, &caller, reader))
+        };
+        visible.map(describe).collect()
     };
-    let readers = measure_lags(reads, caller, readers, (position, now_ns), deadline).await?;
+    let moment = LagMoment { reads, position, now_ns, examined_bytes: LISTED_BYTES };
+    let readers = measure_lags(moment, caller, readers, deadline).await?;
     Ok(TaggedResponse::new(Response::ListReaders(ListReadersResponse { readers, position })))
 }
 
@@ -78,43 +83,98 @@ pub(crate) async fn describe_group(
 ) -> OperationResult {
     check_name("the reader's name", &name)?;
     let position = reads.applied.position();
-    let ((info, scope), removal_notices, group) = {
+    let ((info, scope), removal_notices, group, blocking) = {
         let catalogue = reads.applied.catalogue();
         let reader = catalogue.live(caller.tenant_id())?.readers.get(&name);
         let reader = reader.filter(|reader| is_visible(&caller, reader));
         let reader = reader.ok_or_else(|| reader_not_found(&name))?;
-        let mut group = reader.group.clone().unwrap_or_default();
-        Arc::make_mut(&mut group.parked).retain(|event, _| {
-            let stream = catalogue.stream(event.stream_id);
-            stream.is_none_or(|stream| permissions::allows(caller.grants(), Action::Read, stream))
-        });
-        (without_lag(&name, reader), reader.record.removal_notices, group)
+        let mut group = visible_group(&catalogue, &caller, reader);
+        group.parked.remove(position, |event| catalogue.is_erased(event));
+        let blocking = blocking_events(&catalogue, &caller, &mut group);
+        (without_lag(&name, reader, &group), reader.record.removal_notices, group, blocking)
     };
-    let streams = LagScope { streams: scope.streams.clone(), partitions: Vec::new() };
+    let (partitions, live) = (scope.partitions.clone(), group.live_workers());
+    let streams = LagScope { streams: scope.streams.clone(), ..LagScope::default() };
     let mut places = vec![(info.clone(), scope)];
-    for partition in &group.partitions {
-        if places.iter().all(|(known, _)| known.place != partition.place) {
-            places.push((ReaderInfo { place: partition.place, ..info.clone() }, streams.clone()));
+    for &place in &partitions {
+        if places[1..].iter().all(|(known, _)| known.place != place) {
+            places.push((ReaderInfo { place, ..info.clone() }, streams.clone()));
         }
     }
-    let live = group.live_workers();
-    let lags = measure_lags(reads, caller, places, (position, now_ns), deadline).await?;
-    let partitions = group.partitions.iter().map(|partition| PartitionProgress {
-        worker: if live.contains(&partition.worker) { partition.worker } else { 0 },
-        place: partition.place,
-        lag_ms: lags
-            .iter()
-            .find(|lag| lag.place == partition.place)
-            .map_or(0, |lag| lag.lag_ms.min(lags[0].lag_ms)),
-    });
-    Ok(TaggedResponse::new(Response::DescribeGroup(DescribeGroupResponse {
+    let moment = LagMoment { reads, position, now_ns, examined_bytes: DESCRIBED_BYTES };
+    let lags = measure_lags(moment, caller, places, deadline).await?;
+    let progress = |(owner, place): (u64, Place)| {
+        let lag = lags[1..].iter().find(|lag| lag.place == place);
+        let worker = if live.contains(&owner) { owner } else { 0 };
+        PartitionProgress { worker, place, lag_ms: lag.map_or(0, |l| l.lag_ms.min(lags[0].lag_ms)) }
+    };
+    let mut parked = Vec::from_iter(group.parked.0.values().map(|queue| queue.first.clone()));
+    parked.sort_by_key(|first| first.event);
+    let mut response = TaggedResponse::new(Response::DescribeGroup(DescribeGroupResponse {
         reader: lags[0].clone(),
         removal_notices,
         workers: (live.len() as u32).max(info.is_active.into()),
-        partitions: partitions.collect(),
-        parked: group.parked.values().cloned().collect(),
+        partitions: group
+            .partitions
+            .iter()
+            .map(|p| p.worker)
+            .zip(partitions)
+            .map(progress)
+            .collect(),
+        parked,
         position,
-    })))
+    }));
+    response.tags.set(tag::BLOCKING_EVENTS, blocking);
+    Ok(response)
+}
+
+fn is_readable(catalogue: &Catalogue, caller: &Caller, event: Place) -> bool {
+    let stream = catalogue.stream(event.stream_id);
+    stream.is_none_or(|stream| permissions::allows(caller.grants(), Action::Read, stream))
+}
+
+/// A copy of a reader's group, without the queues that the caller may not see.
+fn visible_group(catalogue: &Catalogue, caller: &Caller, reader: &NamedReader) -> WorkerGroup {
+    let mut group = reader.group.clone().unwrap_or_default();
+    if caller.grants().is_some() {
+        group.parked.edit().retain(|_, queue| is_readable(catalogue, caller, queue.first.event));
+    }
+    group
+}
+
+/// Lists what holds up a copy of a group, and marks the parked events that have expired in it.
+fn blocking_events(
+    catalogue: &Catalogue,
+    caller: &Caller,
+    group: &mut WorkerGroup,
+) -> Vec<BlockingEntry> {
+    let (mut failed, mut all) = (group.blocking(), Vec::new());
+    for queue in group.parked.edit().values_mut() {
+        let mut state = if queue.first.replay == 0 { "parked" } else { "replaying" };
+        if catalogue.has_expired(queue.first.event) {
+            (state, queue.first.replay, queue.first.error_type) = ("expired", 0, EXPIRED.into());
+        }
+        let ParkedEntry { partition, event, mut attempts, mut error_type, .. } =
+            queue.first.clone();
+        if let Some(retry) = failed.remove(&event).filter(|_| state == "replaying") {
+            (attempts, error_type) = (attempts.saturating_add(retry.attempts), retry.error_type);
+        }
+        let (state, waiting) = (state.to_string(), queue.waiting.len() as u64);
+        all.push(BlockingEntry { partition, event, state, attempts, error_type, waiting });
+    }
+    failed.retain(|event, _| is_readable(catalogue, caller, *event));
+    for EventAttempts { partition, event, attempts, error_type, is_notice, .. } in
+        failed.into_values()
+    {
+        let state = match (is_notice, error_type.is_empty()) {
+            (true, _) => "notice".into(),
+            (_, true) => "running".into(),
+            _ => "retrying".into(),
+        };
+        all.push(BlockingEntry { partition, event, state, attempts, error_type, waiting: 0 });
+    }
+    all.sort_by_key(|entry| entry.event);
+    all
 }
 
 fn is_visible(caller: &Caller, reader: &NamedReader) -> bool {
@@ -122,120 +182,40 @@ fn is_visible(caller: &Caller, reader: &NamedReader) -> bool {
 }
 
 /// A reader's description, and the streams in which to measure its lag.
-fn without_lag(name: &str, reader: &NamedReader) -> (ReaderInfo, LagScope) {
+fn without_lag(name: &str, reader: &NamedReader, group: &WorkerGroup) -> (ReaderInfo, LagScope) {
     let (name, principal) = (name.to_string(), reader.record.principal.clone());
-    let (place, is_active) = (reader.record.place, reader.is_active());
+    let (place, is_active) = (reader.place(), reader.is_active());
     let info = ReaderInfo { name, principal, place, is_active, lag_events: 0, lag_ms: 0 };
-    let partitions = reader.group.iter().flat_map(|group| &group.partitions).map(|p| p.place);
-    (info, LagScope { streams: reader.record.streams.clone(), partitions: partitions.collect() })
+    let oldest = group.parked.0.values().filter_map(|queue| queue.waiting.front()).min();
+    let waiting = oldest.map(|oldest| (group.parked.waiting(), oldest.position));
+    let (streams, partitions) = (reader.record.streams.clone(), group.current_places());
+    (info, LagScope { streams, partitions, waiting })
 }
 
 async fn measure_lags(
-    reads: Arc<ReadPath>,
+    moment: LagMoment,
     caller: Arc<Caller>,
     readers: Vec<(ReaderInfo, LagScope)>,
-    (position, now_ns): (u64, u64),
     mut deadline: Deadline,
 ) -> Result<Vec<ReaderInfo>, Error> {
+    let (reads, grants) = (moment.reads.clone(), caller.grants().cloned());
     let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
-    let moment = LagMoment { reads: reads.clone(), changes, position, now_ns };
-    let grants = caller.grants().cloned();
     let measured = reads.on_pool(&caller, move |work| {
         let (count, mut left) = (readers.len(), COUNTED_STREAMS);
-        let with_lag = |(done, (info, scope)): (usize, (ReaderInfo, LagScope))| {
+        let with_lag = |(done, (mut info, scope)): (usize, (ReaderInfo, LagScope))| {
             let share = left / (count - done);
-            let mut streams =
-                moment.changes.first_since(info.place.position, &scope.streams, share);
+            let mut streams = changes.first_since(info.place.position, &scope.streams, share);
             left -= streams.len();
             streams.retain(|stream| permissions::allows(grants.as_ref(), Action::Read, stream));
+            if let Some((events, position)) = scope.waiting {
+                let oldest_ns =
+                    moment.reads.applied.timestamp_at(moment.reads.loader.index(), position)?;
+                (info.lag_events, info.lag_ms) =
+                    (events, moment.now_ns.saturating_sub(oldest_ns) / 1_000_000);
+            }
             moment.with_lag(info, &streams, &scope.partitions, work)
         };
         readers.into_iter().enumerate().map(with_lag).collect()
     });
     deadline.bound("computing reader lag", measured).await
-}
-
-/// What lags are measured against.
-struct LagMoment {
-    reads: Arc<ReadPath>,
-    changes: Arc<StreamChanges>,
-    position: u64,
-    now_ns: u64,
-}
-
-impl LagMoment {
-    fn with_lag(
-        &self,
-        mut info: ReaderInfo,
-        streams: &[Arc<Stream>],
-        partitions: &[Place],
-        work: &Pipe,
-    ) -> Result<ReaderInfo, Error> {
-        let (index, mut oldest_ns) = (self.reads.loader.index(), self.now_ns);
-        let mut budget = EXAMINED_BYTES;
-        for stream in streams {
-            if work.is_cancelled() {
-                return Err(errors::closed());
-            }
-            let (from, end) =
-                (stream.offset_at(index, info.place)?, stream.end_at(index, self.position)?);
-            let mut from = from.max(stream.first_offset());
-            while budget > 0
-                && let Some(block) = self.block_lag(stream, from..end, partitions)
-            {
-                (from, budget) = (block.end_offset, budget.saturating_sub(block.bytes));
-                info.lag_events += block.events;
-                if block.events > 0 {
-                    oldest_ns = oldest_ns.min(block.timestamp_ns);
-                }
-            }
-            info.lag_events += end.saturating_sub(from);
-            stream.walk(index, &mut None, from, end, |block| {
-                oldest_ns = oldest_ns.min(block.timestamp_ns);
-                false
-            })?;
-        }
-        info.lag_ms = (self.now_ns - oldest_ns) / 1_000_000;
-        Ok(info)
-    }
-
-    /// Examines the first block of some offsets. `None` if no partition has reached it, or if it
-    /// cannot be read; all of the offsets then count as lag.
-    fn block_lag(
-        &self,
-        stream: &Stream,
-        offsets: Range<u64>,
-        partitions: &[Place],
-    ) -> Option<BlockLag> {
-        let (furthest, loader, mut first) = (partitions.iter().max()?, &self.reads.loader, None);
-        let walked = stream.walk(loader.index(), &mut None, offsets.start, offsets.end, |block| {
-            first = Some(*block);
-            false
-        });
-        let (block, stream_id) = (walked.ok().and(first)?, stream.identity.stream_id);
-        let place = |offset| Place { position: block.index, stream_id, offset };
-        if place(offsets.start) >= *furthest {
-            return None;
-        }
-        let loaded = loader.load_checked(stream, &[block]).ok()?;
-        let view = parse_block(&loaded).ok()?;
-        let (mut subjects, mut events) = (view.attributes().column(Attribute::Subject), 0);
-        for offset in block.first_offset..block.end_offset() {
-            let subject = subjects.as_mut().and_then(|column| column.next());
-            let partition = partition_of(subject, stream_id, partitions.len() as u32) as usize;
-            events +=
-                u64::from(offsets.contains(&offset) && place(offset) >= partitions[partition]);
-        }
-        let (end_offset, bytes) = (block.end_offset(), loaded.len().max(MIN_BLOCK_BYTES));
-        Some(BlockLag { events, timestamp_ns: block.timestamp_ns, end_offset, bytes })
-    }
-}
-
-/// One block's part of a group's lag.
-struct BlockLag {
-    /// The events that their own partitions have not passed.
-    events: u64,
-    timestamp_ns: u64,
-    end_offset: u64,
-    bytes: usize,
 }

@@ -1,13 +1,15 @@
 //! Finds a tenant's streams, including the deleted ones that only its ledger describes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
 use kimberlite_proof::{Deletion, LedgerEntry};
 use kimberlite_wire::{Error, ErrorCode, ErrorReason, Place};
 
+use super::removal_records::visit_removals;
 use crate::blocks::{BlockLoader, BlockSearch};
-use crate::state::{AppliedState, DELETION_TYPE, RecordKey, Stream, decode_record};
+use crate::state::{AppliedState, DELETION_TYPE, OffsetSet, RecordKey, Stream, decode_record};
 
 pub(crate) struct StreamFinder<'a> {
     applied: &'a AppliedState,
@@ -36,31 +38,51 @@ impl<'a> StreamFinder<'a> {
                 return Ok(found.filter(|s| s.identity.tenant_id == self.tenant_id).cloned());
             }
         }
-        let is_wanted = |deletion: &Deletion| deletion.stream_id == stream_id;
-        let found = match self.in_block(&is_wanted) {
+        let is_wanted = &mut |deletion: &Deletion| deletion.stream_id == stream_id;
+        let found = match self.in_block(is_wanted) {
             None => {
-                self.search(&[RecordKey::Deletion(stream_id).subject()], position, &is_wanted)?
+                self.search(&[RecordKey::Deletion(stream_id).subject()], position, is_wanted)?
             }
             cached => cached,
         };
         Ok(found.map(Arc::new))
     }
 
-    /// REMOVED if a followed stream had events from this place on, and was deleted.
+    /// REMOVED if a followed stream was deleted, and had events from this place on that were not
+    /// erased. Nobody may receive erased events, so missing their tombstones loses nothing.
     pub(super) fn check_retained(
         mut self,
         from: Place,
         is_followed: &dyn Fn(&Stream) -> bool,
     ) -> Result<(), Error> {
-        let tenant_id = self.tenant_id;
-        let is_missed = |deletion: &Deletion| {
+        let (tenant_id, mut missed) = (self.tenant_id, BTreeMap::new());
+        self.search(&[], from.position, &mut |deletion| {
             let Deletion { last_position: position, stream_id, next_offset: offset, .. } =
                 *deletion;
-            offset > 0
-                && from < (Place { position, stream_id, offset })
-                && is_followed(&Stream::from_deletion(tenant_id, deletion, position))
-        };
-        let Some(stream) = self.search(&[], from.position, &is_missed)? else { return Ok(()) };
+            if offset > 0 && from < (Place { position, stream_id, offset }) {
+                let stream = Stream::from_deletion(tenant_id, deletion, position);
+                missed.extend(
+                    is_followed(&stream).then(|| (stream_id, (stream, OffsetSet::default()))),
+                );
+            }
+            false
+        })?;
+        let start = missed.values().map(|(stream, _)| stream.identity.created_at).min();
+        let ledger = self.applied.catalogue().ledger(tenant_id).cloned();
+        let Some((start, ledger)) = start.zip(ledger) else { return Ok(()) };
+        let mut lost = None;
+        visit_removals(self.loader, &ledger, start..u64::MAX, None, |removal| {
+            for (stream_id, offsets) in removal.ranges() {
+                let Some((_, erased)) = missed.get_mut(&stream_id) else { continue };
+                if matches!(removal.record, LedgerEntry::Erase(_)) {
+                    erased.insert(offsets);
+                } else if removal.position >= from.position && !erased.covers(offsets) {
+                    lost = missed.remove(&stream_id);
+                }
+            }
+            lost.is_none()
+        })?;
+        let Some((stream, _)) = lost else { return Ok(()) };
         let detail = format!(
             "the events of the deleted stream {:?} have expired; set skip_expired to continue",
             stream.identity.name
@@ -69,7 +91,7 @@ impl<'a> StreamFinder<'a> {
         Err(error.with_value(stream.head().0))
     }
 
-    fn in_block(&self, is_wanted: &dyn Fn(&Deletion) -> bool) -> Option<Stream> {
+    fn in_block(&self, is_wanted: &mut dyn FnMut(&Deletion) -> bool) -> Option<Stream> {
         let (position, deletions) = &self.block;
         let deletion = deletions.iter().find(|deletion| is_wanted(deletion))?;
         Some(Stream::from_deletion(self.tenant_id, deletion, *position))
@@ -79,7 +101,7 @@ impl<'a> StreamFinder<'a> {
         &mut self,
         subjects: &[String],
         position: u64,
-        is_wanted: &dyn Fn(&Deletion) -> bool,
+        is_wanted: &mut dyn FnMut(&Deletion) -> bool,
     ) -> Result<Option<Stream>, Error> {
         let ledger = self.applied.catalogue().ledger(self.tenant_id).map(|l| l.stream.clone());
         let Some(ledger) = ledger else { return Ok(None) };

@@ -7,7 +7,7 @@ use kimberlite_wire::{Attribute, BackupState, Error};
 
 use super::backup_report::{known_backups, member_reports};
 use super::members::MemberProgress;
-use super::pending_readers::NotifiedReaders;
+use super::pending_readers::{NotifiedReaders, prefetching_groups};
 use super::removal_path::RemovalPath;
 use super::request::{RequestState, audit_record};
 use super::rules::Rules;
@@ -47,8 +47,9 @@ impl ErasureSource for RemovalPath {
             of_stream.entry(hold.subject.as_bytes()).or_default().push(name);
         }
         let readers = NotifiedReaders::load(reads, tenant_id);
+        let now_ns = self.read_clock().wall_ns;
         let situation =
-            Situation { reads, tenant_id, rules, holds, readers, members, backups, check };
+            Situation { reads, tenant_id, now_ns, rules, holds, readers, members, backups, check };
         let mut rows = Vec::new();
         for (reference_hash, mut state) in requests {
             check()?;
@@ -79,6 +80,7 @@ type HoldNames<'a> = HashMap<&'a [u8], Vec<&'a str>>;
 struct Situation<'a> {
     reads: &'a ReadPath,
     tenant_id: u64,
+    now_ns: u64,
     rules: &'a Rules,
     /// By stream; 0 for all streams.
     holds: HashMap<u64, HoldNames<'a>>,
@@ -125,6 +127,13 @@ impl Situation<'_> {
             let detail = format!(
                 "reader {name:?} has not committed the removal notice; run it, or delete it and \
                  its copies"
+            );
+            all.push(Blocker { name, ..Blocker::new("reader", detail) });
+        }
+        for name in prefetching_groups(self.reads, (self.tenant_id, self.now_ns), state)? {
+            let detail = format!(
+                "the workers of group {name:?} may have prefetched erased events; they discard \
+                 them within 4 seconds of the erasure"
             );
             all.push(Blocker { name, ..Blocker::new("reader", detail) });
         }

@@ -130,7 +130,10 @@ impl ExpireSearch {
         let (catalogue, after) =
             (reads.applied.catalogue(), Place { position, stream_id, offset: end });
         for (name, reader) in &catalogue.live(self.tenant_id)?.readers {
-            if reader.record.place < after
+            let is_expiring =
+                |event: Place| event.stream_id == stream_id && (first..end).contains(&event.offset);
+            let mut queues = reader.group.iter().flat_map(|group| group.parked.0.values());
+            if (reader.place() < after || queues.any(|queue| queue.events().any(is_expiring)))
                 && !stream.is_audit()
                 && reader.record.streams.passes_stream(&identity.name, identity.data_class)
             {

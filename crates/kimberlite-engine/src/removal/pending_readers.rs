@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_wire::attributes::check_name;
+use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{
     Error, EventFilter, Operation, PendingReadersRequest, PendingReadersResponse, Place, Response,
 };
@@ -14,6 +15,7 @@ use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, StreamFinder, notice_place};
 use crate::response::{OperationResult, TaggedResponse};
+use crate::state::NANOS_PER_MILLI;
 
 /// The name, place and streams of each of a tenant's readers that receive notices.
 pub(super) struct NotifiedReaders {
@@ -27,7 +29,9 @@ impl NotifiedReaders {
         let all = catalogue.tenant(tenant_id).into_iter().flat_map(|tenant| &tenant.readers);
         let notified = all.filter(|(_, reader)| reader.record.removal_notices);
         let copied = notified.map(|(name, reader)| {
-            (name.clone(), reader.record.place, reader.record.streams.clone())
+            let owed = reader.group.iter().flat_map(|group| &group.owed_notices);
+            let missed = owed.filter(|owed| owed.are_missed).map(|owed| owed.from);
+            (name.clone(), missed.fold(reader.place(), Place::min), reader.record.streams.clone())
         });
         NotifiedReaders { tenant_id, readers: copied.collect() }
     }
@@ -56,6 +60,47 @@ impl NotifiedReaders {
         }
         Ok(names)
     }
+}
+
+/// The groups without notices whose workers may still deliver a request's events from memory. A
+/// worker starts no handler later than one lease after a heartbeat, which reports the removal.
+pub(super) fn prefetching_groups(
+    reads: &ReadPath,
+    (tenant_id, now_ns): (u64, u64),
+    request: &RequestState,
+) -> Result<Vec<String>, Error> {
+    let mut groups = Vec::new();
+    for (name, reader) in
+        reads.applied.catalogue().tenant(tenant_id).iter().flat_map(|t| &t.readers)
+    {
+        let mut partitions = reader.group.iter().flat_map(|group| &group.partitions);
+        if !reader.record.removal_notices && partitions.any(|partition| partition.worker != 0) {
+            groups.push((name.clone(), reader.place(), reader.record.streams.clone()));
+        }
+    }
+    let Some(last) = request.removed.values().map(|(_, position)| *position).max() else {
+        return Ok(Vec::new());
+    };
+    let (index, mut names) = (reads.loader.index(), Vec::new());
+    let lease_ns = READER_LEASE_MS * NANOS_PER_MILLI;
+    if groups.is_empty() || reads.applied.timestamp_at(index, last)? + lease_ns <= now_ns {
+        return Ok(names);
+    }
+    let mut finder = StreamFinder::new(&reads.applied, &reads.loader, tenant_id);
+    for (name, place, filter) in groups {
+        for stream_id in request.removed.keys() {
+            if let Some(stream) = finder.find(*stream_id, 0)?
+                && filter.passes_stream(&stream.identity.name, stream.identity.data_class)
+                && place.position <= last
+                && (stream.has_ended()
+                    || stream.offset_at(index, place)? < stream.end_at(index, last)?)
+            {
+                names.push(name);
+                break;
+            }
+        }
+    }
+    Ok(names)
 }
 
 pub(crate) async fn pending_readers(

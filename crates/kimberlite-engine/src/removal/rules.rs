@@ -74,8 +74,8 @@ impl Rules {
         Some(&view.name)
     }
 
-    /// Whether `delete_empty` may delete a stream. A broader policy must not discard the stream's
-    /// own `keep_for`, because a writer would then recreate the stream without it.
+    /// Whether `delete_empty` may delete a stream. A broader policy does not override the stream's
+    /// own `keep_for`.
     pub(super) fn allows_deletion_by_policy(&self, stream: &Stream) -> bool {
         let own = self.retention.policies.get(&PolicyScope::new(stream.identity.stream_id, ""));
         own.is_none_or(|policy| policy.delete_empty || policy.keep_for_ms == 0)

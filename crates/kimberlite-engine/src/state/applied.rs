@@ -42,6 +42,8 @@ pub(crate) struct AppliedState {
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
     pub(crate) waiters: Waiters,
+    /// Woken when a named reader or worker group has changed, and when the engine closes.
+    pub(crate) reader_waiters: Waiters,
     closed: AtomicBool,
     /// The defect that ended the engine, if one did.
     failure: OnceLock<Error>,
@@ -61,6 +63,7 @@ impl AppliedState {
             block_cache: Arc::default(),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
+            reader_waiters: Waiters::default(),
             closed: AtomicBool::new(false),
             failure: OnceLock::new(),
             may_lag: false,
@@ -170,6 +173,7 @@ impl AppliedState {
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
         self.waiters.wake_all();
+        self.reader_waiters.wake_all();
         // Not in the head of the loop, which would hold the catalogue throughout: a writer that
         // waits for it would block the read inside the loop, and wait for the loop in turn.
         let tenant_ids = self.catalogue().tenant_ids();

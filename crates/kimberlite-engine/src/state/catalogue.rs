@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
+use super::former_streams::FormerStream;
+use super::group_changes::GroupChanges;
 use super::ledger::Ledger;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::offset_set::OffsetSet;
@@ -18,7 +20,7 @@ use super::stream_names::{self, AUDIT_STREAM};
 use super::time_gaps::TimeGaps;
 use super::time_stalls::TimeStalls;
 use super::views::Views;
-use super::worker_group::GroupChanges;
+use super::worker_group::WorkerGroup;
 use crate::sync::{AtomicU64, Ordering};
 
 /// All tenants and streams at the applied position.
@@ -39,6 +41,8 @@ pub(crate) struct Catalogue {
     pub(crate) removals: RemovalState,
     /// Whether the log has ever had a worker group, or a reader with removal notices.
     pub(crate) has_format_3_readers: bool,
+    /// Whether the log has ever had a change of a worker group that needs member format 4.
+    pub(crate) has_format_4_groups: bool,
     /// Whether the log has ever had a view.
     pub(crate) has_views: bool,
     /// Whether the log has ever had a quota.
@@ -82,6 +86,8 @@ pub(crate) struct Tenant {
     /// The number of streams that had events, and have lost all of them to expiry.
     pub(super) emptied: AtomicU64,
     pub(crate) deletions: DeletionSummary,
+    /// By folded name.
+    pub(super) former_streams: BTreeMap<String, FormerStream>,
     pub(crate) changes: Arc<StreamChanges>,
     pub(crate) readers: BTreeMap<String, NamedReader>,
     /// Shared, so that readers need not hold the catalogue's lock.
@@ -235,6 +241,7 @@ impl Catalogue {
             by_id: BTreeMap::new(),
             emptied: AtomicU64::new(0),
             deletions: DeletionSummary::default(),
+            former_streams: BTreeMap::new(),
             changes: Arc::default(),
             readers: BTreeMap::new(),
             retention: Arc::default(),
@@ -350,10 +357,28 @@ impl Catalogue {
             return false;
         };
         let mut group = tenant.readers.remove(&name).and_then(|r| r.group).unwrap_or_default();
+        self.has_format_3_readers = true;
+        self.has_format_4_groups |= changes.extension.is_some();
         group.apply(changes);
         tenant.readers.insert(name, NamedReader::new(record, Some(group)));
-        self.has_format_3_readers = true;
         true
+    }
+
+    /// Applies a change of member format 4 to a worker group; `false` if that does not exist.
+    pub(super) fn change_group(
+        &mut self,
+        (tenant_id, group_id): (u64, u64),
+        change: impl FnOnce(&mut WorkerGroup),
+    ) -> bool {
+        self.has_format_4_groups = true;
+        for reader in self.live_mut(tenant_id).into_iter().flat_map(|t| t.readers.values_mut()) {
+            if let Some(group) = reader.group.as_mut().filter(|group| group.id == group_id) {
+                change(group);
+                reader.record.place = group.place();
+                return true;
+            }
+        }
+        false
     }
 
     /// CORRUPTION if the tenant does not exist, because the sequencer logs no such change.

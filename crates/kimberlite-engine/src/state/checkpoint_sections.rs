@@ -5,6 +5,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 use super::catalogue::Catalogue;
 use super::deletions;
+use super::former_streams;
 use super::tenant_quotas;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
@@ -27,6 +28,8 @@ const SECTIONS: &[Section] = &[
     Section { tag: 12, encode: encode_views, decode: decode_views },
     Section { tag: 13, encode: deletions::encode, decode: deletions::decode },
     Section { tag: 14, encode: tenant_quotas::encode, decode: tenant_quotas::decode },
+    Section { tag: 15, encode: encode_group_extensions, decode: decode_group_extensions },
+    Section { tag: 16, encode: former_streams::encode, decode: former_streams::decode },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -81,6 +84,34 @@ fn decode_groups(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(
         let (tenant_id, name) = (u64::take(reader)?, String::take(reader)?);
         if !catalogue.set_group(tenant_id, name, Field::take(reader)?, Field::take(reader)?) {
             return Err(DecodeError::new("has a worker group of an unknown tenant"));
+        }
+    }
+    Ok(())
+}
+
+fn encode_group_extensions(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_format_4_groups {
+        true.put(out);
+    }
+    for (tenant_id, _, reader) in catalogue.readers() {
+        if let Some(group) = &reader.group
+            && let Some(extension) = group.changes_since(&WorkerGroup::default()).extension
+        {
+            [tenant_id, group.id].iter().for_each(|id| id.put(out));
+            extension.put(out);
+        }
+    }
+}
+
+fn decode_group_extensions(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    catalogue.has_format_4_groups = bool::take(reader)?;
+    while !reader.is_empty() {
+        let (id, extension) = ((u64::take(reader)?, u64::take(reader)?), Field::take(reader)?);
+        if !catalogue.change_group(id, |group| group.extend(extension)) {
+            return Err(DecodeError::new("has the failed events of an unknown worker group"));
         }
     }
     Ok(())

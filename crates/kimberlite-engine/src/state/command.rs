@@ -8,11 +8,11 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 
 use super::erasure_notes::ErasureNote;
+use super::group_changes::{GroupAdvance, GroupChanges};
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
 use super::retention::Hold;
 use super::views::View;
-use super::worker_group::GroupChanges;
 
 const VERSION: u8 = 1;
 const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
@@ -43,8 +43,10 @@ pub(crate) enum Command {
     NumberPrincipal { principal: String },
     /// Creates or changes a named reader; without a record, deletes it.
     SetReader { tenant_id: u64, name: String, record: Option<ReaderRecord> },
-    /// Creates or changes a worker group. It needs member format 3.
+    /// Creates or changes a worker group. It needs member format 3, or 4 with an extension.
     SetGroup { tenant_id: u64, name: String, record: ReaderRecord, changes: GroupChanges },
+    /// Advances partitions of a worker group. It needs member format 4.
+    AdvanceGroup(GroupAdvance),
     /// Creates, replaces or drops a view. It needs member format 3.
     SetView { tenant_id: u64, view: View },
     /// Changes a tenant's quota or its usage. It needs member format 3.
@@ -122,11 +124,16 @@ impl Command {
                 record.iter().for_each(|record| record.put(out_ref));
             }
             Command::SetGroup { tenant_id, name, record, changes } => {
-                16u8.put(out_ref);
+                if changes.extension.is_some() { 23u8 } else { 16u8 }.put(out_ref);
                 tenant_id.put(out_ref);
                 name.put(out_ref);
                 record.put(out_ref);
                 changes.put(out_ref);
+                changes.extension.iter().for_each(|extension| extension.put(out_ref));
+            }
+            Command::AdvanceGroup(advance) => {
+                22u8.put(out_ref);
+                advance.put(out_ref);
             }
             Command::SetView { tenant_id, view } => {
                 20u8.put(out_ref);
@@ -221,12 +228,13 @@ impl Command {
                 tenant_id: u64::take(reader)?,
                 clock_ns: u64::take(reader)?,
             },
-            16 => Command::SetGroup {
-                tenant_id: u64::take(reader)?,
-                name: String::take(reader)?,
-                record: Field::take(reader)?,
-                changes: Field::take(reader)?,
-            },
+            16 | 23 => {
+                let (tenant_id, name) = (u64::take(reader)?, String::take(reader)?);
+                let (record, mut changes) = (Field::take(reader)?, GroupChanges::take(reader)?);
+                changes.extension = (number == 23).then(|| Field::take(reader)).transpose()?;
+                Command::SetGroup { tenant_id, name, record, changes }
+            }
+            22 => Command::AdvanceGroup(Field::take(reader)?),
             20 => Command::SetView { tenant_id: u64::take(reader)?, view: Field::take(reader)? },
             21 => {
                 Command::ChangeQuota { tenant_id: u64::take(reader)?, change: Field::take(reader)? }
@@ -243,7 +251,13 @@ mod tests {
 
     fn examples() -> Vec<Command> {
         let record = ReaderRecord::claimed(None, "ann", 5.into(), &Default::default(), true);
-        let changes = WorkerGroup::new(4, 8, record.place).changes_since(&WorkerGroup::default());
+        let group = WorkerGroup::new(4, 12, record.place);
+        let (changes, mut later) = (group.changes_since(&WorkerGroup::default()), group.clone());
+        later.partitions[9].place = 300.into();
+        let advance = later.changes_since(&group).as_advance(7, &group).unwrap();
+        later.rollout.resume = Some(6.into());
+        later.parked.start(1.into(), Default::default());
+        let extended = later.changes_since(&group);
         vec![
             Command::CreateTenant { tenant_id: 7, audit_stream_id: 1 },
             Command::DeleteTenant { tenant_id: u64::MAX },
@@ -259,7 +273,9 @@ mod tests {
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },
             Command::SetReader { tenant_id: 7, name: "a".into(), record: Some(record.clone()) },
-            Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes },
+            Command::SetGroup { tenant_id: 7, name: "b".into(), record: record.clone(), changes },
+            Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes: extended },
+            Command::AdvanceGroup(advance),
             Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },
         ]
     }

@@ -1,4 +1,4 @@
-//! Deleted streams. Only the ledger describes them, so this state does not grow with their number.
+//! Deleted streams. Only the ledger lists them, so this state does not grow with their number.
 
 use std::sync::Arc;
 
@@ -42,9 +42,12 @@ impl Catalogue {
         if [stream.first_offset(), stream.head().0] != [next_offset; 2] {
             return Err(invalid());
         }
+        let erased = self.removals.notes.streams.remove(&stream_id);
         let tenant = self.remove_stream(&stream).ok_or_else(invalid)?;
         let scope = PolicyScope::new(stream_id, "");
-        if tenant.retention.policies.contains_key(&scope) {
+        let policy = tenant.retention.policies.get(&scope).copied();
+        tenant.remember(&stream, policy.unwrap_or_default(), erased);
+        if policy.is_some() {
             Arc::make_mut(&mut tenant.retention).set_policy(scope, Default::default(), position);
         }
         if next_offset > 0 {
@@ -65,7 +68,6 @@ impl Catalogue {
             ledger.forget(stream_id);
         }
         self.removals.streams.remove(&stream_id);
-        self.removals.notes.streams.remove(&stream_id);
         self.deleted_ids.insert(stream_id..stream_id + 1);
         self.uses_deletion = true;
         Ok(stream)

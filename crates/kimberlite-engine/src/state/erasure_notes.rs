@@ -9,6 +9,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::limit;
 use kimberlite_wire::sha256::Sha256;
 
+use super::fields::{fields, put_list, take_list};
 use super::offset_set::OffsetSet;
 
 /// The key of a tenant's [`IdHash`] values.
@@ -207,22 +208,6 @@ impl ErasureNotes {
     }
 }
 
-/// Encodes a struct as its fields and then its lists, in the order given.
-macro_rules! fields {
-    ($name:ident: $($field:ident),+ $(; $list:ident)*) => {
-        impl Field for $name {
-            fn put(&self, out: &mut Vec<u8>) {
-                $(self.$field.put(out);)+
-                $(put_list(self.$list.iter(), out);)*
-            }
-
-            fn take(reader: &mut Reader<'_>) -> Result<$name, DecodeError> {
-                Ok($name { $($field: Field::take(reader)?,)+ $($list: take_list(reader)?),* })
-            }
-        }
-    };
-}
-
 fields!(Selection: stream_id, prefix, has_subject, offsets);
 fields!(ErasureCall: id, selection, progress);
 fields!(ListedCount: stream_id, kept);
@@ -231,16 +216,6 @@ fields!(StreamNote: stream_id, kept; ids);
 fields!(ErasureNote: reference, started_ns, id_key, call, closing_kept,
     audit_records; replaced; settled; streams);
 fields!(ErasedWrites: stream_id, key, ids_end, by_offset_end; ids);
-
-/// These lists can be longer than those in messages.
-fn put_list<'a, T: Field + 'a>(list: impl ExactSizeIterator<Item = &'a T>, out: &mut Vec<u8>) {
-    (list.len() as u64).put(out);
-    list.for_each(|element| element.put(out));
-}
-
-fn take_list<T: Field, C: FromIterator<T>>(reader: &mut Reader<'_>) -> Result<C, DecodeError> {
-    (0..u64::take(reader)?).map(|_| T::take(reader)).collect()
-}
 
 fn put_pairs<'a, T: Field + 'a>(
     pairs: impl ExactSizeIterator<Item = (&'a u64, &'a T)>,

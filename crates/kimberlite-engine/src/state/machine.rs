@@ -55,6 +55,9 @@ pub(crate) struct EngineStateMachine {
     pub(crate) outdated_member: Option<String>,
     /// Whether every member supports format 3.
     pub(crate) allows_format_3: bool,
+    pub(crate) allows_format_4: bool,
+    /// Whether a reader or group has changed since the last publication.
+    has_changed_readers: bool,
     /// The streams with new blocks whose waiters were not woken yet.
     pub(super) changed: Vec<Arc<Stream>>,
     /// The same for their tenants.
@@ -74,6 +77,8 @@ impl EngineStateMachine {
             has_format_2: false,
             outdated_member: None,
             allows_format_3: true,
+            allows_format_4: true,
+            has_changed_readers: false,
             changed: Vec::new(),
             changed_tenants: Vec::new(),
         }
@@ -144,6 +149,9 @@ impl EngineStateMachine {
     /// Makes everything up to a position visible, and wakes those who wait for it.
     pub(crate) fn publish(&mut self, position: u64) {
         self.applied.publish(position);
+        if std::mem::take(&mut self.has_changed_readers) {
+            self.applied.reader_waiters.wake_all();
+        }
         self.changed.drain(..).for_each(|stream| stream.waiters.wake_all());
         self.changed_tenants.drain(..).for_each(|changes| changes.subscribers.wake_matched());
     }
@@ -274,8 +282,17 @@ impl EngineStateMachine {
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
             Command::SetGroup { tenant_id, name, record, changes } => {
+                self.has_changed_readers = true;
                 if !catalogue.set_group(tenant_id, name, record, changes) {
                     let detail = format!("entry {index} has a worker group of an unknown tenant");
+                    return Err(Error::new(ErrorCode::Corruption, detail));
+                }
+            }
+            Command::AdvanceGroup(advance) => {
+                self.has_changed_readers = true;
+                let id = (advance.tenant_id, advance.group_id);
+                if !catalogue.change_group(id, |group| group.advance(&advance)) {
+                    let detail = format!("entry {index} advances an unknown worker group");
                     return Err(Error::new(ErrorCode::Corruption, detail));
                 }
             }
@@ -287,6 +304,7 @@ impl EngineStateMachine {
                 views.set(view);
             }
             Command::SetReader { tenant_id, name, record } => {
+                self.has_changed_readers = true;
                 if !catalogue.set_reader(tenant_id, name, record) {
                     let detail = format!("entry {index} has a reader of an unknown tenant");
                     return Err(Error::new(ErrorCode::Corruption, detail));

@@ -6,8 +6,9 @@ use kimberlite_wire::block::content_hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_nested};
 use kimberlite_wire::{Error, ErrorCode, EventFilter, Place};
 
+use super::group_members::LEASE;
 use super::reader_scope::ReaderScope;
-use super::worker_group::{LEASE, WorkerGroup};
+use super::worker_group::WorkerGroup;
 use crate::grants::Grants;
 use crate::sync::{Mutex, lock};
 
@@ -99,7 +100,7 @@ impl ReaderRecord {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FilterDigests {
     /// The filter of the last claim.
-    claimed: u64,
+    pub(crate) claimed: u64,
     /// The filter with which the reader was created or last advanced.
     committed: u64,
 }
@@ -196,6 +197,16 @@ impl NamedReader {
             Some(group) => group.reset_leases(end),
             None => *lock(&self.lease_ends) = end,
         }
+    }
+
+    /// The place of each partition, or else of the reader, including progress that is not logged.
+    pub(crate) fn current_places(&self) -> Vec<Place> {
+        self.group.as_ref().map_or_else(|| vec![self.record.place], WorkerGroup::current_places)
+    }
+
+    /// The earliest of those places.
+    pub(crate) fn place(&self) -> Place {
+        self.current_places().into_iter().min().unwrap_or_default()
     }
 
     /// Whether it has an owner or worker with an unexpired lease.

@@ -278,6 +278,11 @@ impl Stream {
         self.removed().map_or_else(Vec::new, |removed| removed.erased.within(offsets).collect())
     }
 
+    /// Whether all of these events were erased, even if their tombstones have expired since.
+    pub(crate) fn was_erased(&self, offsets: Range<u64>) -> bool {
+        self.removed().is_some_and(|removed| removed.erased.covers(offsets))
+    }
+
     /// Whether any of these events was erased or has expired.
     pub(crate) fn has_removed(&self, offsets: Range<u64>) -> bool {
         self.removed().is_some_and(|removed| {

@@ -13,7 +13,7 @@ use crate::reads::KmbReadOptions;
 use crate::streams::KmbAppendOptions;
 
 pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
-    let [backwards, before_offset, skip_expired] = options.unpack()?;
+    let [backwards, before_offset, skip_expired, last_timestamp_ns] = options.unpack()?;
     let mut raw = KmbReadOptions::from_packed(0, []);
     if backwards.to_bool()? {
         raw.flags |= KMB_READ_BACKWARDS;
@@ -25,11 +25,12 @@ pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
     if skip_expired.to_bool()? {
         raw.flags |= KMB_READ_SKIP_EXPIRED;
     }
+    raw.last_timestamp_ns = last_timestamp_ns.to_u64()?;
     Ok(raw)
 }
 
 pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome<KmbAppendOptions> {
-    let [idempotent, create_stream, traceparent, read_position] = options.unpack()?;
+    let [idempotent, create_stream, traceparent, read_position, request_id] = options.unpack()?;
     let mut raw = KmbAppendOptions::from_packed(0, []);
     if idempotent.to_bool()? {
         raw.flags |= KMB_APPEND_IDEMPOTENT;
@@ -42,5 +43,8 @@ pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome
         (raw.traceparent, raw.traceparent_len) = strings.add(text)?;
     }
     raw.read_position = read_position.to_u64()?;
+    if let Some(text) = request_id.optional() {
+        (raw.request_id, raw.request_id_len) = strings.add(text)?;
+    }
     Ok(raw)
 }

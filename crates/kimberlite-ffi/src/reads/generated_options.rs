@@ -10,7 +10,8 @@ use kimberlite_wire::Error;
 use super::filter::{KmbFilter, KmbPlace};
 use crate::generated::{
     KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW,
-    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNTIL_NOW,
+    KMB_SUBSCRIBE_ORDERED_STREAMS, KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED,
+    KMB_SUBSCRIBE_UNTIL_NOW,
 };
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
@@ -36,6 +37,10 @@ pub struct KmbReadOptions {
     pub stream_name: *const c_char,
     /// The length of stream_name in bytes.
     pub stream_name_len: usize,
+    /// Gives the commit time of the last event that the application has read from the stream. The
+    /// read fails with KMB_ERR_OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no
+    /// longer has that event. In nanoseconds since the Unix epoch; 0 means unset.
+    pub last_timestamp_ns: u64,
 }
 
 /// Selects the events of a subscription. Zero the struct and set size. It is copied before the call
@@ -47,7 +52,7 @@ pub struct KmbSubscribeOptions {
     pub size: u32,
     /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
     /// KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
-    /// KMB_SUBSCRIBE_REMOVAL_NOTICES.
+    /// KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ORDERED_STREAMS.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -77,8 +82,9 @@ pub struct KmbSubscribeOptions {
     /// default, an existing group keeps its number and a new one has 64. Requires
     /// KMB_SUBSCRIBE_WORKER.
     pub partitions: u64,
-    /// Parks an event after this many failed attempts by one worker, so that its partition
-    /// continues. By default, it is retried forever. Requires KMB_SUBSCRIBE_WORKER.
+    /// Parks an event after this many failures, including crashes of its worker. Its subject's
+    /// later events wait, and other subjects continue. By default, it is retried forever. Requires
+    /// KMB_SUBSCRIBE_WORKER.
     pub max_attempts: u64,
     /// Sets the pause after an event's first failure, which doubles with each further one; 100 ms
     /// by default. Requires KMB_SUBSCRIBE_WORKER.
@@ -86,6 +92,12 @@ pub struct KmbSubscribeOptions {
     /// Limits the pause between two attempts; by default 30 s, or backoff_ms if that is longer.
     /// Requires KMB_SUBSCRIBE_WORKER.
     pub max_backoff_ms: u64,
+    /// Limits one call of the handler. If the call has not ended a second later, it counts as a
+    /// failure, and other workers take over until it ends. Requires KMB_SUBSCRIBE_WORKER.
+    pub handler_timeout_ms: u64,
+    /// Limits the number of events in one call of a batch handler. A worker never waits to fill a
+    /// batch. Requires KMB_SUBSCRIBE_WORKER.
+    pub batch_size: u64,
 }
 
 pub(super) const READ_FLAGS: u32 =
@@ -103,6 +115,7 @@ impl KmbReadOptions {
             size: size_of::<Self>() as u32,
             flags,
             before_offset: numbers.next().unwrap_or(0),
+            last_timestamp_ns: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -116,6 +129,7 @@ impl KmbReadOptions {
         options.before_offset =
             (self.flags & KMB_READ_BEFORE_OFFSET != 0).then_some(self.before_offset);
         options.skip_expired = self.flags & KMB_READ_SKIP_EXPIRED != 0;
+        options.last_timestamp_ns = self.last_timestamp_ns;
         Ok(options)
     }
 }
@@ -123,7 +137,8 @@ impl KmbReadOptions {
 pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED
     | KMB_SUBSCRIBE_FROM_NOW
     | KMB_SUBSCRIBE_UNTIL_NOW
-    | KMB_SUBSCRIBE_REMOVAL_NOTICES;
+    | KMB_SUBSCRIBE_REMOVAL_NOTICES
+    | KMB_SUBSCRIBE_ORDERED_STREAMS;
 
 impl KmbSubscribeOptions {
     /// For bindings: `numbers` has the contract's numeric options, in its order.
@@ -142,6 +157,8 @@ impl KmbSubscribeOptions {
             max_attempts: numbers.next().unwrap_or(0),
             backoff_ms: numbers.next().unwrap_or(0),
             max_backoff_ms: numbers.next().unwrap_or(0),
+            handler_timeout_ms: numbers.next().unwrap_or(0),
+            batch_size: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -158,6 +175,9 @@ impl KmbSubscribeOptions {
         options = options.max_attempts(self.max_attempts);
         options = options.backoff_ms(self.backoff_ms);
         options = options.max_backoff_ms(self.max_backoff_ms);
+        options = options.handler_timeout_ms(self.handler_timeout_ms);
+        options = options.batch_size(self.batch_size);
+        options = options.ordered_streams(self.flags & KMB_SUBSCRIBE_ORDERED_STREAMS != 0);
         Ok(options)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::c_char;
 
-use kimberlite_wire::{CompletionKind, Error};
+use kimberlite_wire::{CompletionKind, Error, HandlerOutcome};
 
 use crate::boundary::arguments::{OutParam, text};
 use crate::boundary::boundary;
@@ -29,6 +29,28 @@ pub unsafe extern "C" fn kmb_subscription_settle(
         let worker = get(subscription)?;
         let name = text("error_type", error_type, error_type_len)?;
         worker.subscription.settle((!error_type.is_null()).then_some(name))
+    })
+}
+
+/// Like kmb_subscription_settle, with one of the `KMB_HANDLER_*` outcomes. KMB_HANDLER_RETRY_LATER
+/// reports an outage, which does not count toward max_attempts. KMB_HANDLER_PARK parks the event at
+/// once. A notice is never parked, and the events of a failed batch are delivered one by one.
+///
+/// error_type: as for kmb_subscription_settle, but ignored after a success.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscription_settle_with(
+    subscription: *mut KmbSubscription,
+    outcome: u32,
+    error_type: *const c_char,
+    error_type_len: usize,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let (worker, name) = (get(subscription)?, text("error_type", error_type, error_type_len)?);
+        let known = u8::try_from(outcome).ok().and_then(HandlerOutcome::from_number);
+        let unknown =
+            || Error::invalid(format!("outcome is {outcome}, which is not a KMB_HANDLER_* value"));
+        worker.subscription.settle_with(known.ok_or_else(unknown)?, name)
     })
 }
 

@@ -1,7 +1,7 @@
 //! The progress of an aggregate's command, which the page of each step carries.
 
 /// The progress of an aggregate's command. For the first step, zero the struct and set size. To
-/// continue from a saved state, also set the last five fields to those of that state.
+/// continue from a saved state, also set the five fields from resume_offset on to those of that state.
 #[repr(C)]
 #[derive(Clone, Copy, Default)]
 pub struct KmbAggregate {
@@ -23,21 +23,23 @@ pub struct KmbAggregate {
     pub last_offset: u64,
     /// The commit time of that event in nanoseconds since the Unix epoch, or 0.
     pub last_timestamp_ns: u64,
+    /// The position of the command's events, even of a repeated one. Without any, that of its read.
+    pub commit_position: u64,
 }
 
 /// Bindings pass the fields after `size` as numbers, in their order.
-impl From<[u64; 8]> for KmbAggregate {
-    fn from(numbers: [u64; 8]) -> KmbAggregate {
+impl From<[u64; 9]> for KmbAggregate {
+    fn from(numbers: [u64; 9]) -> KmbAggregate {
         // SAFETY: the struct has no padding, and all of its fields are integers.
         let fields: KmbAggregate = unsafe { std::mem::transmute(numbers) };
         KmbAggregate { size: size_of::<KmbAggregate>() as u32, flags: numbers[0] as u32, ..fields }
     }
 }
 
-impl From<KmbAggregate> for [u64; 8] {
-    fn from(aggregate: KmbAggregate) -> [u64; 8] {
+impl From<KmbAggregate> for [u64; 9] {
+    fn from(aggregate: KmbAggregate) -> [u64; 9] {
         // SAFETY: the struct has no padding, and all of its fields are integers.
-        let mut numbers: [u64; 8] = unsafe { std::mem::transmute(aggregate) };
+        let mut numbers: [u64; 9] = unsafe { std::mem::transmute(aggregate) };
         numbers[0] = aggregate.flags.into();
         numbers
     }

@@ -15,8 +15,8 @@ use crate::boundary::sized::read_sized;
 use crate::calls::{Call, CallResult, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::{
-    KMB_AGGREGATE_COMMITTED, KMB_AGGREGATE_DECIDE, KMB_AGGREGATE_RESET, KMB_AGGREGATE_SKIP_REMOVED,
-    KMB_AGGREGATE_STARTED,
+    KMB_AGGREGATE_COMMITTED, KMB_AGGREGATE_DECIDE, KMB_AGGREGATE_REPEATED, KMB_AGGREGATE_RESET,
+    KMB_AGGREGATE_SKIP_REMOVED, KMB_AGGREGATE_STARTED,
 };
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -28,7 +28,8 @@ const FLAGS: u32 = KMB_AGGREGATE_SKIP_REMOVED
     | KMB_AGGREGATE_STARTED
     | KMB_AGGREGATE_RESET
     | KMB_AGGREGATE_DECIDE
-    | KMB_AGGREGATE_COMMITTED;
+    | KMB_AGGREGATE_COMMITTED
+    | KMB_AGGREGATE_REPEATED;
 
 /// A step's page, which also owns the new progress.
 struct Step(ResultPointer<KmbPage>);
@@ -82,7 +83,7 @@ unsafe fn step(
             // An empty subject is an error, because ignoring it would select the whole stream.
             (!subject.is_null()).then(|| text.to_owned())
         })?;
-        let progress = <[u64; 8]>::from(read_sized(progress, FLAGS)?).into();
+        let progress = <[u64; 9]>::from(read_sized(progress, FLAGS)?).into();
         let events = (count != 0).then(|| read_batch(data, data_len, lens, count, packing));
         (StreamRef::from(stream), subject, events.transpose()?, append.core, progress)
     };
@@ -93,7 +94,7 @@ unsafe fn step(
         let scope = Scope { stream: &stream, subject: subject.as_deref(), append: &append };
         let (page, next) =
             aggregate::step(&client, stop, scope, progress, events, &options).await?;
-        Ok(Step(step_pointer(page, <[u64; 8]>::from(next).into())))
+        Ok(Step(step_pointer(page, <[u64; 9]>::from(next).into())))
     })
 }
 
@@ -104,10 +105,11 @@ unsafe fn step(
 ///
 /// After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
 /// With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
-/// decide, and pass the events to the next step. Otherwise take the next step without events.
+/// decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
+/// Otherwise take the next step without events.
 ///
 /// subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
-/// kmb_stream_append, or count is 0; with a subject, the library sets the subject and metadata.
+/// kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.
 /// options: may be NULL; the key, the expected offset, conditions, read_position and idempotency
 /// must be unset. aggregate: the progress, which is updated on success. page_out: receives the
 /// page; the caller frees it with kmb_page_free.

@@ -66,6 +66,12 @@ pub struct KmbAppendOptions {
     /// position. Pass that of the first page from which the new events are derived. Servers before
     /// protocol version 4 do not check it.
     pub read_position: u64,
+    /// Makes the append idempotent, and gives its events ids that consist of this one and their
+    /// index. They must have no ids of their own.
+    /// UTF-8, or NULL.
+    pub request_id: *const c_char,
+    /// The length of request_id in bytes.
+    pub request_id_len: usize,
 }
 
 pub(super) const APPEND_FLAGS: u32 = KMB_APPEND_IDEMPOTENT | KMB_APPEND_CREATE_STREAM;
@@ -93,6 +99,9 @@ impl KmbAppendOptions {
         if let Some(text) = strings.next() {
             (self.traceparent, self.traceparent_len) = (text.as_ptr().cast(), text.len());
         }
+        if let Some(text) = strings.next() {
+            (self.request_id, self.request_id_len) = (text.as_ptr().cast(), text.len());
+        }
         self
     }
 
@@ -113,6 +122,10 @@ impl KmbAppendOptions {
             unsafe { text("options.traceparent", self.traceparent, self.traceparent_len)? };
         options.traceparent = (!traceparent.is_empty()).then(|| traceparent.to_owned());
         options.read_position = self.read_position;
+        // SAFETY: the caller guarantees it.
+        let request_id =
+            unsafe { text("options.request_id", self.request_id, self.request_id_len)? };
+        options.request_id = (!request_id.is_empty()).then(|| request_id.to_owned());
         Ok(options)
     }
 }

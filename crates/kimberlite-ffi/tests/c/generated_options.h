@@ -14,6 +14,8 @@ static void add_append_options(const cJSON *a, KmbAppendOptions *options) {
   options->traceparent = text(a, "traceparent");
   options->traceparent_len = strlen(options->traceparent);
   options->read_position = number(a, "read_position");
+  options->request_id = text(a, "request_id");
+  options->request_id_len = strlen(options->request_id);
 }
 
 static void add_read_options(const cJSON *a, KmbReadOptions *options) {
@@ -21,6 +23,7 @@ static void add_read_options(const cJSON *a, KmbReadOptions *options) {
   options->flags |= flag(a, "before_offset", KMB_READ_BEFORE_OFFSET);
   options->before_offset = number(a, "before_offset");
   options->flags |= flag(a, "skip_expired", KMB_READ_SKIP_EXPIRED);
+  options->last_timestamp_ns = number(a, "last_timestamp_ns");
 }
 
 static void add_subscribe_options(const cJSON *a, KmbSubscribeOptions *options) {

@@ -195,6 +195,31 @@ static void put_ClockConfirmation_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_ClockConfirmation(cJSON *list, KmbField record) { put_ClockConfirmation_fields(put_list(list), record); }
 
+static void put_BlockingEvent_fields(cJSON *list, KmbField record) {
+  convert_number(list, field_of(record, "stream", NULL));
+  convert_number(list, field_of(record, "offset", NULL));
+  convert_number(list, field_of(record, "position", NULL));
+  convert_number(list, field_of(record, "partition", NULL));
+  convert_string(list, field_of(record, "state", NULL));
+  convert_number(list, field_of(record, "attempts", NULL));
+  convert_string(list, field_of(record, "error_type", NULL));
+  convert_number(list, field_of(record, "waiting", NULL));
+}
+
+__attribute__((unused)) static void convert_BlockingEvent(cJSON *list, KmbField record) { put_BlockingEvent_fields(put_list(list), record); }
+
+static void put_BlockingEvents_fields(cJSON *list, KmbField record) {
+  convert_elements(put_list(list), convert_BlockingEvent, field_of(record, "events", NULL));
+}
+
+__attribute__((unused)) static void convert_BlockingEvents(cJSON *list, KmbField record) { put_BlockingEvents_fields(put_list(list), record); }
+
+static void put_WaitResult_fields(cJSON *list, KmbField record) {
+  convert_number(list, field_of(record, "position", NULL));
+}
+
+__attribute__((unused)) static void convert_WaitResult(cJSON *list, KmbField record) { put_WaitResult_fields(put_list(list), record); }
+
 static void put_PartitionStatus_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "partition", NULL));
   convert_string(list, field_of(record, "worker", NULL));
@@ -439,6 +464,24 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "name", "name", "to_position", "to_position", NULL };
     TRY(invoke(KMB_INVOKE_REWIND_READER, false, names, a, &out));
     put_RewindResult_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "blocking_events") == 0) {
+    const char *const names[] = { "name", "name", NULL };
+    TRY(invoke(KMB_INVOKE_BLOCKING_EVENTS, false, names, a, &out));
+    put_BlockingEvents_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "skip_event") == 0) {
+    const char *const names[] = { "name", "name", "stream", "stream", "offset", "offset", NULL };
+    TRY(invoke(KMB_INVOKE_SKIP_EVENT, false, names, a, &out));
+    put_ParkedResult_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "wait_for_reader") == 0) {
+    const char *const names[] = { "name", "name", "position", "position", NULL };
+    TRY(invoke(KMB_INVOKE_WAIT_FOR_READER, false, names, a, &out));
+    put_WaitResult_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "create_view") == 0) {

@@ -35,6 +35,7 @@ impl ErrorReason {
             | Self::RemovalDisabled
             | Self::RemovalNotAllowed => ErrorCode::PermissionDenied,
             Self::EventsExpired | Self::EventErased => ErrorCode::Removed,
+            Self::ErasedEventId => ErrorCode::EventIdConflict,
             Self::QueryTimeLimit => ErrorCode::Timeout,
             Self::QuotaExceeded => ErrorCode::LimitExceeded,
             Self::UnknownTable => ErrorCode::QuerySyntax,

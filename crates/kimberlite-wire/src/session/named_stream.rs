@@ -23,6 +23,12 @@ impl NamedStream {
         NamedStream { name: name.into(), create: None, stream_id: AtomicU64::new(0) }
     }
 
+    /// The name as it was given.
+    #[doc(hidden)]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The request that resolves the name. It fails if the name is empty or too long.
     pub fn lookup(&self) -> Result<Request, Error> {
         match self.name.len() as u64 {
@@ -62,7 +68,8 @@ impl NamedStream {
     /// Sets the stream of a read or an append to the id that the name has now.
     pub fn address(&self, request: &mut Request, stream_id: u64) -> Result<(), Error> {
         if ![0, stream_id].contains(&self.stream_id()) {
-            let detail = format!("the stream {:?} was replaced; read it again", &*self.name);
+            let detail =
+                format!("the stream {:?} was replaced; read it again from its start", &*self.name);
             return Err(Error::new(ErrorCode::StreamNotFound, detail));
         }
         let field = request.stream_id_mut();

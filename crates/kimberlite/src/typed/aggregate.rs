@@ -2,8 +2,8 @@
 
 use kimberlite_client::aggregate::{Progress, Scope, step};
 use kimberlite_client::constant::{
-    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_RESET,
-    AGGREGATE_SKIP_REMOVED,
+    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_REPEATED,
+    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED,
 };
 use kimberlite_client::{AppendOptions, DataClass, Error, EventBatch, Stop, block_on};
 use serde_core::Serialize;
@@ -13,6 +13,38 @@ use super::codec::EventCodec;
 use super::snapshot::{Snapshot, StateSource};
 use crate::blocking;
 use crate::client::Client;
+
+/// The options of one command.
+#[derive(Clone, Debug, Default)]
+pub struct CommandOptions {
+    request_id: Option<String>,
+    metadata: Option<String>,
+}
+
+impl CommandOptions {
+    /// Makes the command safe to repeat: if the stream or subject has events of a command with this
+    /// id, nothing is decided or appended.
+    pub fn request_id(self, request_id: impl Into<String>) -> CommandOptions {
+        CommandOptions { request_id: Some(request_id.into()), ..self }
+    }
+
+    /// Gives each event this JSON object as its metadata.
+    pub fn metadata(self, json: impl Into<String>) -> CommandOptions {
+        CommandOptions { metadata: Some(json.into()), ..self }
+    }
+}
+
+/// The result of a command.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Executed<S> {
+    /// The state after the command.
+    pub snapshot: Snapshot<S>,
+    /// The position of its events, for [`Client::wait_for_reader`]. Without any, that of its read.
+    pub position: u64,
+    /// Whether an earlier command had the request id.
+    pub repeated: bool,
+}
 
 /// Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
 /// aggregate serves all streams and threads. Each call uses the client's options and actor.
@@ -74,8 +106,19 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         &self,
         client: &Client,
         source: impl Into<StateSource<S>>,
-        mut decide: impl FnMut(&S) -> Result<Vec<E>, X>,
+        decide: impl FnMut(&S) -> Result<Vec<E>, X>,
     ) -> Result<Snapshot<S>, X> {
+        Ok(self.execute_with(client, source, &CommandOptions::default(), decide).await?.snapshot)
+    }
+
+    /// [`Aggregate::execute`] with metadata or a request id. It also returns the commit position.
+    pub async fn execute_with<X: From<Error>>(
+        &self,
+        client: &Client,
+        source: impl Into<StateSource<S>>,
+        options: &CommandOptions,
+        mut decide: impl FnMut(&S) -> Result<Vec<E>, X>,
+    ) -> Result<Executed<S>, X> {
         let flags = if self.skip_removed { AGGREGATE_SKIP_REMOVED } else { 0 };
         let mut progress =
             Progress { flags, max_attempts: self.max_attempts.into(), ..Progress::default() };
@@ -90,7 +133,8 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
             }
         };
         let (mut append, stop) = (AppendOptions::default(), Stop::default());
-        append.create_stream = self.create_stream;
+        (append.create_stream, append.request_id) =
+            (self.create_stream, options.request_id.clone());
         let scope = Scope { stream: &stream, subject: subject.as_deref(), append: &append };
         let (mut batch, mut values) = (None, Vec::new());
         let state = loop {
@@ -112,20 +156,22 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
                 break state;
             }
             if progress.flags & AGGREGATE_DECIDE != 0 {
-                let decision = decide(&state)?;
-                let events: Vec<_>;
+                let is_repeat = progress.flags & AGGREGATE_REPEATED != 0;
+                let decision = if is_repeat { Vec::new() } else { decide(&state)? };
+                let mut events: Vec<_>;
                 let encoded = decision.iter().map(|value| self.codec.round_trip(value));
                 (events, values) = encoded.collect::<Result<_, Error>>()?;
                 if events.is_empty() {
                     break state;
                 }
+                events.iter_mut().for_each(|event| event.metadata.clone_from(&options.metadata));
                 batch = Some(EventBatch::from_events(events)?);
             }
             kept = Some(state);
         };
         let Progress { resume_offset, position, event_count, last_offset, .. } = progress;
         let last_timestamp_ns = progress.last_timestamp_ns;
-        Ok(Snapshot {
+        let snapshot = Snapshot {
             state,
             stream,
             subject,
@@ -134,7 +180,9 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
             event_count,
             last_offset,
             last_timestamp_ns,
-        })
+        };
+        let repeated = progress.flags & AGGREGATE_REPEATED != 0;
+        Ok(Executed { snapshot, position: progress.commit_position, repeated })
     }
 
     /// [`Aggregate::load`] with a blocking client.
@@ -154,5 +202,16 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         decide: impl FnMut(&S) -> Result<Vec<E>, X>,
     ) -> Result<Snapshot<S>, X> {
         block_on(self.execute(&client.to_async(), source, decide))
+    }
+
+    /// [`Aggregate::execute_with`] with a blocking client.
+    pub fn execute_with_blocking<X: From<Error>>(
+        &self,
+        client: &blocking::Client,
+        source: impl Into<StateSource<S>>,
+        options: &CommandOptions,
+        decide: impl FnMut(&S) -> Result<Vec<E>, X>,
+    ) -> Result<Executed<S>, X> {
+        block_on(self.execute_with(&client.to_async(), source, options, decide))
     }
 }

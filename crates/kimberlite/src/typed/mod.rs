@@ -11,7 +11,7 @@ mod tree;
 mod variants;
 mod watched;
 
-pub use aggregate::Aggregate;
+pub use aggregate::{Aggregate, CommandOptions, Executed};
 pub use codec::{EventCodec, EventDecodeError};
 pub use kimberlite_client::StreamRef;
 pub use snapshot::{Snapshot, StateSource};

@@ -453,6 +453,40 @@ struct ClockConfirmation {
   bool resumed{};
 };
 
+/// An event that holds up a partition of a worker group, or the later events of its subject.
+struct BlockingEvent : private internal::Extensible {
+  /// The event's stream.
+  StreamId stream{};
+  /// The event's offset.
+  Offset offset{};
+  /// The event's position.
+  Position position{};
+  /// The event's partition.
+  std::uint64_t partition{};
+  /// `running` (for over a second), `retrying` or `notice` (a removal notice) if it blocks its
+  /// partition; `parked`, `replaying` or `expired` if it blocks its subject.
+  std::string state{};
+  /// The number of failures, without those that the handler reported as outages.
+  std::uint64_t attempts{};
+  /// The name of the last error's type; `WorkerLost` after a crash, and `HandlerTimeout` after a
+  /// missed deadline.
+  std::string error_type{};
+  /// The number of its subject's events that wait behind a parked event.
+  std::uint64_t waiting{};
+};
+
+/// The events that hold up a worker group.
+struct BlockingEvents : private internal::Extensible {
+  /// The events, in commit order.
+  std::vector<BlockingEvent> events{};
+};
+
+/// The result of waiting for a named reader or worker group.
+struct WaitResult : private internal::Extensible {
+  /// The position that it has passed.
+  Position position{};
+};
+
 /// The state of one partition of a worker group.
 struct PartitionStatus {
   /// Its number, starting at 0.
@@ -497,7 +531,8 @@ struct GroupStatus {
   /// Whether it receives removal notices.
   bool removal_notices{};
   /// The number of events of its streams, of any type and subject, that their partitions have not
-  /// passed. It is an upper bound while one partition is far behind.
+  /// passed or that wait behind a parked event. It is an upper bound if the partitions are over 256
+  /// MiB apart.
   std::uint64_t lag_events{};
   /// The age of the oldest of those events; 0 if there are none.
   std::uint64_t lag_ms{};
@@ -759,6 +794,31 @@ inline ClockConfirmation read_clock_confirmation(RecordReader r) {
   ClockConfirmation result;
   result.accepted_jump = r.number() != 0;
   result.resumed = r.number() != 0;
+  return result;
+}
+
+inline BlockingEvent read_blocking_event(RecordReader r) {
+  BlockingEvent result;
+  result.stream = StreamId{r.number()};
+  result.offset = r.number();
+  result.position = r.number();
+  result.partition = r.number();
+  result.state = std::string(r.data());
+  result.attempts = r.number();
+  result.error_type = std::string(r.data());
+  result.waiting = r.number();
+  return result;
+}
+
+inline BlockingEvents read_blocking_events(RecordReader r) {
+  BlockingEvents result;
+  result.events = r.nested().elements([](RecordReader &e) { return read_blocking_event(e.nested()); });
+  return result;
+}
+
+inline WaitResult read_wait_result(RecordReader r) {
+  WaitResult result;
+  result.position = r.number();
   return result;
 }
 
@@ -1169,7 +1229,7 @@ class AdminCalls {
   }
 
   /// Reports the workers, partitions, lag and parked events of a worker group. A named reader has
-  /// no partitions.
+  /// no partitions. `blocking_events` names what causes a lag.
   /// @param name The group or reader.
   /// @param options The options.
   /// @return `GroupStatus`
@@ -1180,8 +1240,8 @@ class AdminCalls {
         KMB_INVOKE_GROUP_STATUS, arguments, options.timeout, internal::read_group_status);
   }
 
-  /// Delivers a group's parked events again, out of order. Each stays parked until a worker has
-  /// handled it.
+  /// Delivers a group's parked events again, each followed by the waiting events of its subject. An
+  /// event stays parked until a worker has handled it.
   /// @param name The group.
   /// @param options The options.
   /// @return `ParkedResult`
@@ -1194,8 +1254,8 @@ class AdminCalls {
         KMB_INVOKE_REPLAY_PARKED, arguments, options.timeout, internal::read_parked_result);
   }
 
-  /// Removes events from a group's parked list without handling them. The events stay in their
-  /// streams.
+  /// Removes events from a group's parked list without handling them, so that the waiting events of
+  /// their subjects continue. The events stay in their streams.
   /// @param name The group.
   /// @param options The options.
   /// @return `ParkedResult`
@@ -1219,6 +1279,47 @@ class AdminCalls {
     if (options.to_position) arguments.add("to_position", *options.to_position);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_REWIND_READER, arguments, options.timeout, internal::read_rewind_result);
+  }
+
+  /// Lists the events that hold up a worker group's partitions or subjects.
+  /// @param name The group.
+  /// @param options The options.
+  /// @return `BlockingEvents`
+  auto blocking_events(std::string_view name, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_BLOCKING_EVENTS, arguments, options.timeout, internal::read_blocking_events);
+  }
+
+  /// Makes a worker group continue without one of its blocking events. The event stays in its
+  /// stream, and the audit trail records the decision.
+  /// @param name The group.
+  /// @param stream The event's stream.
+  /// @param offset The event's offset.
+  /// @param options The options.
+  /// @return `ParkedResult`
+  auto skip_event(std::string_view name, StreamId stream, Offset offset, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    arguments.add("stream", stream);
+    arguments.add("offset", offset);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SKIP_EVENT, arguments, options.timeout, internal::read_parked_result);
+  }
+
+  /// Waits until a named reader or worker group has handled its events up to a position, and fails
+  /// with TIMEOUT otherwise. Parked events count only at the position itself.
+  /// @param name The reader or group, which need not exist yet.
+  /// @param position The position of a write.
+  /// @param options The options.
+  /// @return `WaitResult`
+  auto wait_for_reader(std::string_view name, std::uint64_t position, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    arguments.add("position", position);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_WAIT_FOR_READER, arguments, options.timeout, internal::read_wait_result);
   }
 
   /// Saves a query under a name that other queries can use as a table. It stores no data, and runs

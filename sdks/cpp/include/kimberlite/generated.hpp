@@ -129,6 +129,9 @@ enum class ErrorReason : std::uint32_t {
   InvalidData = 14,
   /// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
   QuotaExceeded = 15,
+  /// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+  /// dropped.
+  ErasedEventId = 16,
 };
 
 /// The name in the contract, the same in every language.
@@ -150,6 +153,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::UnknownType: return "UnknownType";
     case ErrorReason::InvalidData: return "InvalidData";
     case ErrorReason::QuotaExceeded: return "QuotaExceeded";
+    case ErrorReason::ErasedEventId: return "ErasedEventId";
   }
   return "unknown";
 }
@@ -322,6 +326,12 @@ inline constexpr std::uint64_t group_partitions = 1024;
 inline constexpr std::uint64_t group_workers = 1024;
 /// Parked events per worker group. Further failing events are retried instead.
 inline constexpr std::uint64_t parked_events = 1000;
+/// Events that wait behind a worker group's parked events. A further one blocks its partition.
+inline constexpr std::uint64_t waiting_events = 100000;
+/// The length of an append's or a command's request id.
+inline constexpr std::uint64_t request_id_bytes = 200;
+/// Events in one call of a worker's batch handler.
+inline constexpr std::uint64_t worker_batch_events = 10000;
 /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger
 /// requests are capped.
 inline constexpr std::uint64_t read_bytes = 16777216;

@@ -24,6 +24,8 @@ KmbAppendOptions pack_append(const Options &options) noexcept {
   raw.traceparent = options.traceparent.data();
   raw.traceparent_len = options.traceparent.size();
   raw.read_position = options.read_position;
+  raw.request_id = options.request_id.data();
+  raw.request_id_len = options.request_id.size();
   return raw;
 }
 
@@ -36,6 +38,7 @@ KmbReadOptions pack_read(const Options &options) noexcept {
   raw.flags |= options.before_offset ? KMB_READ_BEFORE_OFFSET : 0U;
   raw.before_offset = options.before_offset.value_or(0);
   raw.flags |= options.skip_expired ? KMB_READ_SKIP_EXPIRED : 0U;
+  raw.last_timestamp_ns = static_cast<std::uint64_t>(options.last_timestamp.time_since_epoch().count());
   return raw;
 }
 
@@ -61,6 +64,9 @@ KmbSubscribeOptions pack_worker(KmbSubscribeOptions raw, const Options &options)
   raw.max_attempts = options.max_attempts;
   raw.backoff_ms = options.backoff_ms;
   raw.max_backoff_ms = options.max_backoff_ms;
+  raw.handler_timeout_ms = options.handler_timeout_ms;
+  raw.batch_size = options.batch_size;
+  raw.flags |= options.ordered_streams ? KMB_SUBSCRIBE_ORDERED_STREAMS : 0U;
   return raw;
 }
 

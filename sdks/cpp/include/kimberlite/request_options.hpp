@@ -62,6 +62,9 @@ struct WriteOptions {
   /// Pass that of the first page from which the new events are derived. Servers before protocol
   /// version 4 do not check it.
   std::uint64_t read_position = 0;
+  /// Makes the append `idempotent`, and gives its events ids that consist of this one and their
+  /// index. They must have no ids of their own.
+  std::string request_id{};
   // /generated
 };
 
@@ -91,6 +94,10 @@ struct PageOptions {
   // generated: cpp_fields(read_options)
   /// Skips expired events instead of failing with `REMOVED`.
   bool skip_expired = false;
+  /// Gives the commit time of the last event that the application has read from the stream. The
+  /// read fails with `OFFSET_OUT_OF_RANGE` if the stream was recreated or restored, and no longer
+  /// has that event. The zero value means unset.
+  Timestamp last_timestamp{};
   // /generated
 };
 
@@ -127,18 +134,27 @@ struct SubscribeOptions {
 
 /// The options of `worker`, in addition to its FollowOptions. Zero selects the default.
 struct WorkerOptions {
-  // generated: cpp_fields(worker_options)
+  // generated: cpp_fields(worker_options + worker_flags)
   /// Sets the number of partitions of a new group, which limits how many workers it can use. By
   /// default, an existing group keeps its number and a new one has 64.
   std::uint64_t partitions = 0;
-  /// Parks an event after this many failed attempts by one worker, so that its partition continues.
-  /// By default, it is retried forever.
+  /// Parks an event after this many failures, including crashes of its worker. Its subject's later
+  /// events wait, and other subjects continue. By default, it is retried forever.
   std::uint64_t max_attempts = 0;
   /// Sets the pause after an event's first failure, which doubles with each further one; 100 ms by
   /// default.
   std::uint64_t backoff_ms = 0;
   /// Limits the pause between two attempts; by default 30 s, or `backoff_ms` if that is longer.
   std::uint64_t max_backoff_ms = 0;
+  /// Limits one call of the handler. If the call has not ended a second later, it counts as a
+  /// failure, and other workers take over until it ends.
+  std::uint64_t handler_timeout_ms = 0;
+  /// Limits the number of events in one call of a batch handler. A worker never waits to fill a
+  /// batch.
+  std::uint64_t batch_size = 0;
+  /// Makes events without a subject wait behind a parked one of their stream. Set it if each entity
+  /// has its own stream.
+  bool ordered_streams = false;
   // /generated
 };
 

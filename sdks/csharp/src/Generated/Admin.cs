@@ -405,7 +405,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Reports the workers, partitions, lag and parked events of a worker group. A
-        /// named reader has no partitions.</summary>
+        /// named reader has no partitions. <c>blocking_events</c> names what causes a
+        /// lag.</summary>
         /// <param name="name">The group or reader.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -422,8 +423,8 @@ namespace Kimberlite.Client
                 r => GroupStatus.Read(r),
                 cancellationToken);
 
-        /// <summary>Delivers a group's parked events again, out of order. Each stays parked until a
-        /// worker has handled it.</summary>
+        /// <summary>Delivers a group's parked events again, each followed by the waiting events of
+        /// its subject. An event stays parked until a worker has handled it.</summary>
         /// <param name="name">The group.</param>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -443,8 +444,8 @@ namespace Kimberlite.Client
                 r => ParkedResult.Read(r),
                 cancellationToken);
 
-        /// <summary>Removes events from a group's parked list without handling them. The events
-        /// stay in their streams.</summary>
+        /// <summary>Removes events from a group's parked list without handling them, so that the
+        /// waiting events of their subjects continue. The events stay in their streams.</summary>
         /// <param name="name">The group.</param>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -483,6 +484,70 @@ namespace Kimberlite.Client
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
                 r => RewindResult.Read(r),
+                cancellationToken);
+
+        /// <summary>Lists the events that hold up a worker group's partitions or
+        /// subjects.</summary>
+        /// <param name="name">The group.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<BlockingEvents> BlockingEventsAsync(
+            string name,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("blocking_events"),
+                36,
+                call =>
+                {
+                    call.Add("name", name);
+                },
+                r => BlockingEvents.Read(r),
+                cancellationToken);
+
+        /// <summary>Makes a worker group continue without one of its blocking events. The event
+        /// stays in its stream, and the audit trail records the decision.</summary>
+        /// <param name="name">The group.</param>
+        /// <param name="stream">The event's stream.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ParkedResult> SkipEventAsync(
+            string name,
+            StreamId stream,
+            long offset,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("skip_event"),
+                37,
+                call =>
+                {
+                    call.Add("name", name);
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                },
+                r => ParkedResult.Read(r),
+                cancellationToken);
+
+        /// <summary>Waits until a named reader or worker group has handled its events up to a
+        /// position, and fails with TIMEOUT otherwise. Parked events count only at the position
+        /// itself.</summary>
+        /// <param name="name">The reader or group, which need not exist yet.</param>
+        /// <param name="position">The position of a write.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<WaitResult> WaitForReaderAsync(
+            string name,
+            long position,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("wait_for_reader"),
+                38,
+                call =>
+                {
+                    call.Add("name", name);
+                    call.Add("position", position);
+                },
+                r => WaitResult.Read(r),
                 cancellationToken);
 
         /// <summary>Saves a query under a name that other queries can use as a table. It stores no
@@ -1864,6 +1929,75 @@ namespace Kimberlite.Client
         };
     }
 
+    /// <summary>An event that holds up a partition of a worker group, or the later events of its
+    /// subject.</summary>
+    public sealed class BlockingEvent
+    {
+        /// <summary>The event's stream.</summary>
+        public StreamId Stream { get; init; }
+
+        /// <summary>The event's offset.</summary>
+        public long Offset { get; init; }
+
+        /// <summary>The event's position.</summary>
+        public long Position { get; init; }
+
+        /// <summary>The event's partition.</summary>
+        public long Partition { get; init; }
+
+        /// <summary><c>running</c> (for over a second), <c>retrying</c> or <c>notice</c> (a removal
+        /// notice) if it blocks its partition; <c>parked</c>, <c>replaying</c> or <c>expired</c> if
+        /// it blocks its subject.</summary>
+        public string State { get; init; } = "";
+
+        /// <summary>The number of failures, without those that the handler reported as
+        /// outages.</summary>
+        public long Attempts { get; init; }
+
+        /// <summary>The name of the last error's type; <c>WorkerLost</c> after a crash, and
+        /// <c>HandlerTimeout</c> after a missed deadline.</summary>
+        public string ErrorType { get; init; } = "";
+
+        /// <summary>The number of its subject's events that wait behind a parked event.</summary>
+        public long Waiting { get; init; }
+
+        internal static BlockingEvent Read(RecordReader r) => new BlockingEvent
+        {
+            Stream = new StreamId(r.Number()),
+            Offset = r.Number(),
+            Position = r.Number(),
+            Partition = r.Number(),
+            State = r.Text(),
+            Attempts = r.Number(),
+            ErrorType = r.Text(),
+            Waiting = r.Number(),
+        };
+    }
+
+    /// <summary>The events that hold up a worker group.</summary>
+    public sealed class BlockingEvents
+    {
+        /// <summary>The events, in commit order.</summary>
+        public IReadOnlyList<BlockingEvent> Events { get; init; } = Array.Empty<BlockingEvent>();
+
+        internal static BlockingEvents Read(RecordReader r) => new BlockingEvents
+        {
+            Events = r.Nested().Elements(r => BlockingEvent.Read(r.Nested())),
+        };
+    }
+
+    /// <summary>The result of waiting for a named reader or worker group.</summary>
+    public sealed class WaitResult
+    {
+        /// <summary>The position that it has passed.</summary>
+        public long Position { get; init; }
+
+        internal static WaitResult Read(RecordReader r) => new WaitResult
+        {
+            Position = r.Number(),
+        };
+    }
+
     /// <summary>The state of one partition of a worker group.</summary>
     public sealed class PartitionStatus
     {
@@ -1949,8 +2083,8 @@ namespace Kimberlite.Client
         public bool RemovalNotices { get; init; }
 
         /// <summary>The number of events of its streams, of any type and subject, that their
-        /// partitions have not passed. It is an upper bound while one partition is far
-        /// behind.</summary>
+        /// partitions have not passed or that wait behind a parked event. It is an upper bound if
+        /// the partitions are over 256 MiB apart.</summary>
         public long LagEvents { get; init; }
 
         /// <summary>The age of the oldest of those events; 0 if there are none.</summary>

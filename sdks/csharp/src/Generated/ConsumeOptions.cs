@@ -11,8 +11,9 @@ namespace Kimberlite.Client
         /// can use. By default, an existing group keeps its number and a new one has 64.</summary>
         public long Partitions { get; set; }
 
-        /// <summary>Parks an event after this many failed attempts by one worker, so that its
-        /// partition continues. By default, it is retried forever.</summary>
+        /// <summary>Parks an event after this many failures, including crashes of its worker. Its
+        /// subject's later events wait, and other subjects continue. By default, it is retried
+        /// forever.</summary>
         public long MaxAttempts { get; set; }
 
         /// <summary>Sets the pause after an event's first failure, which doubles with each further
@@ -23,6 +24,14 @@ namespace Kimberlite.Client
         /// that is longer.</summary>
         public TimeSpan MaxBackoff { get; set; }
 
+        /// <summary>Limits one call of the handler. If the call has not ended a second later, it
+        /// counts as a failure, and other workers take over until it ends.</summary>
+        public TimeSpan HandlerTimeout { get; set; }
+
+        /// <summary>Limits the number of events in one call of a batch handler. A worker never
+        /// waits to fill a batch.</summary>
+        public long BatchSize { get; set; }
+
         /// <summary>Skips expired events instead of failing with <c>RemovedException</c>.</summary>
         public bool SkipExpired { get; set; }
 
@@ -30,15 +39,22 @@ namespace Kimberlite.Client
         /// named reader or group resumes as usual.</summary>
         public bool FromNow { get; set; }
 
+        /// <summary>Makes events without a subject wait behind a parked one of their stream. Set it
+        /// if each entity has its own stream.</summary>
+        public bool OrderedStreams { get; set; }
+
         internal void Pack(ref KmbSubscribeOptions options)
         {
             options.Flags |= Abi.SubscribeWorker;
             options.Flags |= SkipExpired ? Abi.SubscribeSkipExpired : 0;
             options.Flags |= FromNow ? Abi.SubscribeFromNow : 0;
+            options.Flags |= OrderedStreams ? Abi.SubscribeOrderedStreams : 0;
             options.Partitions = Times.Count(Partitions, "partitions");
             options.MaxAttempts = Times.Count(MaxAttempts, "maxAttempts");
             options.BackoffMs = Milliseconds(Backoff, "backoff");
             options.MaxBackoffMs = Milliseconds(MaxBackoff, "maxBackoff");
+            options.HandlerTimeoutMs = Milliseconds(HandlerTimeout, "handlerTimeout");
+            options.BatchSize = Times.Count(BatchSize, "batchSize");
         }
     }
 }

@@ -36,7 +36,7 @@ namespace Kimberlite.Client
         internal const uint SubscribeAllStreams = 1;
 
         /// <summary>KmbSubscribeOptions flag: joins the worker group with that name. Each page has
-        /// one event, which kmb_subscription_settle must follow.</summary>
+        /// one event, or at most batch_size, and kmb_subscription_settle must follow it.</summary>
         internal const uint SubscribeWorker = 256;
 
         /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
@@ -136,6 +136,13 @@ namespace Kimberlite.Client
         /// them.</summary>
         internal const uint AggregateCommitted = 16;
 
+        /// <summary>KmbAggregate flag: an earlier command had this request id. The state is
+        /// complete, and nothing is decided.</summary>
+        internal const uint AggregateRepeated = 32;
+
+        /// <summary>The batch_size that the SDKs' batch handlers use by default.</summary>
+        internal const uint DefaultBatchSize = 100;
+
         /// <summary>How often an aggregate's command may decide by default.</summary>
         internal const uint AggregateMaxAttempts = 100;
 
@@ -178,6 +185,10 @@ namespace Kimberlite.Client
         /// <summary>KmbSubscribeOptions flag: Also delivers a removal notice, in order with the
         /// events, whenever events of the selected streams are erased or expire.</summary>
         internal const uint SubscribeRemovalNotices = 4;
+
+        /// <summary>KmbSubscribeOptions flag: Makes events without a subject wait behind a parked
+        /// one of their stream. Set it if each entity has its own stream.</summary>
+        internal const uint SubscribeOrderedStreams = 512;
 
         /// <summary>KmbAppendOptions flag: Deduplicates the write by event id, which every event
         /// must have. A repeat returns the first result, even in another process. The same id with
@@ -286,6 +297,23 @@ namespace Kimberlite.Client
 
         /// <summary>LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.</summary>
         internal const uint ReasonQuotaExceeded = 15;
+
+        /// <summary>EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a
+        /// redelivery can be dropped.</summary>
+        internal const uint ReasonErasedEventId = 16;
+
+        /// <summary>The handler succeeded.</summary>
+        internal const uint HandlerHandled = 0;
+
+        /// <summary>The failure counts toward max_attempts.</summary>
+        internal const uint HandlerFailed = 1;
+
+        /// <summary>Something that the handler needs is unavailable. The event is retried, and the
+        /// failure does not count.</summary>
+        internal const uint HandlerRetryLater = 2;
+
+        /// <summary>No retry can succeed, so the event is parked at once.</summary>
+        internal const uint HandlerPark = 3;
 
         /// <summary>Wait with the ticket, then poll again. If the state is Closed, a bounded
         /// subscription has delivered everything.</summary>
@@ -422,13 +450,13 @@ namespace Kimberlite.Client
     }
 
     /// <summary>The progress of an aggregate's command. For the first step, zero the struct and set
-    /// size. To continue from a saved state, also set the last five fields to those of that
-    /// state.</summary>
+    /// size. To continue from a saved state, also set the five fields from resume_offset on to
+    /// those of that state.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbAggregate
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 64;
+        internal const int LayoutBytes = 72;
 
         internal uint Size;
         internal uint Flags;
@@ -439,6 +467,7 @@ namespace Kimberlite.Client
         internal ulong EventCount;
         internal ulong LastOffset;
         internal ulong LastTimestampNs;
+        internal ulong CommitPosition;
     }
 
     /// <summary>Options of an append or a transaction. Zeros select the defaults, as does a NULL
@@ -448,7 +477,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbAppendOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 104;
+        internal const int LayoutBytes = 120;
 
         internal uint Size;
         internal uint Flags;
@@ -465,6 +494,8 @@ namespace Kimberlite.Client
         internal byte* Traceparent;
         internal UIntPtr TraceparentLen;
         internal ulong ReadPosition;
+        internal byte* RequestId;
+        internal UIntPtr RequestIdLen;
     }
 
     /// <summary>The result of an append.</summary>
@@ -769,7 +800,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbReadOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 64;
+        internal const int LayoutBytes = 72;
 
         internal uint Size;
         internal uint Flags;
@@ -780,6 +811,7 @@ namespace Kimberlite.Client
         internal KmbFilter* Filter;
         internal byte* StreamName;
         internal UIntPtr StreamNameLen;
+        internal ulong LastTimestampNs;
     }
 
     /// <summary>The events that kmb_client_read returned.</summary>
@@ -896,7 +928,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbSubscribeOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 120;
+        internal const int LayoutBytes = 136;
 
         internal uint Size;
         internal uint Flags;
@@ -914,6 +946,8 @@ namespace Kimberlite.Client
         internal ulong MaxAttempts;
         internal ulong BackoffMs;
         internal ulong MaxBackoffMs;
+        internal ulong HandlerTimeoutMs;
+        internal ulong BatchSize;
     }
 
     /// <summary>Tenants by id.</summary>
@@ -2074,6 +2108,18 @@ namespace Kimberlite.Client
             UIntPtr @errorTypeLen,
             KmbDetail** @detailOut);
 
+        /// <summary>Like kmb_subscription_settle, with one of the <c>KMB_HANDLER_*</c> outcomes.
+        /// KMB_HANDLER_RETRY_LATER reports an outage, which does not count toward max_attempts.
+        /// KMB_HANDLER_PARK parks the event at once. A notice is never parked, and the events of a
+        /// failed batch are delivered one by one.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_subscription_settle_with(
+            IntPtr @subscription,
+            uint @outcome,
+            byte* @errorType,
+            UIntPtr @errorTypeLen,
+            KmbDetail** @detailOut);
+
         /// <summary>Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue
         /// when it has pages or has ended, and posts another only after kmb_subscription_next has
         /// returned no page. After each completion, take pages with a timeout of 0 until none
@@ -2093,7 +2139,8 @@ namespace Kimberlite.Client
         internal static extern void kmb_tenant_list_free(
             KmbTenantList* @list);
 
-        /// <summary>Writes events as CloudEvents in JSON. It needs no client.</summary>
+        /// <summary>Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in
+        /// a stream that was recreated or restored, so prefer that function.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_to_cloud_events(
             byte* @data,
@@ -2102,6 +2149,21 @@ namespace Kimberlite.Client
             UIntPtr @count,
             uint @attributes,
             ulong @firstOffset,
+            byte* @source,
+            UIntPtr @sourceLen,
+            KmbPage** @pageOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Writes events as CloudEvents in JSON. It needs no client.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_to_cloud_events_at(
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            UIntPtr @count,
+            uint @attributes,
+            ulong @firstOffset,
+            ulong @timestampNs,
             byte* @source,
             UIntPtr @sourceLen,
             KmbPage** @pageOut,

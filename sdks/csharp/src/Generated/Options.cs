@@ -24,6 +24,10 @@ namespace Kimberlite.Client
         /// are derived. Servers before protocol version 4 do not check it.</summary>
         public long ReadPosition { get; set; }
 
+        /// <summary>Makes the append <c>Idempotent</c>, and gives its events ids that consist of
+        /// this one and their index. They must have no ids of their own.</summary>
+        public string? RequestId { get; set; }
+
         private void Pack(ref KmbAppendOptions options)
         {
             options.Flags |= Idempotent ? Abi.AppendIdempotent : 0;
@@ -35,10 +39,14 @@ namespace Kimberlite.Client
         private unsafe uint LendStrings(KmbAppendOptions options, Borrower borrower)
         {
             byte[]? traceparent = Traceparent == null ? null : Text.Utf8(Traceparent, "traceparent");
+            byte[]? requestId = RequestId == null ? null : Text.Utf8(RequestId, "requestId");
             fixed (byte* traceparentStart = traceparent)
+            fixed (byte* requestIdStart = requestId)
             {
                 options.Traceparent = traceparentStart;
                 options.TraceparentLen = (System.UIntPtr)(traceparent?.Length ?? 0);
+                options.RequestId = requestIdStart;
+                options.RequestIdLen = (System.UIntPtr)(requestId?.Length ?? 0);
                 return borrower(&options);
             }
         }
@@ -57,12 +65,19 @@ namespace Kimberlite.Client
         /// <summary>Skips expired events instead of failing with <c>RemovedException</c>.</summary>
         public bool SkipExpired { get; set; }
 
+        /// <summary>Gives the commit time of the last event that the application has read from the
+        /// stream. The read fails with <c>OffsetOutOfRangeException</c> if the stream was recreated
+        /// or restored, and no longer has that event. In nanoseconds since the Unix epoch; 0 means
+        /// unset.</summary>
+        public long LastTimestampNs { get; set; }
+
         private void Pack(ref KmbReadOptions options)
         {
             options.Flags |= Backwards ? Abi.ReadBackwards : 0;
             options.Flags |= BeforeOffset.HasValue ? Abi.ReadBeforeOffset : 0;
             options.BeforeOffset = Times.Count(BeforeOffset ?? 0, "beforeOffset");
             options.Flags |= SkipExpired ? Abi.ReadSkipExpired : 0;
+            options.LastTimestampNs = Times.Count(LastTimestampNs, "lastTimestampNs");
         }
     }
 

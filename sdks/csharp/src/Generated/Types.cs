@@ -69,6 +69,9 @@ namespace Kimberlite.Client
         InvalidData = 14,
         /// <summary>LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.</summary>
         QuotaExceeded = 15,
+        /// <summary>EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a
+        /// redelivery can be dropped.</summary>
+        ErasedEventId = 16,
     }
 
     /// <summary>The severity of a log message.</summary>
@@ -147,6 +150,16 @@ namespace Kimberlite.Client
         /// <summary>Parked events per worker group. Further failing events are retried
         /// instead.</summary>
         public const int ParkedEvents = 1000;
+
+        /// <summary>Events that wait behind a worker group's parked events. A further one blocks
+        /// its partition.</summary>
+        public const int WaitingEvents = 100000;
+
+        /// <summary>The length of an append's or a command's request id.</summary>
+        public const int RequestIdBytes = 200;
+
+        /// <summary>Events in one call of a worker's batch handler.</summary>
+        public const int WorkerBatchEvents = 10000;
 
         /// <summary>Bytes of event data and attributes in one read result, unless a single event is
         /// larger. Larger requests are capped.</summary>

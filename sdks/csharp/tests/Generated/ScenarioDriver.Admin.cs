@@ -35,6 +35,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             "ReplayParkedAsync",
             "DiscardParkedAsync",
             "RewindReaderAsync",
+            "BlockingEventsAsync",
+            "SkipEventAsync",
+            "WaitForReaderAsync",
             "CreateViewAsync",
             "DropViewAsync",
             "ListViewsAsync",
@@ -222,6 +225,21 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.RewindReaderAsync(a.Text("name"), options);
                 return result;
             }
+            if (op == "blocking_events")
+            {
+                var result = await client.BlockingEventsAsync(a.Text("name"));
+                return result;
+            }
+            if (op == "skip_event")
+            {
+                var result = await client.SkipEventAsync(a.Text("name"), a.Stream("stream"), a.Number("offset"));
+                return result;
+            }
+            if (op == "wait_for_reader")
+            {
+                var result = await client.WaitForReaderAsync(a.Text("name"), a.Number("position"));
+                return result;
+            }
             if (op == "create_view")
             {
                 var options = new CreateViewOptions();
@@ -320,6 +338,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             TokenIdentity r => new object[] { r.Principal, r.Role },
             ClockStatus r => new object[] { r.ClockNs, r.LogNs, r.Warning, r.Suspension },
             ClockConfirmation r => new object[] { r.AcceptedJump, r.Resumed },
+            BlockingEvent r => new object[] { r.Stream, r.Offset, r.Position, r.Partition, r.State, r.Attempts, r.ErrorType, r.Waiting },
+            BlockingEvents r => new object[] { r.Events },
+            WaitResult r => new object[] { r.Position },
             PartitionStatus r => new object[] { r.Partition, r.Worker, r.Position, r.LagMs },
             ParkedEvent r => new object[] { r.Stream, r.Offset, r.Position, r.Partition, r.Attempts, r.ErrorType, r.ParkedNs, r.Replaying },
             GroupStatus r => new object[] { r.Name, r.Principal, r.Workers, r.RemovalNotices, r.LagEvents, r.LagMs, r.Partitions, r.Parked, r.Position },

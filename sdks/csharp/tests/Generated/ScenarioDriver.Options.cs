@@ -11,6 +11,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (a.Has("create_stream")) options.CreateStream = (DataClass)a.Number("create_stream");
             if (a.Has("traceparent")) options.Traceparent = a.Text("traceparent");
             if (a.Has("read_position")) options.ReadPosition = a.Number("read_position");
+            if (a.Has("request_id")) options.RequestId = a.Text("request_id");
             return options;
         }
 
@@ -19,6 +20,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (a.Has("backwards")) options.Backwards = a.Flag("backwards");
             if (a.Has("before_offset")) options.BeforeOffset = a.Number("before_offset");
             if (a.Has("skip_expired")) options.SkipExpired = a.Flag("skip_expired");
+            if (a.Has("last_timestamp_ns")) options.LastTimestampNs = a.Number("last_timestamp_ns");
             return options;
         }
 

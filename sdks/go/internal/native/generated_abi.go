@@ -25,7 +25,7 @@ const (
 	ReaderLeaseMS = 0xfa0
 	// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 	SubscribeAllStreams = 0x1
-	// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow.
+	// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it.
 	SubscribeWorker = 0x100
 	// kmb_subscription_poll flag: the caller still has undelivered events.
 	PollBuffered = 0x1
@@ -79,6 +79,10 @@ const (
 	AggregateDecide = 0x8
 	// KmbAggregate flag: the events have committed, and the progress includes them.
 	AggregateCommitted = 0x10
+	// KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided.
+	AggregateRepeated = 0x20
+	// The batch_size that the SDKs' batch handlers use by default.
+	DefaultBatchSize = 0x64
 	// How often an aggregate's command may decide by default.
 	AggregateMaxAttempts = 0x64
 	// The default number of events per read in the SDKs.
@@ -103,6 +107,8 @@ const (
 	SubscribeUntilNow = 0x80
 	// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
 	SubscribeRemovalNotices = 0x4
+	// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream.
+	SubscribeOrderedStreams = 0x200
 	// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
 	AppendIdempotent = 0x2
 	// KmbAppendOptions flag: create_stream is set.
@@ -173,6 +179,20 @@ const (
 	ReasonInvalidData = 14
 	// LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
 	ReasonQuotaExceeded = 15
+	// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped.
+	ReasonErasedEventID = 16
+)
+
+// The result of a worker's handler.
+const (
+	// The handler succeeded.
+	HandlerHandled = 0
+	// The failure counts toward max_attempts.
+	HandlerFailed = 1
+	// Something that the handler needs is unavailable. The event is retried, and the failure does not count.
+	HandlerRetryLater = 2
+	// No retry can succeed, so the event is parked at once.
+	HandlerPark = 3
 )
 
 // What the consumer does after polling a subscription.
@@ -279,7 +299,7 @@ const (
 	CompletionInvoke = 71
 )
 
-// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the last five fields to those of that state.
+// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the five fields from resume_offset on to those of that state.
 type Aggregate struct {
 	Size            uint32
 	Flags           uint32
@@ -290,6 +310,7 @@ type Aggregate struct {
 	EventCount      uint64
 	LastOffset      uint64
 	LastTimestampNS uint64
+	CommitPosition  uint64
 }
 
 // AppendOptions is KmbAppendOptions: Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the struct. Functions copy it, and all that it points to, before they return.
@@ -309,6 +330,8 @@ type AppendOptions struct {
 	Traceparent    uintptr
 	TraceparentLen uintptr
 	ReadPosition   uint64
+	RequestID      uintptr
+	RequestIDLen   uintptr
 }
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.
@@ -449,15 +472,16 @@ type QueryResult struct {
 
 // ReadOptions is KmbReadOptions: Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer selects the first 1,000 events. It is copied before the call returns.
 type ReadOptions struct {
-	Size          uint32
-	Flags         uint32
-	FromOffset    uint64
-	BeforeOffset  uint64
-	MaxEvents     uint64
-	MaxBytes      uint64
-	Filter        uintptr
-	StreamName    uintptr
-	StreamNameLen uintptr
+	Size            uint32
+	Flags           uint32
+	FromOffset      uint64
+	BeforeOffset    uint64
+	MaxEvents       uint64
+	MaxBytes        uint64
+	Filter          uintptr
+	StreamName      uintptr
+	StreamNameLen   uintptr
+	LastTimestampNS uint64
 }
 
 // ReaderInfo is KmbReaderInfo: A named reader's description.
@@ -524,22 +548,24 @@ type SubjectCondition struct {
 
 // SubscribeOptions is KmbSubscribeOptions: Selects the events of a subscription. Zero the struct and set size. It is copied before the call returns.
 type SubscribeOptions struct {
-	Size            uint32
-	Flags           uint32
-	StreamID        uint64
-	FromOffset      uint64
-	From            uintptr
-	Filter          uintptr
-	Name            uintptr
-	NameLen         uintptr
-	StreamName      uintptr
-	StreamNameLen   uintptr
-	LastTimestampNS uint64
-	UntilPosition   uint64
-	Partitions      uint64
-	MaxAttempts     uint64
-	BackoffMS       uint64
-	MaxBackoffMS    uint64
+	Size             uint32
+	Flags            uint32
+	StreamID         uint64
+	FromOffset       uint64
+	From             uintptr
+	Filter           uintptr
+	Name             uintptr
+	NameLen          uintptr
+	StreamName       uintptr
+	StreamNameLen    uintptr
+	LastTimestampNS  uint64
+	UntilPosition    uint64
+	Partitions       uint64
+	MaxAttempts      uint64
+	BackoffMS        uint64
+	MaxBackoffMS     uint64
+	HandlerTimeoutMS uint64
+	BatchSize        uint64
 }
 
 // TenantList is KmbTenantList: Tenants by id.
@@ -674,9 +700,11 @@ const (
 	inSubscriptionPlace
 	inSubscriptionPoll
 	inSubscriptionSettle
+	inSubscriptionSettleWith
 	inSubscriptionWatch
 	inTenantListFree
 	inToCloudEvents
+	inToCloudEventsAt
 	inTransactedFree
 	inTransactedRepeat
 	inVerificationFree
@@ -792,9 +820,11 @@ var symbols = [...]string{
 	"kmb_subscription_place",
 	"kmb_subscription_poll",
 	"kmb_subscription_settle",
+	"kmb_subscription_settle_with",
 	"kmb_subscription_watch",
 	"kmb_tenant_list_free",
 	"kmb_to_cloud_events",
+	"kmb_to_cloud_events_at",
 	"kmb_transacted_free",
 	"kmb_transacted_repeat",
 	"kmb_verification_free",
@@ -1432,6 +1462,12 @@ func SubscriptionSettle(subscription uintptr, errorType *byte, errorTypeLen uint
 	return uint32(r)
 }
 
+// SubscriptionSettleWith is kmb_subscription_settle_with: Like kmb_subscription_settle, with one of the `KMB_HANDLER_*` outcomes. KMB_HANDLER_RETRY_LATER reports an outage, which does not count toward max_attempts. KMB_HANDLER_PARK parks the event at once. A notice is never parked, and the events of a failed batch are delivered one by one.
+func SubscriptionSettleWith(subscription uintptr, outcome uint32, errorType *byte, errorTypeLen uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubscriptionSettleWith], subscription, uintptr(outcome), uintptr(unsafe.Pointer(errorType)), errorTypeLen, uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubscriptionWatch is kmb_subscription_watch: Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue when it has pages or has ended, and posts another only after kmb_subscription_next has returned no page. After each completion, take pages with a timeout of 0 until none remains; there may be none at all. Each completion carries this operation's id and tag. kmb_cancel ends the watch with a last completion, whose error is CANCELLED. A subscription has one watch at a time, else INVALID_ARGUMENT.
 func SubscriptionWatch(subscription uintptr, queue uintptr, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubscriptionWatch], subscription, queue, uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1443,9 +1479,15 @@ func TenantListFree(list uintptr) {
 	purego.SyscallN(addresses[inTenantListFree], list)
 }
 
-// ToCloudEvents is kmb_to_cloud_events: Writes events as CloudEvents in JSON. It needs no client.
+// ToCloudEvents is kmb_to_cloud_events: Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in a stream that was recreated or restored, so prefer that function.
 func ToCloudEvents(data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, firstOffset uint64, source *byte, sourceLen uintptr, pageOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inToCloudEvents], uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(firstOffset), uintptr(unsafe.Pointer(source)), sourceLen, uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// ToCloudEventsAt is kmb_to_cloud_events_at: Writes events as CloudEvents in JSON. It needs no client.
+func ToCloudEventsAt(data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, firstOffset uint64, timestampNS uint64, source *byte, sourceLen uintptr, pageOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inToCloudEventsAt], uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(firstOffset), uintptr(timestampNS), uintptr(unsafe.Pointer(source)), sourceLen, uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

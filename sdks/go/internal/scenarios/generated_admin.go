@@ -205,6 +205,15 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		result, err := client.RewindReader(ctx, a.text("name"), options)
 		return result, err
+	case "blocking_events":
+		result, err := client.BlockingEvents(ctx, a.text("name"))
+		return result, err
+	case "skip_event":
+		result, err := client.SkipEvent(ctx, a.text("name"), a.stream("stream"), a.offset("offset"))
+		return result, err
+	case "wait_for_reader":
+		result, err := client.WaitForReader(ctx, a.text("name"), a.number("position"))
+		return result, err
 	case "create_view":
 		var options kimberlite.CreateViewOptions
 		if a.has("columns") {

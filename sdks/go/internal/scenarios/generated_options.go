@@ -17,6 +17,9 @@ func (a arguments) appendOptions() (options []kimberlite.AppendOption) {
 	if a["read_position"] != nil {
 		options = append(options, kimberlite.ReadPosition(a.number("read_position")))
 	}
+	if a["request_id"] != nil {
+		options = append(options, kimberlite.RequestID(a.text("request_id")))
+	}
 	return options
 }
 
@@ -29,6 +32,9 @@ func (a arguments) addReadOptions(params *kimberlite.ReadParams) {
 	}
 	if a.has("skip_expired") {
 		params.SkipExpired = a["skip_expired"] == true
+	}
+	if a.has("last_timestamp_ns") {
+		params.LastTimestamp = a.time("last_timestamp_ns")
 	}
 }
 

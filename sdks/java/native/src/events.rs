@@ -201,7 +201,7 @@ pub extern "system" fn Java_com_kimberlite_Native_aggregateStep(
         let (name, subject) = (OptionalText::new(env, name), OptionalText::new(env, subject));
         let ((stream_name, stream_name_len), (text, size)) = (name.raw(), subject.raw());
         let with = &KmbAppendOptions { stream_name, stream_name_len, ..append.borrowed(&events) };
-        let numbers: [u64; 8] = env.all_longs(progress).try_into().unwrap_or_default();
+        let numbers: [u64; 9] = env.all_longs(progress).try_into().unwrap_or_default();
         let (mut next, call) = (numbers.into(), &options(timeout_ms, min_position, flags));
         let (data, len, lens) = (events.data.as_ptr(), events.data.len(), events.lens.as_ptr());
         let (client, id, count) = (client as *mut KmbClient, stream as u64, events.count());
@@ -219,7 +219,7 @@ pub extern "system" fn Java_com_kimberlite_Native_aggregateStep(
                 detail,
             );
             kmb_page_free(page);
-            env.put_longs(progress, &<[u64; 8]>::from(next));
+            env.put_longs(progress, &<[u64; 9]>::from(next));
             code
         }
     })
@@ -234,7 +234,7 @@ pub extern "system" fn Java_com_kimberlite_Native_aggregateProgress(
 ) {
     // SAFETY: Java passes the first value of a step's completion, which is not freed yet.
     let aggregate = unsafe { *(aggregate as *const KmbAggregate) };
-    Env::new(env).put_longs(progress, &<[u64; 8]>::from(aggregate));
+    Env::new(env).put_longs(progress, &<[u64; 9]>::from(aggregate));
 }
 
 /// `parts` has a stream, an offset and a count for each append, then for each condition.
@@ -312,6 +312,7 @@ pub extern "system" fn Java_com_kimberlite_Native_toCloudEvents(
     lens: jintArray,
     attributes: jint,
     first_offset: jlong,
+    timestamp_ns: jlong,
     source: jbyteArray,
 ) -> jlong {
     call_library(|page, detail| {
@@ -320,13 +321,14 @@ pub extern "system" fn Java_com_kimberlite_Native_toCloudEvents(
         let mut made = std::ptr::null_mut();
         // SAFETY: the events and the text have their lengths, and the outputs are valid.
         let code = unsafe {
-            kmb_to_cloud_events(
+            kmb_to_cloud_events_at(
                 events.data.as_ptr(),
                 events.data.len(),
                 events.lens.as_ptr(),
                 events.count(),
                 events.attributes,
                 first_offset as u64,
+                timestamp_ns as u64,
                 source.as_ptr().cast(),
                 source.len(),
                 &mut made,

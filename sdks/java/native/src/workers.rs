@@ -1,6 +1,6 @@
 //! What a member of a worker group needs in addition to its subscription.
 
-use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use kimberlite_ffi::*;
 
 use crate::calls::options;
@@ -11,6 +11,7 @@ pub extern "system" fn Java_com_kimberlite_Native_subscriptionSettle(
     env: *mut JNIEnv,
     _: jclass,
     worker: jlong,
+    outcome: jint,
     error_type: jbyteArray,
 ) -> jlong {
     call_library(|_, detail| {
@@ -18,7 +19,13 @@ pub extern "system" fn Java_com_kimberlite_Native_subscriptionSettle(
         let text = if error_type.is_null() { std::ptr::null() } else { bytes.as_ptr().cast() };
         // SAFETY: worker is a handle, and the text outlives the call.
         unsafe {
-            kmb_subscription_settle(worker as *mut KmbSubscription, text, bytes.len(), detail)
+            kmb_subscription_settle_with(
+                worker as *mut KmbSubscription,
+                outcome as u32,
+                text,
+                bytes.len(),
+                detail,
+            )
         }
     })
 }

@@ -89,6 +89,8 @@ if TYPE_CHECKING:
     )
     from kimberlite._transfers import Transferred
     from kimberlite.admin import (
+        BlockingEvent,
+        BlockingEvents,
         ClockConfirmation,
         ClockStatus,
         CreateViewResult,
@@ -118,6 +120,7 @@ if TYPE_CHECKING:
         VerifiedCheckpoint,
         ViewInfo,
         ViewList,
+        WaitResult,
         parse_removal_notice,
         verify_checkpoint,
         verify_proof,
@@ -139,12 +142,12 @@ else:
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
         "admin": """
-            ClockConfirmation ClockStatus CreateViewResult DeleteStreamResult DropViewResult
-            ErasureReaders ErasureReceipt ErasureSettlement EventRange ExpireResult GroupStatus
-            HistoryReport IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus
-            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
-            SetPolicyResult TenantUsage TokenIdentity VerifiedCheckpoint ViewInfo ViewList
-            parse_removal_notice verify_checkpoint verify_proof
+            BlockingEvent BlockingEvents ClockConfirmation ClockStatus CreateViewResult
+            DeleteStreamResult DropViewResult ErasureReaders ErasureReceipt ErasureSettlement
+            EventRange ExpireResult GroupStatus HistoryReport IssuedProof MemberRemoval ParkedEvent
+            ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            RemovalStatus RewindResult SetPolicyResult TenantUsage TokenIdentity VerifiedCheckpoint
+            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -180,6 +183,8 @@ __all__ = [
     "AsyncSubscription",
     "AtKind",
     "AuthFailedError",
+    "BlockingEvent",
+    "BlockingEvents",
     "CallCancelledError",
     "Client",
     "ClientOptions",
@@ -278,6 +283,7 @@ __all__ = [
     "VersionMismatchError",
     "ViewInfo",
     "ViewList",
+    "WaitResult",
     "WorkerOptions",
     "append_key_of",
     "enable_logging",

@@ -80,6 +80,22 @@ class SubscriptionState(enum.IntEnum):
     """Closed, ended by an error, or at the end of a bounded subscription."""
 
 
+class HandlerOutcome(enum.IntEnum):
+    """The result of a worker's handler."""
+
+    HANDLED = 0
+    """The handler succeeded."""
+
+    FAILED = 1
+    """The failure counts toward max_attempts."""
+
+    RETRY_LATER = 2
+    """Something that the handler needs is unavailable. The event is retried, and the failure does not count."""
+
+    PARK = 3
+    """No retry can succeed, so the event is parked at once."""
+
+
 class DeliveryAction:
     """What the consumer does after polling a subscription."""
 
@@ -762,6 +778,15 @@ class Limit:
     PARKED_EVENTS: Final = 1000
     """Parked events per worker group. Further failing events are retried instead."""
 
+    WAITING_EVENTS: Final = 100000
+    """Events that wait behind a worker group's parked events. A further one blocks its partition."""
+
+    REQUEST_ID_BYTES: Final = 200
+    """The length of an append's or a command's request id."""
+
+    WORKER_BATCH_EVENTS: Final = 10000
+    """Events in one call of a worker's batch handler."""
+
     READ_BYTES: Final = 16777216
     """Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped."""
 
@@ -924,6 +949,7 @@ __all__ = [
     "EventIdConflictError",
     "ForkedError",
     "FrameKind",
+    "HandlerOutcome",
     "InternalError",
     "InvalidArgumentError",
     "InvalidDataClassError",

@@ -23,7 +23,7 @@ READER_LEASE_MS: Final = 4000
 SUBSCRIBE_ALL_STREAMS: Final = 1
 """KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter."""
 SUBSCRIBE_WORKER: Final = 256
-"""KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, which kmb_subscription_settle must follow."""
+"""KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it."""
 POLL_BUFFERED: Final = 1
 """kmb_subscription_poll flag: the caller still has undelivered events."""
 CREATE_EXACT_NAME: Final = 1
@@ -76,6 +76,10 @@ AGGREGATE_DECIDE: Final = 8
 """KmbAggregate flag: after the page, the state is current, and the next step may append."""
 AGGREGATE_COMMITTED: Final = 16
 """KmbAggregate flag: the events have committed, and the progress includes them."""
+AGGREGATE_REPEATED: Final = 32
+"""KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided."""
+DEFAULT_BATCH_SIZE: Final = 100
+"""The batch_size that the SDKs' batch handlers use by default."""
 AGGREGATE_MAX_ATTEMPTS: Final = 100
 """How often an aggregate's command may decide by default."""
 READ_EVENTS: Final = 1000
@@ -100,14 +104,16 @@ SUBSCRIBE_UNTIL_NOW: Final = 128
 """KmbSubscribeOptions flag: Ends a subscription to all streams after the events that exist when it is opened. Loops over it then end normally."""
 SUBSCRIBE_REMOVAL_NOTICES: Final = 4
 """KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire."""
+SUBSCRIBE_ORDERED_STREAMS: Final = 512
+"""KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream."""
 APPEND_IDEMPOTENT: Final = 2
 """KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT."""
 APPEND_CREATE_STREAM: Final = 16
 """KmbAppendOptions flag: create_stream is set."""
-AGGREGATE: Final = Struct("=IIQQQQQQQ")
-"""KmbAggregate: size, flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, last_timestamp_ns."""
-APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQ")
-"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position."""
+AGGREGATE: Final = Struct("=IIQQQQQQQQ")
+"""KmbAggregate: size, flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, last_timestamp_ns, commit_position."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQQQ")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position, request_id, request_id_len."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")
@@ -152,8 +158,8 @@ QUERY_RESULT: Final = Struct("=QQQ")
 """KmbQueryResult: _internal, row_count, column_count."""
 READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
-READ_OPTIONS: Final = Struct("=IIQQQQQQQ")
-"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len."""
+READ_OPTIONS: Final = Struct("=IIQQQQQQQQ")
+"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
 READER_INFO: Final = Struct("=QQQQQQQQQII")
@@ -170,8 +176,8 @@ STREAM_PART: Final = Struct("=QQQ")
 """KmbStreamPart: stream_id, offset, count."""
 SUBJECT_CONDITION: Final = Struct("=QQQQ")
 """KmbSubjectCondition: stream_id, since_offset, subject, subject_len."""
-SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQQQQQQQQ")
-"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, stream_name, stream_name_len, last_timestamp_ns, until_position, partitions, max_attempts, backoff_ms, max_backoff_ms."""
+SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQQQQQQQQQQQ")
+"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len, stream_name, stream_name_len, last_timestamp_ns, until_position, partitions, max_attempts, backoff_ms, max_backoff_ms, handler_timeout_ms, batch_size."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
 TRANSACTED: Final = Struct("=QQQQ")
@@ -918,6 +924,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_subscription_place", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_poll", c_uint32, (c_void_p, c_uint32, c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_settle", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p)),
+    ("kmb_subscription_settle_with", c_uint32, (c_void_p, c_uint32, c_void_p, c_size_t, c_void_p)),
     ("kmb_subscription_wait", c_uint32, (c_void_p, c_uint64, c_uint64, c_void_p)),
     ("kmb_subscription_watch", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_tenant_list_free", None, (c_void_p,)),
@@ -930,6 +937,23 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
             c_void_p,
             c_size_t,
             c_uint32,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
+        "kmb_to_cloud_events_at",
+        c_uint32,
+        (
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_uint32,
+            c_uint64,
             c_uint64,
             c_void_p,
             c_size_t,

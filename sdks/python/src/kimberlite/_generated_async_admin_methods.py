@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from kimberlite._events import StreamId
     from kimberlite._results import ReaderInfo, StreamInfo, Verification
     from kimberlite.admin import (
+        BlockingEvents,
         ClockConfirmation,
         ClockStatus,
         CreateViewResult,
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
         TenantUsage,
         TokenIdentity,
         ViewList,
+        WaitResult,
     )
 
 # The default of a scope. None is rejected, so that a missing value cannot widen a call.
@@ -586,7 +588,7 @@ class AsyncAdminMethods:
         timeout_ms: int | None = None,
     ) -> GroupStatus:
         """Reports the workers, partitions, lag and parked events of a worker group. A named reader
-        has no partitions.
+        has no partitions. `blocking_events` names what causes a lag.
 
         :param name:
             The group or reader.
@@ -607,8 +609,8 @@ class AsyncAdminMethods:
         offsets: Iterable[int] = _OMITTED,
         timeout_ms: int | None = None,
     ) -> ParkedResult:
-        """Delivers a group's parked events again, out of order. Each stays parked until a worker
-        has handled it.
+        """Delivers a group's parked events again, each followed by the waiting events of its
+        subject. An event stays parked until a worker has handled it.
 
         :param name:
             The group.
@@ -637,8 +639,8 @@ class AsyncAdminMethods:
         offsets: Iterable[int] = _OMITTED,
         timeout_ms: int | None = None,
     ) -> ParkedResult:
-        """Removes events from a group's parked list without handling them. The events stay in their
-        streams.
+        """Removes events from a group's parked list without handling them, so that the waiting
+        events of their subjects continue. The events stay in their streams.
 
         :param name:
             The group.
@@ -683,6 +685,77 @@ class AsyncAdminMethods:
             call.number("to_position", to_position)
         operation = call.operation("rewind_reader", self._handle, timeout_ms)
         return read_rewind_result(await self._queue.run(operation))
+
+    async def blocking_events(
+        self: Any,
+        name: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> BlockingEvents:
+        """Lists the events that hold up a worker group's partitions or subjects.
+
+        :param name:
+            The group.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_blocking_events
+
+        call = Invocation(36)
+        call.text("name", name)
+        operation = call.operation("blocking_events", self._handle, timeout_ms)
+        return read_blocking_events(await self._queue.run(operation))
+
+    async def skip_event(
+        self: Any,
+        name: str,
+        stream: StreamId,
+        offset: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> ParkedResult:
+        """Makes a worker group continue without one of its blocking events. The event stays in its
+        stream, and the audit trail records the decision.
+
+        :param name:
+            The group.
+        :param stream:
+            The event's stream.
+        :param offset:
+            The event's offset.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_parked_result
+
+        call = Invocation(37)
+        call.text("name", name)
+        call.number("stream", stream)
+        call.number("offset", offset)
+        operation = call.operation("skip_event", self._handle, timeout_ms)
+        return read_parked_result(await self._queue.run(operation))
+
+    async def wait_for_reader(
+        self: Any,
+        name: str,
+        position: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> WaitResult:
+        """Waits until a named reader or worker group has handled its events up to a position, and
+        fails with TIMEOUT otherwise. Parked events count only at the position itself.
+
+        :param name:
+            The reader or group, which need not exist yet.
+        :param position:
+            The position of a write.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_wait_result
+
+        call = Invocation(38)
+        call.text("name", name)
+        call.number("position", position)
+        operation = call.operation("wait_for_reader", self._handle, timeout_ms)
+        return read_wait_result(await self._queue.run(operation))
 
     async def create_view(
         self: Any,

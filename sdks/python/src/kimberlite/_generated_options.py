@@ -16,11 +16,13 @@ APPEND_DEFAULTS: Final[Options] = (
     None,
     None,
     0,
+    None,
 )
 READ_DEFAULTS: Final[Options] = (
     False,
     None,
     False,
+    0,
 )
 BACKWARDS_INDEX: Final = 0
 
@@ -35,7 +37,8 @@ def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
         create_stream = data_class_number(options[1], "create_stream")
     traceparent = string_fields(options[2], "traceparent", keep)
     read_position = u64(options[3], "read_position")
-    return flags, create_stream, *traceparent, read_position
+    request_id = string_fields(options[4], "request_id", keep)
+    return flags, create_stream, *traceparent, read_position, *request_id
 
 
 def pack_read(options: Options) -> tuple[int, ...]:
@@ -47,7 +50,8 @@ def pack_read(options: Options) -> tuple[int, ...]:
         flags |= abi.READ_BEFORE_OFFSET
         before_offset = u64(options[1], "before_offset")
     flags |= flag(options[2], "skip_expired", abi.READ_SKIP_EXPIRED)
-    return flags, before_offset
+    last_timestamp_ns = u64(options[3], "last_timestamp_ns")
+    return flags, before_offset, last_timestamp_ns
 
 
 def pack_subscribe(options: Options) -> tuple[int, ...]:
@@ -59,4 +63,4 @@ def pack_subscribe(options: Options) -> tuple[int, ...]:
     flags |= flag(options[3], "until_now", abi.SUBSCRIBE_UNTIL_NOW)
     until_position = u64(options[4], "until_position")
     flags |= flag(options[5], "removal_notices", abi.SUBSCRIBE_REMOVAL_NOTICES)
-    return flags, last_timestamp_ns, until_position, 0, 0, 0, 0
+    return flags, last_timestamp_ns, until_position, 0, 0, 0, 0, 0, 0

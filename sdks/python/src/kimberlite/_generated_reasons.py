@@ -55,6 +55,9 @@ class ErrorReason(enum.IntEnum):
     QUOTA_EXCEEDED = 15
     """LIMIT_EXCEEDED: the write would exceed the tenant's storage quota."""
 
+    ERASED_EVENT_ID = 16
+    """EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

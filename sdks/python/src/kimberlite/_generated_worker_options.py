@@ -15,19 +15,28 @@ class WorkerOptions(TypedDict, total=False):
     """Sets the number of partitions of a new group, which limits how many workers it can use. By
     default, an existing group keeps its number and a new one has 64."""
     max_attempts: int
-    """Parks an event after this many failed attempts by one worker, so that its partition
-    continues. By default, it is retried forever."""
+    """Parks an event after this many failures, including crashes of its worker. Its subject's later
+    events wait, and other subjects continue. By default, it is retried forever."""
     backoff_ms: int
     """Sets the pause after an event's first failure, which doubles with each further one; 100 ms by
     default."""
     max_backoff_ms: int
     """Limits the pause between two attempts; by default 30 s, or ``backoff_ms`` if that is
     longer."""
+    handler_timeout_ms: int
+    """Limits one call of the handler. If the call has not ended a second later, it counts as a
+    failure, and other workers take over until it ends."""
+    batch_size: int
+    """Limits the number of events in one call of a batch handler. A worker never waits to fill a
+    batch."""
     skip_expired: bool
     """Skips expired events instead of failing with ``RemovedError``."""
     from_now: bool
     """Starts after the existing events, in place of an offset or a place. An existing named reader
     or group resumes as usual."""
+    ordered_streams: bool
+    """Makes events without a subject wait behind a parked one of their stream. Set it if each
+    entity has its own stream."""
 
 
 def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
@@ -37,6 +46,7 @@ def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
     flags = abi.SUBSCRIBE_WORKER | (abi.SUBSCRIBE_REMOVAL_NOTICES if notices else 0)
     flags |= flag(options.get("skip_expired", False), "skip_expired", abi.SUBSCRIBE_SKIP_EXPIRED)
     flags |= flag(options.get("from_now", False), "from_now", abi.SUBSCRIBE_FROM_NOW)
+    flags |= flag(options.get("ordered_streams", False), "ordered_streams", abi.SUBSCRIBE_ORDERED_STREAMS)
     return (
         flags,
         *[0] * 2,
@@ -44,4 +54,6 @@ def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
         u64(options.get("max_attempts", 0), "max_attempts"),
         u64(options.get("backoff_ms", 0), "backoff_ms"),
         u64(options.get("max_backoff_ms", 0), "max_backoff_ms"),
+        u64(options.get("handler_timeout_ms", 0), "handler_timeout_ms"),
+        u64(options.get("batch_size", 0), "batch_size"),
     )

@@ -1577,6 +1577,15 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_subscription_settle_with(
+        self,
+        subscription: Any,
+        outcome: int,
+        error_type: Any,
+        error_type_len: int,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_subscription_wait(
         self,
         subscription: Any,
@@ -1607,6 +1616,21 @@ class Functions:
         count: int,
         attributes: int,
         first_offset: int,
+        source: Any,
+        source_len: int,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_to_cloud_events_at(
+        self,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        attributes: int,
+        first_offset: int,
+        timestamp_ns: int,
         source: Any,
         source_len: int,
         page_out: Any,

@@ -528,6 +528,118 @@ def read_clock_confirmation(r: Reader) -> ClockConfirmation:
     )
 
 
+@dataclasses.dataclass(frozen=True, init=False)
+class BlockingEvent:
+    """An event that holds up a partition of a worker group, or the later events of its subject."""
+
+    stream: StreamId
+    """The event's stream."""
+    offset: Offset
+    """The event's offset."""
+    position: Position
+    """The event's position."""
+    partition: int
+    """The event's partition."""
+    state: str
+    """`running` (for over a second), `retrying` or `notice` (a removal notice) if it blocks its
+    partition; `parked`, `replaying` or `expired` if it blocks its subject."""
+    attempts: int
+    """The number of failures, without those that the handler reported as outages."""
+    error_type: str
+    """The name of the last error's type; `WorkerLost` after a crash, and `HandlerTimeout` after a
+    missed deadline."""
+    waiting: int
+    """The number of its subject's events that wait behind a parked event."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        stream: StreamId,
+        offset: Offset,
+        position: Position,
+        partition: int,
+        state: str,
+        attempts: int,
+        error_type: str,
+        waiting: int,
+    ) -> None:
+        vars(self).update(
+            stream=stream,
+            offset=offset,
+            position=position,
+            partition=partition,
+            state=state,
+            attempts=attempts,
+            error_type=error_type,
+            waiting=waiting,
+        )
+
+
+def read_blocking_event(r: Reader) -> BlockingEvent:
+    return BlockingEvent(
+        stream=StreamId(r.number()),
+        offset=Offset(r.number()),
+        position=Position(r.number()),
+        partition=r.number(),
+        state=r.text(),
+        attempts=r.number(),
+        error_type=r.text(),
+        waiting=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True, init=False)
+class BlockingEvents:
+    """The events that hold up a worker group."""
+
+    events: tuple[BlockingEvent, ...]
+    """The events, in commit order."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        events: tuple[BlockingEvent, ...],
+    ) -> None:
+        vars(self).update(
+            events=events,
+        )
+
+
+def read_blocking_events(r: Reader) -> BlockingEvents:
+    return BlockingEvents(
+        events=r.nested().elements(lambda r: read_blocking_event(r.nested())),
+    )
+
+
+@dataclasses.dataclass(frozen=True, init=False)
+class WaitResult:
+    """The result of waiting for a named reader or worker group."""
+
+    position: Position
+    """The position that it has passed."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        position: Position,
+    ) -> None:
+        vars(self).update(
+            position=position,
+        )
+
+
+def read_wait_result(r: Reader) -> WaitResult:
+    return WaitResult(
+        position=Position(r.number()),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class PartitionStatus:
     """The state of one partition of a worker group."""
@@ -607,7 +719,8 @@ class GroupStatus:
     """Whether it receives removal notices."""
     lag_events: int
     """The number of events of its streams, of any type and subject, that their partitions have not
-    passed. It is an upper bound while one partition is far behind."""
+    passed or that wait behind a parked event. It is an upper bound if the partitions are over 256
+    MiB apart."""
     lag_ms: int
     """The age of the oldest of those events; 0 if there are none."""
     partitions: tuple[PartitionStatus, ...]
@@ -823,6 +936,8 @@ def parse_removal_notice(
 
 
 __all__ = [
+    "BlockingEvent",
+    "BlockingEvents",
     "ClockConfirmation",
     "ClockStatus",
     "CreateViewResult",
@@ -852,6 +967,7 @@ __all__ = [
     "VerifiedCheckpoint",
     "ViewInfo",
     "ViewList",
+    "WaitResult",
     "parse_removal_notice",
     "verify_checkpoint",
     "verify_proof",

@@ -139,6 +139,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         create_stream: DataClass | None = None,
         traceparent: str | None = None,
         read_position: int = 0,
+        request_id: str | None = None,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -164,12 +165,14 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
             - ``read_position``: Fails the append with ``RemovedError`` if any of the stream's
               events were erased after this position. Pass that of the first page from which the new
               events are derived. Servers before protocol version 4 do not check it.
+            - ``request_id``: Makes the append ``idempotent``, and gives its events ids that consist
+              of this one and their index. They must have no ids of their own.
 
         After a timeout, a cancellation or a close, the append may have committed. An idempotent
         append can be repeated as it is; retry any other with ``key=append_key_of(error)``.
         """
         # generated: python_tuple(append_options)
-        options = idempotent, create_stream, traceparent, read_position
+        options = idempotent, create_stream, traceparent, read_position, request_id
         # /generated
         given = expected_offset, key, conditions, options
         write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, _first_offset)
@@ -187,6 +190,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         create_stream: DataClass | None = None,
         traceparent: str | None = None,
         read_position: int = 0,
+        request_id: str | None = None,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -195,7 +199,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         from kimberlite._results import append_result
 
         # generated: python_tuple(append_options)
-        options = idempotent, create_stream, traceparent, read_position
+        options = idempotent, create_stream, traceparent, read_position, request_id
         # /generated
         given = expected_offset, key, conditions, options
         write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, append_result)
@@ -233,7 +237,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         # generated: python_tuple(append_options, transaction=true)
         create_stream = None
         read_position = 0
-        options = idempotent, create_stream, traceparent, read_position
+        request_id = None
+        options = idempotent, create_stream, traceparent, read_position, request_id
         # /generated
         given = None, key, conditions, options
         write = Transaction(self._handle, appends, unchanged, given, timeout_ms, transact_result)
@@ -291,6 +296,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
         # /generated
         max_bytes: int = 0,
         min_position: int = 0,
@@ -314,6 +320,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
             - ``before_offset``: Sets the exclusive upper bound of a read with ``backwards``; by
               default the end of the stream.
             - ``skip_expired``: Skips expired events instead of failing with ``RemovedError``.
+            - ``last_timestamp_ns``: Gives the commit time of the last event that the application
+              has read from the stream. The read fails with ``OffsetOutOfRangeError`` if the stream
+              was recreated or restored, and no longer has that event. In nanoseconds since the Unix
+              epoch; 0 means unset.
 
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
@@ -321,7 +331,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         """
         call = operations.call_options(timeout_ms, min_position, stale)
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired
+        options = backwards, before_offset, skip_expired, last_timestamp_ns
         # /generated
         read = reads.Read(
             self._handle, stream_id, from_offset, max_events, call,
@@ -340,6 +350,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -351,7 +362,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         or a cancellation, the iterator continues where it stopped.
         """
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired
+        options = backwards, before_offset, skip_expired, last_timestamp_ns
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
@@ -367,6 +378,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -374,7 +386,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
     ) -> AsyncGenerator[Page, None]:
         """Iterates like ``events``, but over whole pages."""
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired
+        options = backwards, before_offset, skip_expired, last_timestamp_ns
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
@@ -398,6 +410,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         backwards: bool = False,
         before_offset: int | None = None,
         skip_expired: bool = False,
+        last_timestamp_ns: int = 0,
         # /generated
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
@@ -412,7 +425,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
             frame = await client.event_table(visits).to_polars()
         """
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired
+        options = backwards, before_offset, skip_expired, last_timestamp_ns
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         arguments = selection, page_events, 0, timeout_ms

@@ -3,7 +3,7 @@
 use std::ptr::null_mut;
 
 use kimberlite_ffi::{
-    KmbDetail, KmbError, KmbPage, kmb_from_cloud_events, kmb_page_free, kmb_to_cloud_events,
+    KmbDetail, KmbError, KmbPage, kmb_from_cloud_events, kmb_page_free, kmb_to_cloud_events_at,
 };
 use napi::Result;
 use napi::bindgen_prelude::Either;
@@ -70,18 +70,20 @@ pub fn to_cloud_event(
     lengths: &[u32],
     attributes: u32,
     offset: U64,
+    timestamp_ns: U64,
     source: String,
 ) -> Result<Either<String, Failure>> {
     with_page(
         // SAFETY: each array has the given length, and `with_page` gives the outputs.
         |page, detail| unsafe {
-            kmb_to_cloud_events(
+            kmb_to_cloud_events_at(
                 data.as_ptr(),
                 data.len(),
                 lengths.as_ptr(),
                 event_count(lengths, attributes),
                 attributes,
                 offset.0,
+                timestamp_ns.0,
                 source.as_ptr().cast(),
                 source.len(),
                 page,

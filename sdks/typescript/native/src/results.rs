@@ -99,7 +99,7 @@ pub unsafe fn success(
                     let page =
                         OwnedPage::new(given.cast()).into_js(env, completion.tag, numbers)?;
                     let Some(progress) = progress else { return Ok(Some(page)) };
-                    let progress = Vec::from(<[u64; 8]>::from(progress).map(U64));
+                    let progress = Vec::from(<[u64; 9]>::from(progress).map(U64));
                     Vec::to_napi_value(env, vec![page, Vec::to_napi_value(env, progress)?])
                         .map(Some)
                 }

@@ -2,7 +2,7 @@
 
 use std::ptr::null;
 
-use kimberlite_ffi::{kmb_submit_subscription_leave, kmb_subscription_settle};
+use kimberlite_ffi::{kmb_submit_subscription_leave, kmb_subscription_settle_with};
 use napi_derive::napi;
 
 use crate::calls::{Queue, deadline, handle, start};
@@ -12,14 +12,16 @@ use crate::numbers::U64;
 
 #[napi]
 impl Queue {
-    /// Reports the outcome of the delivered event: the type of its error, or none.
+    /// Reports the outcome of the delivered page, and the type of its error.
     #[napi]
-    pub fn settle(&self, worker: U64, error_type: Option<String>) -> Option<Failure> {
+    pub fn settle(&self, worker: U64, outcome: u32, error_type: Option<String>) -> Option<Failure> {
         let text = error_type.as_ref().map_or(null(), |text| text.as_ptr().cast());
         let length = error_type.as_ref().map_or(0, String::len);
         // SAFETY: handles are looked up and never followed, and the text outlives the call.
-        call(|detail| unsafe { kmb_subscription_settle(handle(worker), text, length, detail) })
-            .err()
+        call(|detail| unsafe {
+            kmb_subscription_settle_with(handle(worker), outcome, text, length, detail)
+        })
+        .err()
     }
 
     /// Commits the settled events and releases the partitions.

@@ -101,7 +101,7 @@ impl Queue {
             let (text, size) =
                 subject.as_ref().map_or((std::ptr::null(), 0), |s| (s.as_ptr().cast(), s.len()));
             let number = |index: usize| numbers.get(index).map_or(0, |number| number.0);
-            let progress = &KmbAggregate::from(std::array::from_fn::<_, 8, _>(number));
+            let progress = &KmbAggregate::from(std::array::from_fn::<_, 9, _>(number));
             start!(
                 self,
                 kmb_submit_aggregate_step(

@@ -272,6 +272,36 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'blocking_events': {
+      const result = await client.blockingEvents(
+        a.text('name'),
+        {
+          ...a.call,
+        },
+      );
+      return result;
+    }
+    case 'skip_event': {
+      const result = await client.skipEvent(
+        a.text('name'),
+        a.stream('stream'),
+        a.number('offset'),
+        {
+          ...a.call,
+        },
+      );
+      return result;
+    }
+    case 'wait_for_reader': {
+      const result = await client.waitForReader(
+        a.text('name'),
+        a.number('position'),
+        {
+          ...a.call,
+        },
+      );
+      return result;
+    }
     case 'create_view': {
       const result = await client.createView(
         a.text('name'),

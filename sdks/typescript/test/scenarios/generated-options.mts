@@ -11,6 +11,7 @@ export function appendOptions(a: Arguments): AppendOptions {
     ...(a.has('create_stream') && { createStream: a.dataClass('create_stream') }),
     ...(a.has('traceparent') && { traceparent: a.text('traceparent') }),
     ...(a.has('read_position') && { readPosition: a.number('read_position') }),
+    ...(a.has('request_id') && { requestId: a.text('request_id') }),
   };
 }
 
@@ -21,6 +22,7 @@ export function readOptions(a: Arguments): RangeOptions {
     ...(a.has('backwards') && { backwards: a.flag('backwards') }),
     ...(a.has('before_offset') && { beforeOffset: a.number('before_offset') }),
     ...(a.has('skip_expired') && { skipExpired: a.flag('skip_expired') }),
+    ...(a.has('last_timestamp_ns') && { lastTimestampNs: a.time('last_timestamp_ns') }),
   };
 }
 

@@ -169,11 +169,11 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
         let events = a.flag().then_some(events).transpose()?;
         let subject = a.flag().then_some(a.text()?);
         let scope = Scope { stream: &stream, subject: subject.as_deref(), append: &checks };
-        let progress = [0; 8].map(|_| a.number()).into();
+        let progress = [0; 9].map(|_| a.number()).into();
         let (page, next) =
             aggregate::step(&client, &stop, scope, progress, events, &options).await?;
         let mut response = of_page(&page);
-        response.more = write(&<[u64; 8]>::from(next), &[]);
+        response.more = write(&<[u64; 9]>::from(next), &[]);
         return Ok(response);
     }
     let result = client.append_result(&stop, &stream, events?, &checks, &options).await?;

@@ -1,6 +1,6 @@
 //! Converts events from and to CloudEvents in JSON, without a client.
 
-use kimberlite_client::{EventBatch, Page, from_cloud_events, to_cloud_event};
+use kimberlite_client::{Event, EventBatch, Page, from_cloud_events};
 
 use crate::message::{Arguments, write};
 use crate::response::{CallResponse, CallResult};
@@ -14,10 +14,12 @@ pub fn parse(a: &mut Arguments) -> CallResult {
     Ok(of_page(&Page::of_batch(batch.as_ref())?))
 }
 
-/// Formats one event, which is packed as for an append and followed by its offset and the source.
+/// Formats one event, which is packed as for an append and followed by its offset, its commit time
+/// and the source.
 pub fn format(a: &mut Arguments) -> CallResult {
     let page = Page::of_batch(Some(&batch(a)?))?;
     let attributes = page.attributes(0).unwrap_or_default();
-    let line = to_cloud_event(page.data(), &attributes, a.number(), &a.text()?)?;
+    let event = Event { offset: a.number(), timestamp_ns: a.number(), data: page.data() };
+    let line = event.to_cloud_event(&attributes, &a.text()?)?;
     Ok(CallResponse::of(&[], write(&[], &[line.as_bytes()])))
 }

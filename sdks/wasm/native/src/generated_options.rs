@@ -14,6 +14,7 @@ pub fn append(a: &mut Arguments, mut options: AppendOptions) -> Result<AppendOpt
         (flags & constant::APPEND_CREATE_STREAM != 0).then_some(a.data_class()?);
     options.traceparent = Some(a.text()?).filter(|text| !text.is_empty());
     options.read_position = a.number();
+    options.request_id = Some(a.text()?).filter(|text| !text.is_empty());
     Ok(options)
 }
 
@@ -22,6 +23,7 @@ pub fn read(a: &mut Arguments, mut options: ReadOptions) -> ReadOptions {
     options.backwards = flags & constant::READ_BACKWARDS != 0;
     options.before_offset = (flags & constant::READ_BEFORE_OFFSET != 0).then_some(a.number());
     options.skip_expired = flags & constant::READ_SKIP_EXPIRED != 0;
+    options.last_timestamp_ns = a.number();
     options
 }
 

@@ -338,6 +338,27 @@ pub const CALLS: &[Shape] = &[
         results: &[("position", Number)],
     },
     Shape {
+        name: "blocking_events",
+        shows: "",
+        required: 1,
+        arguments: &[("name", Text)],
+        results: &[("events", List(&Record))],
+    },
+    Shape {
+        name: "skip_event",
+        shows: "",
+        required: 3,
+        arguments: &[("name", Text), ("stream", Stream), ("offset", Number)],
+        results: &[("events", Number), ("position", Number)],
+    },
+    Shape {
+        name: "wait_for_reader",
+        shows: "",
+        required: 2,
+        arguments: &[("name", Text), ("position", Number)],
+        results: &[("position", Number)],
+    },
+    Shape {
         name: "create_view",
         shows: "",
         required: 2,

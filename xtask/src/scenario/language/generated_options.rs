@@ -11,10 +11,14 @@ pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
             ("create_stream", DataClass),
             ("traceparent", Text),
             ("read_position", Number),
+            ("request_id", Text),
         ],
-        "read" | "read_all" | "read_filtered" => {
-            &[("backwards", Bool), ("before_offset", Number), ("skip_expired", Bool)]
-        }
+        "read" | "read_all" | "read_filtered" => &[
+            ("backwards", Bool),
+            ("before_offset", Number),
+            ("skip_expired", Bool),
+            ("last_timestamp_ns", Number),
+        ],
         "subscribe" | "follow" | "reader" => &[
             ("skip_expired", Bool),
             ("last_timestamp_ns", Number),

@@ -410,8 +410,17 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_attempts", Number),
             ("backoff_ms", Number),
             ("max_backoff_ms", Number),
+            ("handler_timeout_ms", Number),
+            ("batch_size", Number),
+            ("ordered_streams", Bool),
+            ("signal", Text),
         ],
-        results: &[("offsets", NUMBERS), ("removed_offsets", NUMBERS)],
+        results: &[
+            ("offsets", NUMBERS),
+            ("removed_offsets", NUMBERS),
+            ("batches", NUMBERS),
+            ("identities", List(&Text)),
+        ],
     },
     Shape {
         name: "aggregate",
@@ -425,6 +434,8 @@ pub const OPERATIONS: &[Shape] = &[
             ("skip_removed", Bool),
             ("max_attempts", Number),
             ("during_decide", List(&Step)),
+            ("request_id", Text),
+            ("command_metadata", Text),
         ],
         results: &[
             ("total", Number),
@@ -435,6 +446,8 @@ pub const OPERATIONS: &[Shape] = &[
             ("last_timestamp_ns", Number),
             ("snapshot", NUMBERS),
             ("decided_on", NUMBERS),
+            ("commit_position", Number),
+            ("repeated", Bool),
         ],
     },
     // The interpreter performs it, without a driver.

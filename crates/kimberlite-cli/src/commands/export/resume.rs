@@ -57,6 +57,21 @@ impl Selection<'_> {
         file: &mut File,
         path: &Path,
     ) -> CliResult<Resumed> {
+        match self.try_resume(encoder, file, path).await {
+            Err(failure) if encoder.use_earlier_ids() => {
+                self.try_resume(encoder, file, path).await.or(Err(failure))
+            }
+            resumed => resumed,
+        }
+    }
+
+    async fn try_resume(
+        &self,
+        encoder: &mut ExportEncoder,
+        file: &mut File,
+        path: &Path,
+    ) -> CliResult<Resumed> {
+        file.rewind().map_err(|e| Failure::file(path, &e))?;
         let last = self.last_event(encoder, file, path).await?;
         if let Some((offset, bytes)) = &last.event
             && !self.matches(encoder, *offset, bytes).await?
@@ -93,7 +108,9 @@ impl Selection<'_> {
             // Earlier releases did not mark a late start, which the first retained event reveals.
             let first = self.latest_start();
             let page = if first > self.from { self.read(first).await? } else { None };
+            // Only files with the earlier ids need this.
             let mut fresh = ExportEncoder::new(encoder.format, encoder.source.clone(), false);
+            fresh.use_earlier_ids();
             let known = fresh.encode(page.as_ref())?;
             *offset = encoder.resume(file, path, self.from..=*offset, (first, &known))?;
         }

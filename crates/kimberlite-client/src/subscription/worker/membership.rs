@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{
-    Error, ErrorCode, GroupHeartbeatRequest, GroupHeartbeatResponse, Place, Request, Response,
-    limit,
+    Error, ErrorCode, GroupHeartbeatRequest, GroupHeartbeatResponse, HandlerOutcome, Place,
+    Request, Response, Tagged, limit, tag,
 };
 use tokio::sync::Notify;
 
@@ -32,7 +32,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(in crate::subscription) struct Membership {
     pub(in crate::subscription) backend: Arc<Backend>,
     pub(super) history: Arc<SeenHistory>,
-    group: String,
+    pub(super) group: String,
+    skips_expired: bool,
     state: Mutex<WorkerState>,
     /// Signals an earlier heartbeat, a response, or a request to leave.
     changed: Notify,
@@ -65,11 +66,14 @@ impl Membership {
         if partitions > limit::GROUP_PARTITIONS {
             return Err(Error::limit("partitions", partitions, limit::GROUP_PARTITIONS));
         }
-        let scheduler = Scheduler::new(RetryPolicy::new(options.worker)?, options.removal_notices);
+        let mut scheduler =
+            Scheduler::new(RetryPolicy::new(options.worker)?, options.removal_notices);
+        scheduler.queues.orders_streams = options.worker.ordered_streams;
         let membership = Arc::new(Membership {
             backend: Arc::clone(backend),
             history: Arc::default(),
             group: name.clone(),
+            skips_expired: options.skip_expired,
             state: Mutex::new(WorkerState { scheduler, ..WorkerState::default() }),
             changed: Notify::new(),
         });
@@ -133,16 +137,20 @@ impl Membership {
         self.state().ended.clone().map_or(Ok(()), Err)
     }
 
-    pub(in crate::subscription) fn settle(&self, error_type: Option<&str>) -> Result<(), Error> {
+    pub(in crate::subscription) fn settle(
+        &self,
+        outcome: HandlerOutcome,
+        error_type: &str,
+    ) -> Result<(), Error> {
         self.state().ended.clone().map_or(Ok(()), Err)?;
-        let name = error_type.map(storable);
+        let error_type = &*storable(error_type);
         let settled = self.schedule(|scheduler| {
-            Some((scheduler.delivered()?, scheduler.settle(name.as_deref(), now_ms())))
+            Some((scheduler.delivered()?, scheduler.settle(outcome, error_type, now_ms())))
         });
-        let (job, attempts) =
+        let (Place { stream_id: stream, offset, .. }, attempts) =
             settled.ok_or_else(|| Error::invalid("the worker has no unsettled event"))?;
-        if let Some(error_type) = name.as_deref() {
-            let (group, Place { stream_id: stream, offset, .. }) = (&*self.group, job.event());
+        if outcome != HandlerOutcome::Handled {
+            let group = &*self.group;
             tracing::warn!(group, stream, offset, attempts, error_type, "a handler failed");
         }
         self.wake_consumer();
@@ -166,8 +174,10 @@ impl Membership {
 
     async fn run(self: Arc<Self>, mut request: GroupHeartbeatRequest, call: CallOptions) {
         let result = self.send_heartbeats(&mut request, call).await;
-        let overdue = self.state().scheduler.overdue();
-        if let Some(Place { position, .. }) = overdue {
+        // A server that has received the last report repeats the notice.
+        let is_reported = result.is_ok() && self.state().scheduler.has_group_state;
+        let overdue = self.state().scheduler.search().and_then(|s| s.overdue.first().copied());
+        if let Some(Place { position, .. }) = overdue.filter(|_| !is_reported) {
             let group = &*self.group;
             tracing::warn!(
                 group,
@@ -223,14 +233,26 @@ impl Membership {
         let sent_ms = now_ms();
         // Read first, so that the last heartbeat has everything that was settled before leaving.
         request.leave = self.state().ended.is_some();
-        self.state().scheduler.fill_heartbeat(request, sent_ms);
+        let mut tags = self.state().scheduler.fill_heartbeat(request, sent_ms);
+        tags.report.skips_expired = self.skips_expired;
         (request.seen_position, request.seen_timestamp_ns) = self.history.newest_entry();
-        let sent = Request::GroupHeartbeat(request.clone());
-        let response = match self.backend.call(sent, Bytes::new(), call, None).await?.body {
+        let mut sent = Tagged::from(Request::GroupHeartbeat(request.clone()));
+        sent.tags.set(tag::WORKER_REPORT, tags.report.clone());
+        sent.tags.set_unless_default(tag::WAITING_EVENTS, tags.waiting.clone());
+        let answer = self.backend.call(sent, Bytes::new(), call, None).await?;
+        let response = match answer.body {
             Response::GroupHeartbeat(_) if request.leave => return Ok(()),
             Response::GroupHeartbeat(response) if is_consistent(&response) => response,
             other => return Err(unexpected_response(&other)),
         };
+        let group_state = answer.tags.get(tag::GROUP_STATE);
+        if group_state.is_none() && request.outcomes.iter().any(|outcome| outcome.replay == 0) {
+            let group = &*self.group;
+            tracing::warn!(
+                group,
+                "later events overtake a parked one until every server is upgraded"
+            );
+        }
         if request.group_id == 0 && !response.same_filter {
             let group = &*self.group;
             tracing::warn!(group, "new filter: the group does not advance until an event matches");
@@ -238,7 +260,7 @@ impl Membership {
         request.group_id = response.group_id;
         let mut state = self.state();
         state.partition_count = response.partition_count;
-        state.scheduler.apply_heartbeat(request, response, sent_ms);
+        state.scheduler.apply_heartbeat((request, &tags), (response, group_state), sent_ms);
         Ok(())
     }
 }

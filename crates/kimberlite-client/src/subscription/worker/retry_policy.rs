@@ -1,7 +1,7 @@
-//! When a failed event is retried, and when it is parked.
+//! What a handler is given, when a failed event is retried, and when it is parked.
 
-use kimberlite_wire::Error;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
+use kimberlite_wire::{Error, limit};
 
 use crate::subscription::options::WorkerOptions;
 
@@ -18,6 +18,8 @@ impl RetryPolicy {
         for (name, value, bound) in [
             ("max_backoff_ms", max_backoff_ms, MAX_TIMEOUT_MS),
             ("backoff_ms", backoff_ms, ceiling_ms),
+            ("handler_timeout_ms", options.handler_timeout_ms, MAX_TIMEOUT_MS),
+            ("batch_size", options.batch_size, limit::WORKER_BATCH_EVENTS),
         ] {
             if value > bound {
                 return Err(Error::invalid(format!(
@@ -34,6 +36,18 @@ impl RetryPolicy {
         let first_ms = or(self.0.backoff_ms, DEFAULT_BACKOFF_MS);
         let max_ms = or(self.0.max_backoff_ms, DEFAULT_MAX_BACKOFF_MS.max(first_ms));
         first_ms.saturating_mul(2u64.saturating_pow(attempts.saturating_sub(1))).min(max_ms)
+    }
+
+    pub(super) fn batch_size(&self) -> usize {
+        self.0.batch_size.max(1) as usize
+    }
+
+    pub(super) fn timeout_ms(&self) -> Option<u64> {
+        Some(self.0.handler_timeout_ms).filter(|timeout_ms| *timeout_ms > 0)
+    }
+
+    pub(super) fn has_limit(&self) -> bool {
+        self.0.max_attempts > 0
     }
 
     pub(super) fn parks(&self, attempts: u32) -> bool {

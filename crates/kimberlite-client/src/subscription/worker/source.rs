@@ -1,4 +1,4 @@
-//! Reads what the scheduler asks for, and cuts it into pages of one event.
+//! Reads what the scheduler asks for, and cuts it into the pages that the handler gets.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::system_event_type::REMOVAL;
-use kimberlite_wire::{Error, ErrorCode, Place, SubscriptionState};
+use kimberlite_wire::{Error, ErrorCode, EventFilter, HandlerOutcome, Place, SubscriptionState};
 
-use super::lookup::{find_notice, is_tombstone, read_event};
+use super::lookup::{event_at, is_tombstone, lists, read_event};
 use super::membership::Membership;
 use super::partition_feed::PartitionFeed;
-use super::scheduler::{FeedPlan, JobKind, Scheduler};
+use super::scheduler::{FeedPlan, Offer, Scheduler};
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::read::page::Page;
@@ -24,18 +24,29 @@ use crate::wait::timer::Timer;
 
 /// A poll yields after this many steps without an event, so that a long search can be cancelled.
 const STEPS_PER_POLL: usize = 16;
+/// The pause after a failure to read a parked event's subject.
+const LOOKUP_PAUSE_MS: u64 = 1_000;
 
-/// Reads a parked event or a late notice; `None` if there is nothing to deliver.
+/// Reads one event; `None` if it was removed.
 type Lookup = Pin<Box<dyn Future<Output = Result<Option<Page>, Error>> + Send>>;
+/// The result of one piece of work: a page for the handler, or `None` to continue.
+type Step = Poll<Result<Option<Page>, Error>>;
+
+/// A subscription, its last page, and the index of the first event that may still be needed.
+struct Cursor {
+    receiver: SubscriptionReceiver,
+    page: Option<(Page, usize)>,
+}
 
 /// The worker leaves its group when this is dropped.
 pub(in crate::subscription) struct WorkerSource {
     pub(in crate::subscription) membership: Arc<Membership>,
     options: SubscribeOptions,
-    receiver: Option<SubscriptionReceiver>,
-    /// The receiver's last page, and the index of its first event that may still be needed.
-    page: Option<(Page, usize)>,
-    lookup: Option<Lookup>,
+    feed: Option<Cursor>,
+    /// The cursor of the scheduler's first search.
+    notices: Option<Cursor>,
+    /// Reads the subject of this queue, or else the event of a replay.
+    lookup: Option<(Option<Place>, Lookup)>,
     timer: Option<Timer>,
 }
 
@@ -49,101 +60,185 @@ impl WorkerSource {
         let source = WorkerSource {
             membership: Arc::clone(&membership),
             options,
-            receiver: None,
-            page: None,
+            feed: None,
+            notices: None,
             lookup: None,
             timer: None,
         };
         membership.joined().await.map(|()| source)
     }
 
-    /// Does one piece of work, which may produce a page.
-    fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Page>, Error>> {
-        if let Some(read) = &mut self.lookup {
-            let result = ready!(read.as_mut().poll(context));
+    fn poll_step(&mut self, context: &mut Context<'_>) -> Step {
+        if let Some((queue, read)) = &mut self.lookup {
+            let (queue, result) = (*queue, ready!(read.as_mut().poll(context)));
             self.lookup = None;
-            return Poll::Ready(self.finish_lookup(result));
+            return Poll::Ready(Ok(self.finish_lookup(queue, result)));
         }
-        let (mut state, now_ms) = (self.membership.state(), now_ms());
-        if !state.scheduler.is_ready(now_ms) {
+        let (state, now_ms) = (self.membership.state(), now_ms());
+        if state.scheduler.delivered().is_some() {
             return Poll::Pending;
         }
-        if let Some((event, position)) = state.scheduler.begin_recheck() {
-            self.lookup =
-                Some(Box::pin(find_notice(Arc::clone(&self.membership), event, position)));
-            return Poll::Ready(Ok(None));
-        }
-        if let Some(entry) = state.scheduler.begin_replay() {
-            let backend = Arc::clone(&self.membership.backend);
-            self.lookup = Some(Box::pin(read_event(backend, entry.event, entry.replay)));
-            return Poll::Ready(Ok(None));
-        }
-        let plan = state.scheduler.plan_feed(now_ms, self.page.is_some());
-        let count = state.partition_count;
+        let (is_ready, has_search) =
+            (state.scheduler.is_ready(now_ms), state.scheduler.search().is_some());
+        let (unknown, prefers_replay) =
+            (state.scheduler.queues.next_unknown(now_ms), state.scheduler.prefers_replay);
         drop(state);
-        if plan != FeedPlan::Keep {
-            (self.receiver, self.page) = (None, None);
+        if is_ready && has_search {
+            return self.poll_search(context);
         }
-        if let FeedPlan::Open { from, partitions } = plan {
-            let feed = Box::new(PartitionFeed::new(&self.options, from, count, partitions));
-            let Membership { backend, history, .. } = &*self.membership;
-            let (backend, history) = (Arc::clone(backend), Arc::clone(history));
-            let call = CallOptions::default();
-            self.receiver = Some(SubscriptionReceiver::with_history(backend, feed, history, call));
+        if let Some((queue, sample)) = unknown.filter(|_| is_ready) {
+            return self.look_up(Some(queue), sample, 0);
         }
-        self.poll_feed(context, count)
+        for is_replay in [prefers_replay, !prefers_replay] {
+            // The other one may have announced an event.
+            let step = match self.membership.schedule(|scheduler| scheduler.is_ready(now_ms)) {
+                true if is_replay => self.poll_replay(now_ms),
+                true => self.poll_feed(context, now_ms),
+                false => Poll::Pending,
+            };
+            if step.is_ready() {
+                return step;
+            }
+        }
+        let state = self.membership.state();
+        if state.scheduler.is_ready(now_ms) && state.scheduler.must_reopen(now_ms) {
+            return Poll::Ready(Ok(None));
+        }
+        let pause_ms = state.scheduler.wake_ms(now_ms).saturating_sub(now_ms).min(LOOKUP_PAUSE_MS);
+        drop(state);
+        self.timer
+            .insert(Timer::after(Duration::from_millis(pause_ms)))
+            .poll(context)
+            .map_ok(|()| None)
     }
 
-    fn poll_feed(
+    fn look_up(&mut self, queue: Option<Place>, event: Place, min_position: u64) -> Step {
+        let backend = Arc::clone(&self.membership.backend);
+        self.lookup = Some((queue, Box::pin(read_event(backend, event, min_position))));
+        Poll::Ready(Ok(None))
+    }
+
+    fn poll_replay(&mut self, now_ms: u64) -> Step {
+        match self.membership.schedule(|scheduler| scheduler.begin_replay(now_ms)) {
+            Some((event, position)) => self.look_up(None, event, position),
+            None => Poll::Pending,
+        }
+    }
+
+    /// Passes on a queue's subject, or returns a replay's page for the handler, or ends its job.
+    fn finish_lookup(
         &mut self,
-        context: &mut Context<'_>,
-        partition_count: u32,
-    ) -> Poll<Result<Option<Page>, Error>> {
-        if let Some(receiver) = &mut self.receiver {
-            if let Some((page, index)) = &mut self.page {
-                while let Some(end) = page.origin_columns().place_after(*index) {
-                    let kind = job_of(page, *index, partition_count, self.options.removal_notices);
-                    if kind.is_some_and(|kind| self.membership.state().scheduler.begin(kind, end)) {
-                        // The index stays, because the job may be withdrawn.
-                        return Poll::Ready(Ok(Some(page.select(*index))));
-                    }
-                    *index += 1;
+        queue: Option<Place>,
+        read: Result<Option<Page>, Error>,
+    ) -> Option<Page> {
+        let (group, now_ms) = (&*self.membership.group, now_ms());
+        if let (Some(_), Err(cause)) = (queue, &read) {
+            tracing::warn!(group, %cause, "a partition waits until its parked event can be read");
+        }
+        self.membership.schedule(|scheduler| {
+            match (queue, read) {
+                (Some(queue), Ok(Some(page))) => {
+                    scheduler.queues.identify(queue, page.attributes(0)?.subject)
                 }
-            } else if let Poll::Ready(page) = receiver.poll_page(context) {
-                self.page = Some((page.map_err(explain_expiry)?, 0));
-                return Poll::Ready(Ok(None));
+                (Some(queue), _) => scheduler.queues.pause(queue, now_ms + LOOKUP_PAUSE_MS),
+                (None, Ok(Some(page))) => return (!scheduler.withdraw(now_ms)).then_some(page),
+                (None, Err(error)) if !is_temporary(&error) => {
+                    scheduler.settle(HandlerOutcome::Failed, error.code.name(), now_ms);
+                }
+                (None, Ok(None)) if !scheduler.has_group_state => {
+                    scheduler.settle(HandlerOutcome::Handled, "", now_ms);
+                }
+                // The server knows whether a missing event was erased or has expired.
+                (None, _) => scheduler.postpone_replay(now_ms),
             }
-            let scheduler = &mut self.membership.state().scheduler;
+            None
+        })
+    }
+
+    fn open(&self, feed: PartitionFeed) -> Cursor {
+        let Membership { backend, history, .. } = &*self.membership;
+        let (backend, history, call) =
+            (Arc::clone(backend), Arc::clone(history), CallOptions::default());
+        Cursor {
+            receiver: SubscriptionReceiver::with_history(backend, Box::new(feed), history, call),
+            page: None,
+        }
+    }
+
+    fn poll_search(&mut self, context: &mut Context<'_>) -> Step {
+        let Some(search) = self.membership.state().scheduler.search().cloned() else {
+            return Poll::Pending;
+        };
+        let Some(cursor) = &mut self.notices else {
+            // Without partitions, a feed has only notices. The type saves the server from reading
+            // events.
+            let streams = self.options.filter.clone().unwrap_or_default();
+            let filter =
+                EventFilter { types: vec![REMOVAL.into()], subjects: Vec::new(), ..streams };
+            let options = self.options.clone().filter(filter).skip_expired(true);
+            self.notices =
+                Some(self.open(PartitionFeed::new(&options, search.from, 1, Vec::new())));
+            return Poll::Ready(Ok(None));
+        };
+        let Some((page, index)) = &mut cursor.page else {
+            if let Poll::Ready(page) = cursor.receiver.poll_page(context) {
+                cursor.page = Some((page?, 0));
+            } else if cursor.receiver.state() == SubscriptionState::CaughtUp {
+                self.notices = None;
+                self.membership.schedule(Scheduler::finish_search);
+            } else {
+                return Poll::Pending;
+            }
+            return Poll::Ready(Ok(None));
+        };
+        while let Some(event) = event_at(page, *index) {
+            if event >= search.from
+                && (search.overdue.is_empty() || lists(page, *index, &search.overdue) == Some(true))
+            {
+                self.membership.state().scheduler.begin_extra_notice(event);
+                return Poll::Ready(Ok(Some(page.select(&[*index]))));
+            }
+            *index += 1;
+        }
+        cursor.page = None;
+        Poll::Ready(Ok(None))
+    }
+
+    fn poll_feed(&mut self, context: &mut Context<'_>, now_ms: u64) -> Step {
+        let has_page = self.feed.as_ref().is_some_and(|feed| feed.page.is_some());
+        let mut state = self.membership.state();
+        let (plan, count) = (state.scheduler.plan_feed(now_ms, has_page), state.partition_count);
+        drop(state);
+        match plan {
+            FeedPlan::Keep => {}
+            FeedPlan::Close => self.feed = None,
+            FeedPlan::Open { from, partitions } => {
+                self.feed =
+                    Some(self.open(PartitionFeed::new(&self.options, from, count, partitions)));
+            }
+        }
+        let Some(Cursor { receiver, page: current }) = &mut self.feed else { return Poll::Pending };
+        if let Some((page, index)) = current {
+            let rules = (count, self.options.removal_notices, now_ms);
+            let taken = self.membership.schedule(|scheduler| offer(scheduler, page, index, rules));
+            if *index < page.count() {
+                return if taken.is_empty() {
+                    Poll::Pending
+                } else {
+                    Poll::Ready(Ok(Some(page.select(&taken))))
+                };
+            }
+        } else if let Poll::Ready(page) = receiver.poll_page(context) {
+            *current = Some((page.map_err(explain_expiry)?, 0));
+            return Poll::Ready(Ok(None));
+        }
+        self.membership.schedule(|scheduler| {
             scheduler.advance(receiver.place());
             if receiver.state() == SubscriptionState::CaughtUp {
                 scheduler.caught_up();
             }
-        }
-        if self.page.take().is_some() {
-            return Poll::Ready(Ok(None));
-        }
-        let pause_ms = self.membership.state().scheduler.wake_ms().saturating_sub(now_ms());
-        let timer = self.timer.insert(Timer::after(Duration::from_millis(pause_ms)));
-        timer.poll(context).map_ok(|()| None)
-    }
-
-    /// Returns a lookup's page for the handler, or ends its job.
-    fn finish_lookup(&mut self, read: Result<Option<Page>, Error>) -> Result<Option<Page>, Error> {
-        let error_type = match read {
-            Ok(Some(page)) => return Ok((!self.withdraw()).then_some(page)),
-            Ok(None) => None,
-            Err(error) if is_temporary(&error) => {
-                // It is repeated after the next heartbeat.
-                self.membership.schedule(Scheduler::cancel);
-                return Ok(None);
-            }
-            Err(error) if self.membership.state().scheduler.overdue().is_some() => {
-                return Err(error);
-            }
-            Err(error) => Some(error.code.name()),
-        };
-        self.membership.schedule(|scheduler| scheduler.settle(error_type, now_ms()));
-        Ok(None)
+        });
+        if current.take().is_some() { Poll::Ready(Ok(None)) } else { Poll::Pending }
     }
 }
 
@@ -176,7 +271,7 @@ impl PageSource for WorkerSource {
     }
 
     fn mark_delivered(&mut self) {
-        self.membership.state().scheduler.mark_delivered();
+        self.membership.state().scheduler.mark_delivered(now_ms());
     }
 }
 
@@ -188,15 +283,43 @@ impl Drop for WorkerSource {
     }
 }
 
-/// `None` for a tombstone, which has lost the subject that determines its partition.
-fn job_of(page: &Page, index: usize, partition_count: u32, has_notices: bool) -> Option<JobKind> {
-    let (attributes, end) = (page.attributes(index)?, page.origin_columns().place_after(index)?);
-    if has_notices && attributes.event_type == Some(REMOVAL) {
-        return Some(JobKind::Notice);
+/// Offers a page's events from `first` on, and returns the indexes of those that form a job.
+/// `first` stays at the job's first event, because the job may be withdrawn.
+fn offer(
+    scheduler: &mut Scheduler,
+    page: &Page,
+    first: &mut usize,
+    (partition_count, has_notices, now_ms): (u32, bool, u64),
+) -> Vec<usize> {
+    let mut taken = Vec::new();
+    // A heartbeat may have reported a removal since the plan was made.
+    if !scheduler.has_current_feed() {
+        return taken;
     }
-    let subject = attributes.subject.map(str::as_bytes);
-    let partition = partition_of(subject, end.stream_id, partition_count);
-    (!is_tombstone(page, index)).then_some(JobKind::Event { partition })
+    for index in *first..page.count() {
+        let Some((attributes, event)) = page.attributes(index).zip(event_at(page, index)) else {
+            break;
+        };
+        let offer = if has_notices && attributes.event_type == Some(REMOVAL) {
+            scheduler.offer_notice(event)
+        } else if is_tombstone(page, index) {
+            Offer::Passed
+        } else {
+            let subject = attributes.subject;
+            let partition =
+                partition_of(subject.map(str::as_bytes), event.stream_id, partition_count);
+            scheduler.offer_event(partition, subject, event, now_ms)
+        };
+        match offer {
+            Offer::Passed => *first += usize::from(taken.is_empty()),
+            Offer::Taken => taken.push(index),
+            Offer::Later => break,
+        }
+        if scheduler.has_full_job() {
+            break;
+        }
+    }
+    taken
 }
 
 /// Expired events have lost their subjects, so the server cannot tell whose they were.

@@ -99,6 +99,8 @@ struct Round {
     /// Only a round with one stream can run backwards.
     backwards: bool,
     skips_expired: bool,
+    /// Whether it passes the expired tombstones of erased events.
+    skips_erased: bool,
     cursors: Vec<StreamCursor>,
     /// The cursors whose next block is not known; until there are none, nor is the next of all.
     unknown: Vec<usize>,
@@ -241,7 +243,7 @@ impl BlockMerge {
             Some(round) => round,
             None => self.begin_round(reads, filter)?,
         };
-        round.skips_expired = self.skips_expired;
+        (round.skips_expired, round.skips_erased) = (self.skips_expired, self.stream().is_none());
         let barrier = self.barrier();
         let stepped = round.step(reads, &self.attributes, (max_bytes, barrier), &mut found.queue);
         let is_through = round.unknown.is_empty() && round.order.is_empty() && round.scan.is_none();
@@ -443,11 +445,13 @@ impl Round {
                 *cursor.from_offset.insert(from)..cursor.stream.end_at(index, self.upto)?
             }
         };
-        let (wanted, skips_expired) = (offsets, self.skips_expired);
+        let (wanted, skips_expired, skips_erased) =
+            (offsets, self.skips_expired, self.skips_erased);
         let offsets = wanted.start.max(cursor.stream.first_offset())..wanted.end;
         // Compaction removes expired events from the index, so this check follows each search.
         let check_retained = |stream: &Stream, offset| match skips_expired || wanted.is_empty() {
             true => Ok(()),
+            false if skips_erased && stream.was_erased(offset..stream.first_offset()) => Ok(()),
             false => stream.check_retained(offset),
         };
         if self.backwards {

@@ -63,7 +63,8 @@ impl RunsPayload {
         merge: BlockMerge,
         mut writer: RunWriter,
     ) -> RunsPayload {
-        writer.skips_expired = merge.skips_expired;
+        (writer.skips_expired, writer.skips_erased) =
+            (merge.skips_expired, merge.stream().is_none());
         writer.has_notices = merge.notices.is_some();
         RunsPayload {
             reads,

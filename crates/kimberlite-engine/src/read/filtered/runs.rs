@@ -101,6 +101,8 @@ pub(super) struct RunWriter {
     /// The exclusive upper bound of a backward read, which prefers the newest events of a block.
     pub(super) before_offset: Option<u64>,
     pub(super) skips_expired: bool,
+    /// Whether it passes the expired tombstones of erased events.
+    pub(super) skips_erased: bool,
     /// Whether the client can read run batches.
     pub(super) may_batch: bool,
     /// Whether the client takes every event of their type for a removal notice.
@@ -124,6 +126,7 @@ impl RunWriter {
             bounds,
             before_offset: None,
             skips_expired: false,
+            skips_erased: false,
             may_batch: false,
             has_notices: false,
             has_written: false,
@@ -211,8 +214,11 @@ impl RunWriter {
         let visible = retained.and_then(|()| {
             batch.visible(&reads.loader, &block.stream, (at, location), &mut tombstone)
         });
+        let offsets = block.from_offset.max(location.first_offset)..location.end_offset();
+        let may_skip =
+            || self.skips_expired || (self.skips_erased && block.stream.was_erased(offsets));
         match visible {
-            Err(error) if error.code == ErrorCode::Removed && self.skips_expired => {
+            Err(error) if error.code == ErrorCode::Removed && may_skip() => {
                 Ok(location.end_offset())
             }
             view => {

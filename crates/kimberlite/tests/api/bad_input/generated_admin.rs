@@ -418,6 +418,14 @@ pub fn of_friendly(t: &mut Table) {
         "name",
         blocking.rewind_reader("", &RewindReaderOptions::default()),
     );
+    rejects(t, "Client::blocking_events", "name", block_on(client.blocking_events("")));
+    rejects(t, "blocking::Client::blocking_events", "name", blocking.blocking_events(""));
+    rejects(t, "Client::skip_event", "name", block_on(client.skip_event("", StreamId(1), 1)));
+    rejects(t, "blocking::Client::skip_event", "name", blocking.skip_event("", StreamId(1), 1));
+    rejects(t, "Client::skip_event", "stream", block_on(client.skip_event("x", StreamId(0), 1)));
+    rejects(t, "blocking::Client::skip_event", "stream", blocking.skip_event("x", StreamId(0), 1));
+    rejects(t, "Client::wait_for_reader", "name", block_on(client.wait_for_reader("", 1)));
+    rejects(t, "blocking::Client::wait_for_reader", "name", blocking.wait_for_reader("", 1));
     rejects(
         t,
         "Client::create_view",
@@ -951,6 +959,34 @@ pub fn of_client(t: &mut Table) {
         "name",
         blocking.rewind_reader("", &RewindReaderOptions::default(), &call),
     );
+    rejects(t, "Client::blocking_events", "name", block_on(client.blocking_events("", &call)));
+    rejects(t, "blocking::Client::blocking_events", "name", blocking.blocking_events("", &call));
+    rejects(
+        t,
+        "Client::skip_event",
+        "name",
+        block_on(client.skip_event("", StreamId(1), 1, &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::skip_event",
+        "name",
+        blocking.skip_event("", StreamId(1), 1, &call),
+    );
+    rejects(
+        t,
+        "Client::skip_event",
+        "stream",
+        block_on(client.skip_event("x", StreamId(0), 1, &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::skip_event",
+        "stream",
+        blocking.skip_event("x", StreamId(0), 1, &call),
+    );
+    rejects(t, "Client::wait_for_reader", "name", block_on(client.wait_for_reader("", 1, &call)));
+    rejects(t, "blocking::Client::wait_for_reader", "name", blocking.wait_for_reader("", 1, &call));
     rejects(
         t,
         "Client::create_view",
@@ -1124,7 +1160,7 @@ fn records(t: &mut Table, client: &Client) {
     }
     for number in [
         6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33, 34,
-        35, 70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        35, 36, 37, 38, 70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -46,8 +46,8 @@ final class Abi {
     static final int SUBSCRIBE_ALL_STREAMS = 1;
 
     /**
-     * KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event,
-     * which kmb_subscription_settle must follow.
+     * KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or
+     * at most batch_size, and kmb_subscription_settle must follow it.
      */
     static final int SUBSCRIBE_WORKER = 256;
 
@@ -190,6 +190,17 @@ final class Abi {
     static final int AGGREGATE_COMMITTED = 16;
 
     /**
+     * KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing
+     * is decided.
+     */
+    static final int AGGREGATE_REPEATED = 32;
+
+    /**
+     * The batch_size that the SDKs' batch handlers use by default.
+     */
+    static final int DEFAULT_BATCH_SIZE = 100;
+
+    /**
      * How often an aggregate's command may decide by default.
      */
     static final int AGGREGATE_MAX_ATTEMPTS = 100;
@@ -251,6 +262,12 @@ final class Abi {
      * events of the selected streams are erased or expire.
      */
     static final int SUBSCRIBE_REMOVAL_NOTICES = 4;
+
+    /**
+     * KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
+     * stream. Set it if each entity has its own stream.
+     */
+    static final int SUBSCRIBE_ORDERED_STREAMS = 512;
 
     /**
      * KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A
@@ -408,6 +425,33 @@ final class Abi {
      * LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
      */
     static final int REASON_QUOTA_EXCEEDED = 15;
+
+    /**
+     * EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+     * dropped.
+     */
+    static final int REASON_ERASED_EVENT_ID = 16;
+
+    /**
+     * The handler succeeded.
+     */
+    static final int HANDLER_HANDLED = 0;
+
+    /**
+     * The failure counts toward max_attempts.
+     */
+    static final int HANDLER_FAILED = 1;
+
+    /**
+     * Something that the handler needs is unavailable. The event is retried, and the failure does
+     * not count.
+     */
+    static final int HANDLER_RETRY_LATER = 2;
+
+    /**
+     * No retry can succeed, so the event is parked at once.
+     */
+    static final int HANDLER_PARK = 3;
 
     /**
      * Wait with the ticket, then poll again. If the state is Closed, a bounded subscription has

@@ -485,7 +485,7 @@ abstract class AdminMethods extends LegacyClient {
 
     /**
      * Reports the workers, partitions, lag and parked events of a worker group. A named reader has
-     * no partitions.
+     * no partitions. {@code blocking_events} names what causes a lag.
      *
      * @param name The group or reader.
      * @return the result
@@ -504,8 +504,8 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
-     * Delivers a group's parked events again, out of order. Each stays parked until a worker has
-     * handled it.
+     * Delivers a group's parked events again, each followed by the waiting events of its subject.
+     * An event stays parked until a worker has handled it.
      *
      * @param name The group.
      * @param options the options
@@ -526,8 +526,8 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
-     * Removes events from a group's parked list without handling them. The events stay in their
-     * streams.
+     * Removes events from a group's parked list without handling them, so that the waiting events
+     * of their subjects continue. The events stay in their streams.
      *
      * @param name The group.
      * @param options the options
@@ -567,6 +567,71 @@ abstract class AdminMethods extends LegacyClient {
         };
         return Waiting.run(
                 call.operation("rewind_reader", 0, operations(), read));
+    }
+
+    /**
+     * Lists the events that hold up a worker group's partitions or subjects.
+     *
+     * @param name The group.
+     * @return the result
+     */
+    public BlockingEvents blockingEvents(String name) {
+        Invocation call = new Invocation(36);
+        call.add("name", name);
+        var read = new java.util.function.Function<Invocation.Reader, BlockingEvents>() {
+            @Override
+            public BlockingEvents apply(Invocation.Reader r) {
+                return BlockingEvents.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("blocking_events", 0, operations(), read));
+    }
+
+    /**
+     * Makes a worker group continue without one of its blocking events. The event stays in its
+     * stream, and the audit trail records the decision.
+     *
+     * @param name The group.
+     * @param stream The event's stream.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public ParkedResult skipEvent(String name, StreamId stream, long offset) {
+        Invocation call = new Invocation(37);
+        call.add("name", name);
+        call.add("stream", stream);
+        call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("skip_event", 0, operations(), read));
+    }
+
+    /**
+     * Waits until a named reader or worker group has handled its events up to a position, and fails
+     * with TIMEOUT otherwise. Parked events count only at the position itself.
+     *
+     * @param name The reader or group, which need not exist yet.
+     * @param position The position of a write.
+     * @return the result
+     */
+    public WaitResult waitForReader(String name, long position) {
+        Invocation call = new Invocation(38);
+        call.add("name", name);
+        call.add("position", position);
+        var read = new java.util.function.Function<Invocation.Reader, WaitResult>() {
+            @Override
+            public WaitResult apply(Invocation.Reader r) {
+                return WaitResult.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("wait_for_reader", 0, operations(), read));
     }
 
     /**

@@ -83,7 +83,13 @@ public enum ErrorReason {
     /**
      * LIMIT_EXCEEDED: the write would exceed the tenant's storage quota.
      */
-    QUOTA_EXCEEDED;
+    QUOTA_EXCEEDED,
+
+    /**
+     * EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+     * dropped.
+     */
+    ERASED_EVENT_ID;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -102,6 +108,7 @@ public enum ErrorReason {
             case 13 -> UNKNOWN_TYPE;
             case 14 -> INVALID_DATA;
             case 15 -> QUOTA_EXCEEDED;
+            case 16 -> ERASED_EVENT_ID;
             default -> UNSPECIFIED;
         };
     }

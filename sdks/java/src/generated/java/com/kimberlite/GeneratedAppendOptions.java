@@ -11,7 +11,7 @@ abstract class GeneratedAppendOptions {
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
 
-    static final byte[][] NO_STRINGS = new byte[1][0];
+    static final byte[][] NO_STRINGS = new byte[2][0];
 
     /** The strings in UTF-8, which are shared in the same way. */
     final byte[][] strings;
@@ -80,5 +80,18 @@ abstract class GeneratedAppendOptions {
         }
         changed[2] = readPosition;
         return withPacked(changed);
+    }
+
+    /**
+     * Makes the append {@code withIdempotent}, and gives its events ids that consist of this one
+     * and their index. They must have no ids of their own.
+     *
+     * @param requestId the value; empty for none
+     * @return a copy with this option
+     */
+    public AppendOptions withRequestId(String requestId) {
+        byte[][] changed = strings.clone();
+        changed[1] = Text.utf8(requestId, "requestId");
+        return withStrings(changed);
     }
 }

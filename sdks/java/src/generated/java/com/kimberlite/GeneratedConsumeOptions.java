@@ -9,7 +9,7 @@ import java.util.Arrays;
 abstract class GeneratedConsumeOptions {
     static final SubscribeOptions UNSET =
             SubscribeOptions.DEFAULT.withPacked(
-                    Arrays.copyOf(new long[] {Abi.SUBSCRIBE_WORKER}, 7));
+                    Arrays.copyOf(new long[] {Abi.SUBSCRIBE_WORKER}, 9));
 
     /** Its packed options are followed by those of a worker. */
     final SubscribeOptions subscription;
@@ -41,8 +41,8 @@ abstract class GeneratedConsumeOptions {
     }
 
     /**
-     * Parks an event after this many failed attempts by one worker, so that its partition
-     * continues. By default, it is retried forever.
+     * Parks an event after this many failures, including crashes of its worker. Its subject's later
+     * events wait, and other subjects continue. By default, it is retried forever.
      *
      * @param maxAttempts zero for the default
      * @return a copy with this option
@@ -74,6 +74,28 @@ abstract class GeneratedConsumeOptions {
     }
 
     /**
+     * Limits one call of the handler. If the call has not ended a second later, it counts as a
+     * failure, and other workers take over until it ends.
+     *
+     * @param handlerTimeout zero for the default
+     * @return a copy with this option
+     */
+    public ConsumeOptions withHandlerTimeout(Duration handlerTimeout) {
+        return withNumber(7, handlerTimeout.isNegative() ? -1 : Millis.of(handlerTimeout), "handlerTimeout");
+    }
+
+    /**
+     * Limits the number of events in one call of a batch handler. A worker never waits to fill a
+     * batch.
+     *
+     * @param batchSize zero for the default
+     * @return a copy with this option
+     */
+    public ConsumeOptions withBatchSize(long batchSize) {
+        return withNumber(8, batchSize, "batchSize");
+    }
+
+    /**
      * Skips expired events instead of failing with {@link RemovedException}.
      *
      * @param skipExpired whether to enable the option
@@ -92,5 +114,17 @@ abstract class GeneratedConsumeOptions {
      */
     public ConsumeOptions withFromNow(boolean fromNow) {
         return with(subscription.withFromNow(fromNow));
+    }
+
+    /**
+     * Makes events without a subject wait behind a parked one of their stream. Set it if each
+     * entity has its own stream.
+     *
+     * @param orderedStreams whether to enable the option
+     * @return a copy with this option
+     */
+    public ConsumeOptions withOrderedStreams(boolean orderedStreams) {
+        long others = subscription.packed[0] & ~Abi.SUBSCRIBE_ORDERED_STREAMS;
+        return withNumber(0, orderedStreams ? others | Abi.SUBSCRIBE_ORDERED_STREAMS : others, "orderedStreams");
     }
 }

@@ -6,7 +6,7 @@ import java.util.Arrays;
 
 /** The generated part of {@link ReadOptions}. */
 abstract class GeneratedReadOptions {
-    static final long[] UNSET = new long[2];
+    static final long[] UNSET = new long[3];
 
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
@@ -59,6 +59,23 @@ abstract class GeneratedReadOptions {
     public ReadOptions withSkipExpired(boolean skipExpired) {
         long[] changed = packed.clone();
         changed[0] = skipExpired ? packed[0] | Abi.READ_SKIP_EXPIRED : packed[0] & ~Abi.READ_SKIP_EXPIRED;
+        return withPacked(changed);
+    }
+
+    /**
+     * Gives the commit time of the last event that the application has read from the stream. The
+     * read fails with {@link OffsetOutOfRangeException} if the stream was recreated or restored,
+     * and no longer has that event. In nanoseconds since the Unix epoch; 0 means unset.
+     *
+     * @param lastTimestampNs 0 or more
+     * @return a copy with this option
+     */
+    public ReadOptions withLastTimestampNs(long lastTimestampNs) {
+        long[] changed = packed.clone();
+        if (lastTimestampNs < 0) {
+            throw new InvalidArgumentException("lastTimestampNs is " + lastTimestampNs + "; it must be 0 or more");
+        }
+        changed[2] = lastTimestampNs;
         return withPacked(changed);
     }
 }

@@ -10,7 +10,8 @@ package com.kimberlite;
  * @param workers The number of workers with an unexpired lease.
  * @param removalNotices Whether it receives removal notices.
  * @param lagEvents The number of events of its streams, of any type and subject, that their
- * partitions have not passed. It is an upper bound while one partition is far behind.
+ * partitions have not passed or that wait behind a parked event. It is an upper bound if the
+ * partitions are over 256 MiB apart.
  * @param lagMs The age of the oldest of those events; 0 if there are none.
  * @param partitions All partitions, in order; empty for a named reader.
  * @param parked The parked events, in commit order.

@@ -73,6 +73,21 @@ public final class Limits {
     public static final int PARKED_EVENTS = 1000;
 
     /**
+     * Events that wait behind a worker group's parked events. A further one blocks its partition.
+     */
+    public static final int WAITING_EVENTS = 100000;
+
+    /**
+     * The length of an append's or a command's request id.
+     */
+    public static final int REQUEST_ID_BYTES = 200;
+
+    /**
+     * Events in one call of a worker's batch handler.
+     */
+    public static final int WORKER_BATCH_EVENTS = 10000;
+
+    /**
      * Bytes of event data and attributes in one read result, unless a single event is larger.
      * Larger requests are capped.
      */

@@ -277,6 +277,24 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(c -> c.rewindReader(name, options), c -> c.rewindReader(name, options));
                 return result;
             }
+            case "blocking_events" -> {
+                var name = a.text("name");
+                var result = scenario.of(c -> c.blockingEvents(name), c -> c.blockingEvents(name));
+                return result;
+            }
+            case "skip_event" -> {
+                var name = a.text("name");
+                var stream = a.stream("stream");
+                var offset = a.number("offset");
+                var result = scenario.of(c -> c.skipEvent(name, stream, offset), c -> c.skipEvent(name, stream, offset));
+                return result;
+            }
+            case "wait_for_reader" -> {
+                var name = a.text("name");
+                var position = a.number("position");
+                var result = scenario.of(c -> c.waitForReader(name, position), c -> c.waitForReader(name, position));
+                return result;
+            }
             case "create_view" -> {
                 var name = a.text("name");
                 var sql = a.text("sql");
@@ -414,6 +432,15 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof ClockConfirmation r) {
             return List.<Object>of(r.acceptedJump(), r.resumed());
+        }
+        if (value instanceof BlockingEvent r) {
+            return List.<Object>of(r.stream(), r.offset(), r.position(), r.partition(), r.state(), r.attempts(), r.errorType(), r.waiting());
+        }
+        if (value instanceof BlockingEvents r) {
+            return List.<Object>of(r.events());
+        }
+        if (value instanceof WaitResult r) {
+            return List.<Object>of(r.position());
         }
         if (value instanceof PartitionStatus r) {
             return List.<Object>of(r.partition(), r.worker(), r.position(), r.lagMs());

@@ -20,6 +20,9 @@ final class ScenarioGeneratedOptions {
         if (given.has("read_position")) {
             options = options.withReadPosition(given.number("read_position"));
         }
+        if (given.has("request_id")) {
+            options = options.withRequestId(given.text("request_id"));
+        }
         return options;
     }
 
@@ -33,6 +36,9 @@ final class ScenarioGeneratedOptions {
         }
         if (given.has("skip_expired")) {
             options = options.withSkipExpired(given.flag("skip_expired"));
+        }
+        if (given.has("last_timestamp_ns")) {
+            options = options.withLastTimestampNs(given.number("last_timestamp_ns"));
         }
         return options;
     }

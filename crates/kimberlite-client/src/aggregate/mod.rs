@@ -3,24 +3,28 @@
 //! An SDK calls [`step`] in a loop, and passes back the [`Progress`] that the last step returned.
 //! The SDK only keeps the state, converts events, and calls `evolve` and `decide`.
 
+mod numbering;
+
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
+use kimberlite_wire::block::content_hash;
 use kimberlite_wire::constant::{
-    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_RESET,
-    AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED,
+    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_REPEATED,
+    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED,
 };
 use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
 use kimberlite_wire::{
-    Attribute, Error, ErrorCode, EventBatch, EventFilter, SubjectCondition, Value,
+    Error, ErrorCode, ErrorReason, EventBatch, EventFilter, SubjectCondition, Value,
 };
 
-use crate::append_options::AppendOptions;
+use self::numbering::{History, history, numbered};
+use crate::append_options::{AppendOptions, check_request_id, with_ids};
 use crate::cancellation::{Stop, cancelled};
 use crate::client::Client;
-use crate::cloud_events::members::members_of;
 use crate::config::{At, CallOptions};
+use crate::query::result::QueryResult;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::types::StreamRef;
@@ -31,14 +35,13 @@ use crate::wait::timer::sleep;
 /// actual pause is uniformly random, so that competing commands stop colliding.
 const BACKOFF_MS: [u64; 6] = [0, 2, 4, 8, 16, 32];
 
-/// The metadata field with the number of a subject's earlier events. It reveals erased events,
-/// which a subject filter does not return.
-const SEQUENCE_FIELD: &str = "subjectsequence";
-
 /// Finds a removal that affects a snapshot. It also compares times, because positions can repeat
 /// after a restore.
 const REMOVALS_QUERY: &str = "SELECT 1 FROM _removals WHERE (position > ? OR timestamp_ns >= ?) \
     AND first_offset < ? AND (stream_id = ? OR stream = ? COLLATE NOCASE) LIMIT 1";
+
+/// Finds an event id among the events that a snapshot reflects.
+const REQUEST_QUERY: &str = "SELECT 1 FROM _events WHERE stream = ? AND event_id = ?";
 
 /// The events that a state is derived from.
 #[derive(Clone, Copy)]
@@ -47,11 +50,11 @@ pub struct Scope<'a> {
     pub stream: &'a StreamRef,
     /// Their subject, or `None` for the whole stream.
     pub subject: Option<&'a str>,
-    /// The options of the append. Only `create_stream` and `traceparent` may be set.
+    /// The options of the append. Only `create_stream`, `traceparent` and `request_id` may be set.
     pub append: &'a AppendOptions,
 }
 
-/// How far a command has come. The last five fields are those of a snapshot.
+/// How far a command has come. The five fields from `resume_offset` on are those of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// A combination of the `AGGREGATE_*` flags.
@@ -70,11 +73,13 @@ pub struct Progress {
     pub last_offset: u64,
     /// The commit time of that event, which identifies it after a restore.
     pub last_timestamp_ns: u64,
+    /// The position of the command's events, even of a repeated one. Without any, that of its read.
+    pub commit_position: u64,
 }
 
 /// Bindings pass the fields as numbers, in their order.
-impl From<[u64; 8]> for Progress {
-    fn from(numbers: [u64; 8]) -> Progress {
+impl From<[u64; 9]> for Progress {
+    fn from(numbers: [u64; 9]) -> Progress {
         Progress {
             flags: numbers[0] as u32,
             max_attempts: numbers[1],
@@ -84,16 +89,27 @@ impl From<[u64; 8]> for Progress {
             event_count: numbers[5],
             last_offset: numbers[6],
             last_timestamp_ns: numbers[7],
+            commit_position: numbers[8],
         }
     }
 }
 
-impl From<Progress> for [u64; 8] {
-    fn from(progress: Progress) -> [u64; 8] {
+impl From<Progress> for [u64; 9] {
+    fn from(progress: Progress) -> [u64; 9] {
         let Progress { flags, max_attempts, conflicts, resume_offset, position, .. } = progress;
         let Progress { event_count, last_offset, last_timestamp_ns: time, .. } = progress;
-        let flags = flags.into();
-        [flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, time]
+        let (flags, commit) = (flags.into(), progress.commit_position);
+        [
+            flags,
+            max_attempts,
+            conflicts,
+            resume_offset,
+            position,
+            event_count,
+            last_offset,
+            time,
+            commit,
+        ]
     }
 }
 
@@ -116,8 +132,9 @@ impl Progress {
 /// 1. With `AGGREGATE_RESET`, replace the state with the initial one.
 /// 2. Apply the page to the state.
 /// 3. With `AGGREGATE_COMMITTED`, apply the appended events; the command is complete. With
-///    `AGGREGATE_DECIDE`, decide, and pass any events to the next step. Otherwise, take the next
-///    step without events.
+///    `AGGREGATE_DECIDE`, decide, and pass any events to the next step, but if
+///    `AGGREGATE_REPEATED` is set too, the command is complete. Otherwise, take the next step
+///    without events.
 pub async fn step(
     client: &Client,
     stop: &Stop,
@@ -133,12 +150,17 @@ pub async fn step(
     if (expected_offset, key, idempotent, read_position) != (None, None, false, 0)
         || !scope.append.conditions.is_empty()
     {
-        return Err(Error::invalid("an aggregate's options are create_stream and traceparent"));
+        return Err(Error::invalid(
+            "an aggregate's options are create_stream, traceparent and request_id",
+        ));
     }
-    if events.is_some() && !progress.has(AGGREGATE_DECIDE) {
-        return Err(Error::invalid("events require an aggregate with the flag AGGREGATE_DECIDE"));
+    scope.append.request_id.as_deref().map_or(Ok(()), check_request_id)?;
+    if events.is_some() && (!progress.has(AGGREGATE_DECIDE) || progress.has(AGGREGATE_REPEATED)) {
+        return Err(Error::invalid(
+            "events require an aggregate with the flag AGGREGATE_DECIDE, and without AGGREGATE_REPEATED",
+        ));
     }
-    progress.flags &= AGGREGATE_SKIP_REMOVED | AGGREGATE_STARTED;
+    progress.flags &= AGGREGATE_SKIP_REMOVED | AGGREGATE_STARTED | AGGREGATE_REPEATED;
     let command = Command { client, scope, options };
     match events {
         Some(events) => {
@@ -173,12 +195,47 @@ impl Command<'_> {
     }
 
     async fn read(&self, progress: Progress, range: ReadOptions) -> Result<Page, Error> {
-        let mut read = range.skip_expired(progress.has(AGGREGATE_SKIP_REMOVED));
-        read.filter = self.scope.subject.map(|subject| EventFilter::default().subject(subject));
+        let mut read = range;
+        read.skip_expired |= progress.has(AGGREGATE_SKIP_REMOVED);
+        // With any filter, the page has positions, which a repeated command returns.
+        let all = self.scope.append.request_id.as_ref().map(|_| EventFilter::default());
+        read.filter =
+            self.scope.subject.map(|subject| EventFilter::default().subject(subject)).or(all);
         match self.scope.stream {
             StreamRef::Id(id) => self.client.read_with(*id, &read, self.options).await,
             StreamRef::Name(name) => self.client.read_named(name, &read, self.options).await,
         }
+    }
+
+    /// The command's request id within its stream. Commands on several subjects may share one.
+    fn request_id(&self) -> Option<String> {
+        let request_id = self.scope.append.request_id.as_ref()?;
+        let Some(subject) = self.scope.subject else { return Some(request_id.clone()) };
+        let hash = content_hash(format!("{request_id}\0{subject}").as_bytes());
+        Some(format!("{request_id}/{:016x}", u64::from_be_bytes(hash.as_chunks().0[0])))
+    }
+
+    /// Runs [`REMOVALS_QUERY`] with a position, a time and an offset.
+    async fn removals(&self, bounds: [u64; 3]) -> Result<QueryResult, Error> {
+        let (id, name) = match self.scope.stream {
+            StreamRef::Id(id) => (id.0, String::new()),
+            StreamRef::Name(name) => (0, name.clone()),
+        };
+        let mut params =
+            Vec::from_iter(bounds.into_iter().chain([id]).map(|n| Value::Int64(n as i64)));
+        params.push(Value::String(name));
+        self.client.query(REMOVALS_QUERY, &params, At::Now, self.options).await
+    }
+
+    /// Whether a stream has the first event of this command.
+    async fn is_stored(&self, stream: &str) -> Result<bool, Error> {
+        let Some(request_id) = self.request_id() else { return Ok(false) };
+        let first_id = format!("{request_id}/0");
+        let values = [stream, &first_id].into_iter().chain(self.scope.subject);
+        let params = Vec::from_iter(values.map(|value| Value::String(value.into())));
+        let by_subject = if self.scope.subject.is_some() { " AND subject = ?" } else { "" };
+        let sql = format!("{REQUEST_QUERY}{by_subject} LIMIT 1");
+        Ok(self.client.query(&sql, &params, At::Now, self.options).await?.row_count() > 0)
     }
 
     /// Returns the progress after a snapshot, unless a removal or a restore may have affected it.
@@ -188,17 +245,14 @@ impl Command<'_> {
             // Without a last event, nothing identifies the history.
             return Ok(None);
         }
-        let (id, name) = match self.scope.stream {
-            StreamRef::Id(id) => (id.0, String::new()),
-            StreamRef::Name(name) => (0, name.clone()),
-        };
-        let numbers = [saved.position, time, saved.resume_offset, id];
-        let mut params = Vec::from(numbers.map(|number| Value::Int64(number as i64)));
-        params.push(Value::String(name));
-        let removals = self.client.query(REMOVALS_QUERY, &params, At::Now, self.options).await?;
+        let removals = self.removals([saved.position, time, saved.resume_offset]).await?;
         let is_valid = removals.row_count() == 0
             && match self.read(saved, ReadOptions::from_offset(offset).max_events(1)).await {
-                Ok(page) => page.events().any(|e| e.offset == offset && e.timestamp_ns == time),
+                Ok(page) => {
+                    let stream = page.source(0).map_or("", |source| source.stream);
+                    page.events().any(|e| e.offset == offset && e.timestamp_ns == time)
+                        && !self.is_stored(stream).await?
+                }
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => false,
                 Err(error) if error.code == ErrorCode::StreamNotFound => false,
                 Err(error) => return Err(error),
@@ -215,14 +269,38 @@ impl Command<'_> {
             progress.flags |= AGGREGATE_STARTED | resumed.map_or(AGGREGATE_RESET, |_| 0);
         }
         let is_first = progress.resume_offset == 0;
-        let may_be_missing = is_first && self.creates_stream();
-        let page = match self.read(progress, ReadOptions::from_offset(progress.resume_offset)).await
-        {
-            Err(e) if may_be_missing && e.code == ErrorCode::StreamNotFound => Page::of_batch(None),
+        let (range, mut has_expired) = (ReadOptions::from_offset(progress.resume_offset), false);
+        let page = match self.read(progress, range.clone()).await {
+            Err(e) if is_first && self.creates_stream() && e.code == ErrorCode::StreamNotFound => {
+                Page::of_batch(None)
+            }
+            // The subject's numbers tell whether any of the expired events were its own.
+            Err(e)
+                if is_first
+                    && self.scope.subject.is_some()
+                    && e.reason() == ErrorReason::EventsExpired =>
+            {
+                has_expired = true;
+                let page = self.read(progress, range.skip_expired(true)).await?;
+                if page.count() > 0 && history(&page, 0) == History::Unnumbered {
+                    Err(e)
+                } else {
+                    Ok(page)
+                }
+            }
             page => page,
         }?;
         if !progress.has(AGGREGATE_SKIP_REMOVED) {
-            self.reject_erasures(&page, progress.event_count)?;
+            self.reject_removals(&page, progress.event_count, has_expired).await?;
+        }
+        if !progress.has(AGGREGATE_REPEATED) {
+            let first_id = self.request_id().map(|request_id| format!("{request_id}/0"));
+            let has_id =
+                |at: &usize| page.attributes(*at).and_then(|a| a.event_id) == first_id.as_deref();
+            let stored =
+                first_id.as_ref().and_then(|_| page.source((0..page.count()).find(has_id)?));
+            progress.flags |= stored.map_or(0, |_| AGGREGATE_REPEATED);
+            progress.commit_position = stored.map_or(page.position(), |source| source.position);
         }
         // A later page's position would hide an erasure of events that are already applied.
         if is_first {
@@ -239,21 +317,37 @@ impl Command<'_> {
         Ok((page, progress))
     }
 
-    fn reject_erasures(&self, page: &Page, earlier: u64) -> Result<(), Error> {
+    async fn reject_removals(
+        &self,
+        page: &Page,
+        earlier: u64,
+        has_expired: bool,
+    ) -> Result<(), Error> {
         let mut events = page.events_with_attributes();
-        let erased =
-            match events.find(|(_, of)| matches!(of.event_type, Some(ERASED | PLACEHOLDER))) {
-                Some((event, _)) => format!("the event at offset {}", event.offset),
-                None if self.scope.subject.is_some() && has_gap(page, earlier) => {
-                    format!("an event of the subject before offset {}", page.resume_offset())
-                }
-                None => return Ok(()),
-            };
-        let detail = format!(
-            "{erased} of stream {} was erased. Set skip_removed to use the remaining events.",
-            self.scope.stream
+        let erased = events.find(|(_, of)| matches!(of.event_type, Some(ERASED | PLACEHOLDER)));
+        let (end, numbers) =
+            (page.resume_offset(), self.scope.subject.map(|_| history(page, earlier)));
+        let removed = match (erased, numbers) {
+            (Some((event, _)), _) => format!("the event at offset {}", event.offset),
+            (_, Some(History::PerhapsIncomplete))
+                if self.removals([0, 0, end]).await?.row_count() == 0 =>
+            {
+                return Ok(());
+            }
+            (_, Some(History::Incomplete | History::PerhapsIncomplete)) => {
+                format!("an event of the subject before offset {end}")
+            }
+            _ => return Ok(()),
+        };
+        let (stream, verb) = (
+            self.scope.stream,
+            if has_expired { "has expired or was erased" } else { "was erased" },
         );
-        Err(Error::new(ErrorCode::Removed, detail))
+        let detail = format!(
+            "{removed} of stream {stream} {verb}. Set skip_removed to use the remaining events."
+        );
+        let error = Error::new(ErrorCode::Removed, detail);
+        Err(if has_expired { error.with_reason(ErrorReason::EventsExpired) } else { error })
     }
 
     async fn append(
@@ -264,8 +358,12 @@ impl Command<'_> {
     ) -> Result<Progress, Error> {
         let mut append = self.scope.append.clone().read_position(progress.position);
         append.create_stream = append.create_stream.filter(|_| self.creates_stream());
+        if let Some(request_id) = self.request_id() {
+            (append.idempotent, append.request_id) = (true, None);
+            events = with_ids(&events, &request_id)?;
+        }
         if let Some(subject) = self.scope.subject {
-            events = numbered(&events, subject, progress.event_count)?;
+            events = numbered(&events, (self.scope.stream, subject), progress.event_count)?;
             append.conditions.push(SubjectCondition::new(subject, progress.resume_offset));
         } else {
             append.expected_offset = Some(progress.resume_offset);
@@ -273,6 +371,14 @@ impl Command<'_> {
         let stream = self.scope.stream;
         let appended =
             match self.client.append_result(stop, stream, events, &append, self.options).await {
+                // A concurrent command with the same id came first, and the next read finds it.
+                Ok(result) if result.repeated == Some(true) => {
+                    let error = Error::new(
+                        ErrorCode::EventIdConflict,
+                        "an earlier event has the request id",
+                    );
+                    return prepare_retry(stop, progress, error).await;
+                }
                 Ok(result) => result.appended,
                 Err(error) => return prepare_retry(stop, progress, error).await,
             };
@@ -280,7 +386,8 @@ impl Command<'_> {
         progress.resume_offset = appended.first_offset.saturating_add(appended.count.into());
         progress.event_count = progress.event_count.saturating_add(appended.count.into());
         progress.last_offset = progress.resume_offset.saturating_sub(1);
-        progress.last_timestamp_ns = appended.timestamp_ns;
+        (progress.last_timestamp_ns, progress.commit_position) =
+            (appended.timestamp_ns, appended.position);
         Ok(progress)
     }
 }
@@ -298,7 +405,9 @@ async fn prepare_retry(
         0 => AGGREGATE_MAX_ATTEMPTS.into(),
         given => given,
     };
-    let is_conflict = matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Removed);
+    let is_conflict = matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Removed)
+        || (error.code == ErrorCode::EventIdConflict
+            && error.reason() != ErrorReason::ErasedEventId);
     if !is_conflict || progress.conflicts >= max_attempts {
         return Err(error);
     }
@@ -310,31 +419,6 @@ async fn prepare_retry(
 fn backoff(earlier_conflicts: u64) -> Duration {
     let longest_ms = BACKOFF_MS[earlier_conflicts.min(BACKOFF_MS.len() as u64 - 1) as usize];
     Duration::from_millis(random() % (longest_ms + 1))
-}
-
-/// Gives each event the subject, and the number of the subject's earlier events.
-fn numbered(events: &EventBatch, subject: &str, earlier: u64) -> Result<EventBatch, Error> {
-    let [types, subjects, ids, times, metadata]: [Vec<&[u8]>; 5] = Attribute::ALL
-        .map(|attribute| events.attributes().column(attribute).into_iter().flatten().collect());
-    if subjects.iter().chain(&metadata).any(|value| !value.is_empty()) {
-        return Err(Error::invalid("an aggregate sets the subject and metadata of its events"));
-    }
-    let data: Vec<&[u8]> = events.iter().collect();
-    let json = |index| format!(r#"{{"{SEQUENCE_FIELD}":{}}}"#, earlier.saturating_add(index));
-    let numbers: Vec<String> = (0..data.len() as u64).map(json).collect();
-    let metadata: Vec<&[u8]> = numbers.iter().map(String::as_bytes).collect();
-    let subjects = vec![subject.as_bytes(); data.len()];
-    EventBatch::from_slices(&data, [&types, &subjects, &ids, &times, &metadata])
-}
-
-/// Whether the page's last numbered event was decided on more events than precede it now.
-fn has_gap(page: &Page, earlier: u64) -> bool {
-    let compare = |index: usize| {
-        let json = page.attributes(index)?.metadata.filter(|json| json.contains(SEQUENCE_FIELD))?;
-        let sequence: u64 = members_of(json)?.get(SEQUENCE_FIELD)?.get().parse().ok()?;
-        Some(sequence > earlier.saturating_add(index as u64))
-    };
-    (0..page.count()).rev().find_map(compare).unwrap_or(false)
 }
 
 #[cfg(test)]

@@ -1,0 +1,123 @@
+//! The operation `wait_for_reader`.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+use kimberlite_wire::attributes::check_name;
+use kimberlite_wire::{
+    Error, ErrorCode, EventFilter, Place, ReaderInfo, Response, WaitForReaderRequest,
+    WaitForReaderResponse,
+};
+
+use super::named_readers::LISTED_BYTES;
+use super::read_path::ReadPath;
+use super::reader_lag::LagMoment;
+use crate::caller::Caller;
+use crate::queue::Deadline;
+use crate::response::{OperationResult, TaggedResponse};
+use crate::state::{SubjectQueue, check_position};
+use crate::waiters::WaiterId;
+
+/// Everything about a reader that decides whether it has passed a position.
+#[derive(Clone, PartialEq)]
+struct Progress {
+    streams: EventFilter,
+    /// One place for a named reader.
+    places: Vec<Place>,
+    /// Whether an event at the position is parked, or a notice up to it is unhandled.
+    is_held: bool,
+}
+
+/// A call's registration, which ends when the call does.
+struct ReaderWait<'a> {
+    reads: &'a Arc<ReadPath>,
+    caller: &'a Caller,
+    request: &'a WaitForReaderRequest,
+    waiter: WaiterId,
+    /// `None` until the reader exists.
+    examined: Option<Progress>,
+}
+
+/// The caller's role was checked. The response discloses nothing but progress, so the reader may
+/// belong to another principal.
+pub(crate) async fn wait_for_reader(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    request: WaitForReaderRequest,
+    mut deadline: Deadline,
+) -> OperationResult {
+    check_name("the reader's name", &request.name)?;
+    check_position("position", request.position.saturating_add(1), reads.applied.position())?;
+    let (reads, waiter) = (&reads, WaiterId::default());
+    let mut wait = ReaderWait { reads, caller: &caller, request: &request, waiter, examined: None };
+    let has_passed = loop {
+        let progress = match deadline.bound("waiting for a reader", wait.changed()).await {
+            Err(error) if error.code == ErrorCode::Timeout => break false,
+            progress => progress?,
+        };
+        if !progress.is_held && wait.has_passed(progress).await? {
+            break true;
+        }
+    };
+    let body = WaitForReaderResponse { exists: wait.examined.is_some(), has_passed };
+    Ok(TaggedResponse::new(Response::WaitForReader(body)))
+}
+
+impl ReaderWait<'_> {
+    /// Waits for a progress that has not been examined.
+    async fn changed(&mut self) -> Result<Progress, Error> {
+        poll_fn(|context| {
+            self.reads.applied.reader_waiters.register(&mut self.waiter, context.waker());
+            self.reads.applied.check_open()?;
+            match self.progress()?.filter(|progress| Some(progress) != self.examined.as_ref()) {
+                Some(progress) => Poll::Ready(Ok(self.examined.insert(progress).clone())),
+                None => Poll::Pending,
+            }
+        })
+        .await
+    }
+
+    fn progress(&self) -> Result<Option<Progress>, Error> {
+        let (catalogue, tenant_id) = (self.reads.applied.catalogue(), self.caller.tenant_id());
+        let WaitForReaderRequest { name, position, .. } = self.request;
+        Ok(catalogue.live(tenant_id)?.readers.get(name).map(|reader| {
+            let has_position = |queue: &SubjectQueue| {
+                let later = queue.waiting.partition_point(|event| event.position < *position);
+                let events = [Some(&queue.first.event), queue.waiting.get(later)];
+                events.into_iter().flatten().any(|event| event.position == *position)
+            };
+            let last_notice = catalogue.removals.last_of(tenant_id).any.min(*position);
+            let is_held = reader.group.iter().flat_map(|g| g.parked.0.values()).any(has_position)
+                || (reader.record.removal_notices && reader.place().position.max(1) <= last_notice);
+            Progress {
+                streams: reader.record.streams.clone(),
+                places: reader.current_places(),
+                is_held,
+            }
+        }))
+    }
+
+    /// Idle partitions report late, so this checks which partitions the events belong to.
+    async fn has_passed(&self, Progress { streams, places, .. }: Progress) -> Result<bool, Error> {
+        let (place, position) =
+            (places.iter().copied().min().unwrap_or_default(), self.request.position);
+        if place.position > position {
+            return Ok(true);
+        }
+        let changes = self.reads.applied.catalogue().live(self.caller.tenant_id())?.changes.clone();
+        let reads = self.reads.clone();
+        let moment = LagMoment { reads, position, now_ns: 0, examined_bytes: LISTED_BYTES };
+        let lag = self.reads.on_pool(self.caller, move |work| {
+            let info = ReaderInfo { place, ..ReaderInfo::default() };
+            moment.with_lag(info, &changes.since(place.position, &streams), &places, work)
+        });
+        Ok(lag.await?.lag_events == 0)
+    }
+}
+
+impl Drop for ReaderWait<'_> {
+    fn drop(&mut self) {
+        self.reads.applied.reader_waiters.remove(&mut self.waiter);
+    }
+}

@@ -1,0 +1,88 @@
+//! What only the leader's memory knows about a group's workers. Their heartbeats restore it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use kimberlite_wire::constant::READER_LEASE_MS;
+use kimberlite_wire::{EventAttempts, EventFilter, Place};
+
+use super::worker_group::Partition;
+
+pub(super) const LEASE: Duration = Duration::from_millis(READER_LEASE_MS);
+
+#[derive(Debug)]
+pub(crate) struct Member {
+    lease_end: Instant,
+    /// Its filter is not the group's, so its progress does not count.
+    pub(crate) is_superseded: bool,
+    /// Its handler has exceeded its deadline.
+    pub(crate) is_stalled: bool,
+    pub(crate) attempts: Vec<EventAttempts>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct GroupMembers {
+    workers: BTreeMap<u64, Member>,
+    /// By partition, an epoch and the place up to which it had nothing to handle. Logging this
+    /// would multiply the log, and losing it repeats no event.
+    passed: BTreeMap<u32, (u64, Place)>,
+    /// The group's filter and its digest. The log has only the digest, because of the subjects.
+    pub(crate) filter: Option<(u64, EventFilter)>,
+    /// The position at which an owner's lease last expired.
+    pub(crate) crash_position: u64,
+}
+
+impl GroupMembers {
+    /// The selected workers with unexpired leases, in ascending order.
+    pub(crate) fn live(&mut self, is_selected: impl Fn(&Member) -> bool) -> Vec<u64> {
+        let now = Instant::now();
+        self.workers.retain(|_, member| now < member.lease_end);
+        self.workers.iter().filter(|(_, member)| is_selected(member)).map(|(id, _)| *id).collect()
+    }
+
+    /// The workers whose leases have not been found expired.
+    #[cfg(test)]
+    pub(crate) fn all(&self) -> Vec<u64> {
+        self.workers.keys().copied().collect()
+    }
+
+    pub(crate) fn renew_lease(&mut self, worker: u64) -> &mut Member {
+        let lease_end = Instant::now() + LEASE;
+        let new = Member { lease_end, is_superseded: false, is_stalled: false, attempts: vec![] };
+        self.workers.entry(worker).and_modify(|member| member.lease_end = lease_end).or_insert(new)
+    }
+
+    pub(crate) fn end_lease(&mut self, worker: u64) {
+        self.workers.remove(&worker);
+    }
+
+    pub(super) fn reset(&mut self, owners: impl Iterator<Item = u64>, lease_end: Instant) {
+        self.workers.clear();
+        for worker in owners.filter(|worker| *worker != 0) {
+            self.renew_lease(worker).lease_end = lease_end;
+        }
+    }
+
+    pub(crate) fn is_superseded(&self, worker: u64) -> bool {
+        self.workers.get(&worker).is_some_and(|member| member.is_superseded)
+    }
+
+    pub(crate) fn supersede_all(&mut self) {
+        self.workers.values_mut().for_each(|member| member.is_superseded = true);
+    }
+
+    pub(super) fn reported_attempts(&self) -> impl Iterator<Item = (u64, &EventAttempts)> {
+        self.workers.iter().flat_map(|(id, member)| member.attempts.iter().map(|one| (*id, one)))
+    }
+
+    /// Notes that a partition has nothing to handle before a place.
+    pub(crate) fn pass(&mut self, partition: u32, epoch: u64, place: Place) {
+        let passed = self.passed.entry(partition).or_default();
+        *passed = (epoch, if passed.0 == epoch { passed.1.max(place) } else { place });
+    }
+
+    pub(crate) fn place(&self, number: u32, partition: &Partition) -> Place {
+        let passed = self.passed.get(&number).filter(|(epoch, _)| *epoch == partition.epoch);
+        passed.map_or(partition.place, |(_, place)| partition.place.max(*place))
+    }
+}
