@@ -2169,7 +2169,7 @@ scenarios:
     setup: [{create_stream: {name: s, data_class: NonPHI}}]
     steps:
       - aggregate: {stream: s, subject: a, add: [1, 2], request_id: r, command_metadata: '{"user": "ann"}', expected_repeated: false, save_commit_position: first}
-      - read_filtered: {stream: s, expected_positions: [$first, $first]}
+      - read_filtered: {stream: s, with_subjects: [a], expected_positions: [$first, $first]}
       - query: {sql: "SELECT metadata ->> 'user', metadata ->> 'subjectsequence' FROM s ORDER BY id", expected_values: [[ann, 0], [ann, 1]]}
       - aggregate: {stream: s, subject: b, add: [10], request_id: r, expected_repeated: false}
       - aggregate: {stream: s, subject: a, add: [4], save_snapshot: later}

@@ -40,6 +40,8 @@ fn open_sql(format: RowFormat) -> String {
 const BLOCKERS_SQL: &str = "SELECT coalesce('kept in ' || stream || ': ' || events || '; ', '') || \
     detail FROM _erasures WHERE reference = ? AND blocker <> 'member'";
 
+const WORKERS_SQL: &str = "SELECT name FROM _erasures WHERE reference = ? AND blocker = 'worker'";
+
 const STATE_SQL: &str = "SELECT DISTINCT state FROM _erasures WHERE reference = ?";
 
 /// Lists erased and expired events, or shows whether they have left the disks
@@ -251,6 +253,12 @@ fn is_table_unavailable(error: &Error) -> bool {
 
 async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     let status = status(client, args.reference.as_deref(), args.now).await?;
+    // Workers discard what they have prefetched within seconds, and need nobody's help.
+    while let Some(reference) = args.reference.as_ref().filter(|_| args.now)
+        && query_request(client, WORKERS_SQL, reference).await.is_ok_and(|names| !names.is_empty())
+    {
+        tokio::time::sleep(POLL_PAUSE).await;
+    }
     let mut out = Output::stdout();
     if let Some(reference) = &args.reference {
         out.line(&format!("erased: {}, kept: {}", status.erased, status.kept))?;

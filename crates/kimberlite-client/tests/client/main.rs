@@ -29,4 +29,5 @@ mod tombstones;
 mod waiting;
 #[cfg(unix)]
 mod worker_faults;
+mod worker_order;
 mod workers;

@@ -1,5 +1,7 @@
 //! Worker processes that are killed and paused, on a cluster that changes its leader.
 //!
+//! Events fail, are parked and replayed, the filter changes, and streams are deleted meanwhile.
+//!
 //! All workers append the offsets that they handle to one journal. A stale owner's commit would
 //! normally go unnoticed, because it covers handled events. So the test also rewinds the group while
 //! the workers are paused: if a commit from before the pause took effect, the journal has a gap.
@@ -7,22 +9,27 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use fastrand::Rng;
 use kimberlite_client::blocking::Client;
-use kimberlite_client::{Config, ErrorCode, GroupStatus, StreamId, SubscribeOptions};
+use kimberlite_client::{
+    Config, EraseOptions, ErrorCode, EventFilter, GroupStatus, StreamId, SubscribeOptions,
+};
 use kimberlite_testbed::{seeds, send_signal, test_size, wait_for, wait_until};
 
 use crate::common::cluster::Cluster;
 use crate::common::*;
 use crate::workers::{GROUP, SUBJECTS, append};
 
-/// Makes the test's process a worker. Its lines are a seed, the journal's path and the addresses.
+/// Makes the test's process a worker. Its lines are a seed, the journal's path, the stream prefix
+/// and the addresses.
 const WORKER_VARIABLE: &str = "KIMBERLITE_TEST_WORKER";
 const WORKERS: usize = 3;
+/// The exit code of a worker that an event has killed.
+const KILLED: i32 = 9;
 const HANDLER_TIME: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +38,14 @@ enum Fault {
     Leave,
     Pause,
     Failover,
+    /// One event always fails until it has been parked, and is then replayed.
+    Poison,
+    /// One event kills every worker that gets it, until it has been parked.
+    Killer,
+    /// A rolling deploy widens the filter.
+    Widen,
+    /// A stream of the group is erased and deleted.
+    Delete,
 }
 
 /// No event is lost, each subject's events are handled in order, and no stale owner commits.
@@ -41,8 +56,9 @@ fn workers_survive_kills_pauses_and_failovers() {
     }
     for seed in seeds(1, 4) {
         let mut run = Run::start(seed);
-        let mut faults =
-            [Fault::Kill, Fault::Leave, Fault::Pause, Fault::Failover].repeat(test_size(1, 2));
+        let processes = [Fault::Kill, Fault::Leave, Fault::Pause, Fault::Failover];
+        let events = [Fault::Poison, Fault::Killer, Fault::Widen, Fault::Delete];
+        let mut faults = [processes, events].concat().repeat(test_size(1, 2));
         run.random.shuffle(&mut faults);
         println!("seed {seed}: {faults:?}");
         for fault in faults {
@@ -55,13 +71,19 @@ fn workers_survive_kills_pauses_and_failovers() {
     }
 }
 
+/// The file whose existence makes an event fail in some way.
+fn marker(journal: &Path, kind: &str, offset: u64) -> PathBuf {
+    journal.with_file_name(format!("{kind}-{offset}"))
+}
+
 /// Handles events, some of which fail, until standard input is closed.
 fn work(settings: &[&str]) {
     let mut random = Rng::with_seed(settings[0].parse().unwrap());
     let mut journal = File::options().append(true).open(settings[1]).unwrap();
-    let config = Config::new(settings[2..].iter().copied()).token(TOKEN);
+    let config = Config::new(settings[3..].iter().copied()).token(TOKEN);
     let client = wait_for("a connection", || Client::connect(config.clone()).ok());
-    let options = SubscribeOptions::group(GROUP).backoff_ms(5);
+    let filter = EventFilter::default().stream_prefix(settings[2]);
+    let options = SubscribeOptions::group(GROUP).filter(filter).backoff_ms(5).max_attempts(2);
     let worker = client.subscribe_with(options, &NO_DEADLINE).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -72,11 +94,19 @@ fn work(settings: &[&str]) {
         let error = loop {
             let handled = worker.next(None).and_then(|page| {
                 std::thread::sleep(HANDLER_TIME);
-                if random.u32(..30) == 0 {
+                let page = page.unwrap();
+                let is_marked =
+                    |kind| marker(settings[1].as_ref(), kind, page.first_offset()).exists();
+                if is_marked("Killer") {
+                    std::process::exit(KILLED);
+                }
+                if is_marked("Poison") || random.u32(..30) == 0 {
                     return worker.settle(Some("Failure"));
                 }
-                let line = format!("{} {}\n", std::process::id(), page.unwrap().first_offset());
-                journal.write_all(line.as_bytes()).unwrap();
+                if page.source(0).unwrap().stream == "accounts" {
+                    let line = format!("{} {}\n", std::process::id(), page.first_offset());
+                    journal.write_all(line.as_bytes()).unwrap();
+                }
                 worker.settle(None)
             });
             if let Err(error) = handled {
@@ -106,6 +136,8 @@ struct Run {
     stream: StreamId,
     journal: PathBuf,
     appended: u64,
+    /// The filter of new workers.
+    prefix: String,
     random: Rng,
     is_rewound: bool,
 }
@@ -117,7 +149,9 @@ impl Run {
         File::create(&journal).unwrap();
         let (stream, random) = (stream(&client, "accounts"), Rng::with_seed(seed));
         // Groups are rejected until the leader knows that all members support them.
-        let create = || client.subscribe_with(SubscribeOptions::group(GROUP), &NONE).ok();
+        let options =
+            SubscribeOptions::group(GROUP).filter(EventFilter::default().stream_prefix("account"));
+        let create = || client.subscribe_with(options.clone(), &NONE).ok();
         wait_for("a group", create).leave(&NONE).unwrap();
         let workers = Vec::new();
         let mut run = Run {
@@ -127,6 +161,7 @@ impl Run {
             stream,
             journal,
             appended: 0,
+            prefix: "account".into(),
             random,
             is_rewound: false,
         };
@@ -136,8 +171,11 @@ impl Run {
     }
 
     fn spawn(&mut self) -> Worker {
-        let mut settings =
-            vec![self.random.u64(..).to_string(), self.journal.display().to_string()];
+        let mut settings = vec![
+            self.random.u64(..).to_string(),
+            self.journal.display().to_string(),
+            self.prefix.clone(),
+        ];
         settings.extend(self.cluster.configs.iter().map(|config| config.listen[0].clone()));
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", std::thread::current().name().unwrap(), "--nocapture"]);
@@ -147,11 +185,43 @@ impl Run {
 
     fn wait(&mut self, what: &str, condition: impl Fn(&GroupStatus) -> bool) {
         wait_until(what, || {
-            for worker in &mut self.workers {
-                assert_eq!(worker.0.try_wait().unwrap(), None, "a worker has exited");
+            for at in 0..self.workers.len() {
+                if let Some(status) = self.workers[at].0.try_wait().unwrap() {
+                    assert_eq!(status.code(), Some(KILLED), "a worker has exited");
+                    self.workers[at] = self.spawn();
+                }
             }
             self.client.group_status(GROUP, &NONE).is_ok_and(|status| condition(&status))
         });
+    }
+
+    fn replay(client: &Client) {
+        // During a failover, the next call does it.
+        let _ = client.replay_parked(GROUP, &Default::default(), &NONE);
+    }
+
+    /// Makes the next event fail until it is parked, and other subjects have passed it.
+    fn park_next(&mut self, kind: Fault) {
+        self.drain();
+        let (offset, first) = (self.appended, self.handled());
+        let marker = marker(&self.journal, &format!("{kind:?}"), offset);
+        File::create(&marker).unwrap();
+        append(&self.client, self.stream, offset..offset + 3 * SUBJECTS);
+        self.appended += 3 * SUBJECTS;
+        let client = self.client.clone();
+        self.wait("a parked subject", |status| {
+            let others =
+                Vec::from_iter(status.parked.iter().map(|e| e.offset).filter(|at| *at != offset));
+            let options = kimberlite_client::ReplayParkedOptions::default()
+                .stream(status.parked.first().map_or(StreamId(1), |e| e.stream));
+            if !others.is_empty() {
+                client.replay_parked(GROUP, &options.offsets(others), &NONE).unwrap();
+            }
+            status.lag_events == 2
+                && status.parked.iter().map(|e| (e.offset, e.replaying)).eq([(offset, false)])
+        });
+        assert_eq!(self.handled(), first + 3 * (SUBJECTS - 1));
+        std::fs::remove_file(marker).unwrap();
     }
 
     /// Appends events, and returns while the workers are handling them.
@@ -159,7 +229,10 @@ impl Run {
         let wanted = self.handled() + self.random.u64(10..30);
         append(&self.client, self.stream, self.appended..self.appended + 120);
         self.appended += 120;
-        wait_until("progress", || self.handled() >= wanted);
+        wait_until("progress", || {
+            Run::replay(&self.client);
+            self.handled() >= wanted
+        });
     }
 
     fn inject(&mut self, fault: Fault) {
@@ -183,6 +256,26 @@ impl Run {
                 self.make_busy();
                 self.cluster.start_all();
             }
+            Fault::Poison | Fault::Killer => self.park_next(fault),
+            Fault::Widen => {
+                self.prefix.pop();
+                for at in 0..WORKERS {
+                    let new = self.spawn();
+                    self.make_busy();
+                    assert!(
+                        std::mem::replace(&mut self.workers[at], new).0.wait().unwrap().success()
+                    );
+                }
+            }
+            Fault::Delete => {
+                let closed = stream(&self.client, "account-closed");
+                append(&self.client, closed, 0..SUBJECTS);
+                let reference = format!("stream-{}", closed.0);
+                self.client
+                    .erase(&reference, &EraseOptions::default().stream(closed), &NONE)
+                    .unwrap();
+                self.client.delete_stream(closed, &Default::default(), &NONE).unwrap();
+            }
         }
     }
 
@@ -198,7 +291,11 @@ impl Run {
 
     /// Once the group has committed everything, the journal must have everything.
     fn drain(&mut self) {
-        self.wait("all commits", |status| status.lag_events == 0);
+        let client = self.client.clone();
+        self.wait("all commits", |status| {
+            Run::replay(&client);
+            status.lag_events == 0 && status.parked.is_empty()
+        });
         assert_eq!(self.handled(), self.appended);
     }
 

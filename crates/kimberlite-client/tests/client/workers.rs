@@ -27,31 +27,31 @@ pub fn append(client: &Client, id: StreamId, offsets: Range<u64>) {
         .unwrap();
 }
 
-fn subject_of(offset: u64) -> String {
+pub fn subject_of(offset: u64) -> String {
     format!("account/{}", offset % SUBJECTS)
 }
 
-fn database(events: u64) -> (Client, StreamId) {
+pub fn database(events: u64) -> (Client, StreamId) {
     let client = Client::connect(Config::new(["memory:?allow_removal"])).unwrap();
     let id = stream(&client, "accounts");
     append(&client, id, 0..events);
     (client, id)
 }
 
-fn group() -> SubscribeOptions {
+pub fn group() -> SubscribeOptions {
     SubscribeOptions::group(GROUP).backoff_ms(1)
 }
 
-fn join(client: &Client, options: SubscribeOptions) -> Subscription {
+pub fn join(client: &Client, options: SubscribeOptions) -> Subscription {
     client.subscribe_with(options, &NONE).unwrap()
 }
 
-fn next(worker: &Subscription) -> Page {
+pub fn next(worker: &Subscription) -> Page {
     worker.next(Some(TIMEOUT)).unwrap().expect("an event")
 }
 
 /// Settles the next event, and returns its offset.
-fn handle(worker: &Subscription, error_type: Option<&str>) -> u64 {
+pub fn handle(worker: &Subscription, error_type: Option<&str>) -> u64 {
     let page = next(worker);
     let offset = page.first_offset();
     assert_eq!(texts(&page), [offset.to_string()]);
@@ -61,7 +61,7 @@ fn handle(worker: &Subscription, error_type: Option<&str>) -> u64 {
     offset
 }
 
-fn erase(client: &Client, id: StreamId, offset: u64) {
+pub fn erase(client: &Client, id: StreamId, offset: u64) {
     client.erase("r", &EraseOptions::default().stream(id).offsets(vec![offset]), &NONE).unwrap();
 }
 
@@ -246,9 +246,9 @@ fn a_notice_does_not_confirm_a_new_filter() {
     }
 }
 
-/// Notices cannot be turned on past a removal without a rewind.
+/// A group that turns on notices gets those that it has passed. A named reader needs a rewind.
 #[test]
-fn turning_on_notices_needs_a_rewind() {
+fn turning_on_notices_misses_none() {
     for is_worker in [true, false] {
         let (client, id) = database(1);
         let options = || SubscribeOptions::reader(GROUP, 0).worker(is_worker);
@@ -256,10 +256,18 @@ fn turning_on_notices_needs_a_rewind() {
         erase(&client, id, 0);
         append(&client, id, 1..2);
         take_one(&client, options(), is_worker);
-        let open = || client.subscribe_with(options().removal_notices(true), &NONE).map(drop);
-        assert!(open().unwrap_err().detail.contains("rewind it to position"));
-        client.rewind_reader(GROUP, &Default::default(), &NONE).unwrap();
-        open().unwrap();
+        let open = || client.subscribe_with(options().removal_notices(true), &NONE);
+        if !is_worker {
+            assert!(open().unwrap_err().detail.contains("rewind it to position"));
+            client.rewind_reader(GROUP, &Default::default(), &NONE).unwrap();
+            open().unwrap();
+            continue;
+        }
+        let (worker, pending) =
+            (open().unwrap(), || client.pending_readers("r", &NONE).unwrap().readers);
+        assert!(texts(&next(&worker))[0].contains("[[0,1]]") && pending() == [GROUP]);
+        worker.settle(None).unwrap();
+        wait_until("the report", || worker.try_next().unwrap().is_none() && pending().is_empty());
     }
 }
 

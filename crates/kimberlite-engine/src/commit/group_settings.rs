@@ -99,6 +99,8 @@ impl CommitGroup<'_> {
                 return Ok((before, group, false));
             }
             group.rollout.resume = group.rollout.resume.or(Some(before.place));
+            // Their progress was ignored meanwhile, so they must restart from what is stored.
+            self.rewind_group(&before, &mut group, Place::before(u64::MAX));
             return Ok((record, group, true));
         }
         before.check_notices(name, request.removal_notices)?;

@@ -6,13 +6,17 @@ use kimberlite_log::StateMachine;
 use kimberlite_wire::*;
 
 use super::tests::{TestLog, append, caller, create_stream};
-use crate::queue::{ReaderChange, WriteOperation};
+use crate::queue::{Heartbeat, ReaderChange, WriteOperation};
 use crate::state::{Command, WorkerGroup};
 
 const OPERATIONS_PER_SEED: usize = 150;
 
 fn change(change: ReaderChange) -> WriteOperation {
     WriteOperation::Reader { caller: caller(), change }
+}
+
+fn heartbeat(request: GroupHeartbeatRequest) -> ReaderChange {
+    ReaderChange::Heartbeat(Heartbeat { request, ..Default::default() }.into())
 }
 
 fn of(worker: u64) -> GroupHeartbeatRequest {
@@ -40,8 +44,9 @@ impl TestLog {
     fn beat(&mut self, request: GroupHeartbeatRequest) -> Result<GroupHeartbeatResponse, Error> {
         // A stalled test must not let a lease expire.
         let group = self.group();
-        group.members().into_iter().for_each(|worker| group.renew_lease(worker));
-        match self.commit(vec![change(ReaderChange::Heartbeat(request.into()))]).remove(0)? {
+        let members = group.members().all();
+        members.into_iter().for_each(|worker| _ = group.members().renew_lease(worker));
+        match self.commit(vec![change(heartbeat(request))]).remove(0)? {
             Some(Response::GroupHeartbeat(response)) => Ok(response),
             other => panic!("{other:?}"),
         }
@@ -97,8 +102,8 @@ fn only_current_owners_commit() {
         log.beat(of(1)).unwrap();
         for _ in 0..OPERATIONS_PER_SEED {
             let (worker, place, before) = (1 + below(4) as u64, log.append(), log.group());
-            before.end_lease(below(24) as u64);
-            let (live, history) = (before.members(), known.entry(worker).or_default());
+            before.members().end_lease(below(24) as u64);
+            let (live, history) = (before.members().all(), known.entry(worker).or_default());
             let delay = below(8).saturating_sub(4);
             let (owned, then) =
                 history.iter().rev().nth(delay).cloned().unwrap_or((vec![], [0; 64]));
@@ -132,7 +137,7 @@ fn only_current_owners_commit() {
 #[test]
 fn heartbeats_see_earlier_ones_of_their_write() {
     let mut log = TestLog::new();
-    log.commit([1, 2].map(|worker| change(ReaderChange::Heartbeat(of(worker).into()))).into());
+    log.commit([1, 2].map(|worker| change(heartbeat(of(worker)))).into());
     assert_eq!([2, 1].map(|worker| log.beat(of(worker)).unwrap().owned.len()), [0, 64]);
 }
 
@@ -157,10 +162,10 @@ fn workers_must_agree_and_are_limited() {
     let typed = GroupHeartbeatRequest { filter: EventFilter::default().event_type("x"), ..of(2) };
     assert!(log.beat(of(1)).unwrap().same_filter);
     assert_eq!(log.beat(typed.clone()).unwrap_err().code, ErrorCode::InvalidArgument);
-    log.group().end_lease(1);
+    log.group().members().end_lease(1);
     assert!(!log.beat(typed.clone()).unwrap().same_filter);
     let group = log.group();
-    (2..=limit::GROUP_WORKERS).for_each(|worker| group.renew_lease(worker));
+    (2..=limit::GROUP_WORKERS).for_each(|worker| _ = group.members().renew_lease(worker));
     log.beat(GroupHeartbeatRequest { worker: 1, ..typed.clone() }).unwrap();
     let error = log.beat(GroupHeartbeatRequest { worker: u64::MAX, ..typed }).unwrap_err();
     assert_eq!(error.code, ErrorCode::LimitExceeded);
@@ -189,10 +194,48 @@ fn groups_need_format_3_and_survive_checkpoints() {
         assert!(restored.machine.applied.catalogue().has_format_3_readers);
         let (copy, original) = (restored.group(), log.group());
         assert_eq!(
-            (copy.members().len(), copy.parked.len(), copy.id),
+            (copy.members().all().len(), copy.parked.len(), copy.id),
             (workers, parked, original.id)
         );
-        assert_eq!((copy.partitions, copy.parked), (original.partitions, original.parked));
+        assert!(copy.changes_since(&original).is_empty());
         log.commit(vec![change(ReaderChange::Delete { name: "g".into() })]);
+    }
+}
+
+/// Waiting events, attempts and owed notices survive a checkpoint, and need every member's upgrade.
+#[test]
+fn format_4_state_survives_checkpoints() {
+    for is_allowed in [false, true] {
+        let mut log = TestLog::with_stream();
+        log.machine.allows_format_4 = is_allowed;
+        let join = GroupHeartbeatRequest { partition_count: 1, removal_notices: true, ..of(1) };
+        let epoch = log.beat(join.clone()).unwrap().owned[0].epoch;
+        let [first, second, third] = [(); 3].map(|()| Place { stream_id: 2, ..log.append() });
+        let outcomes =
+            vec![EventOutcome { epoch, event: first, attempts: 1, ..Default::default() }];
+        let attempts =
+            vec![EventAttempts { epoch, event: third, attempts: 2, ..Default::default() }];
+        let report = WorkerReport { attempts, overdue: first, ..Default::default() };
+        let waiting = Vec::from_iter(is_allowed.then_some(WaitingEvent {
+            partition: 0,
+            epoch,
+            queue: first,
+            event: second,
+        }));
+        for (outcomes, waiting) in [(outcomes, vec![]), (vec![], waiting)] {
+            let request = GroupHeartbeatRequest { outcomes, ..join.clone() };
+            let beat =
+                Heartbeat { request, report: Some(report.clone()), waiting, ..Default::default() };
+            log.commit(vec![change(ReaderChange::Heartbeat(beat.into()))]).remove(0).unwrap();
+        }
+        let mut restored = TestLog::new();
+        restored.machine.restore(&log.machine.encode(1)).unwrap();
+        let (group, count) = (restored.group(), usize::from(is_allowed));
+        assert_eq!(restored.machine.applied.catalogue().has_format_4_groups, is_allowed);
+        assert_eq!(
+            [group.parked.waiting() as usize, group.attempts.len(), group.owed_notices.len()],
+            [count; 3]
+        );
+        assert!(group.parked.len() == 1 && group.changes_since(&log.group()).is_empty());
     }
 }

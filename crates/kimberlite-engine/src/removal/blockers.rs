@@ -135,7 +135,7 @@ impl Situation<'_> {
                 "the workers of group {name:?} may have prefetched erased events; they discard \
                  them within 4 seconds of the erasure"
             );
-            all.push(Blocker { name, ..Blocker::new("reader", detail) });
+            all.push(Blocker { name, ..Blocker::new("worker", detail) });
         }
         let pending = self.members.iter().filter(|m| m.compacted_through < state.position);
         for MemberProgress { name, obstacle, .. } in pending {

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 50] = [
+const OPERATIONS: [(Operation, Role); 51] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -61,6 +61,7 @@ const OPERATIONS: [(Operation, Role); 50] = [
     (Operation::DescribeGroup, Role::Reader),
     (Operation::ResolveParked, Role::Reader),
     (Operation::RewindReader, Role::Reader),
+    (Operation::WaitForReader, Role::Reader),
     (Operation::SetView, Role::Admin),
     (Operation::SetPolicy, Role::Admin),
     (Operation::PlaceHold, Role::Admin),
@@ -271,6 +272,9 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             Request::GroupHeartbeat(GroupHeartbeatRequest { name, worker: 1, ..Default::default() })
         }
         Operation::DescribeGroup => Request::DescribeGroup(DescribeGroupRequest { name }),
+        Operation::WaitForReader => {
+            Request::WaitForReader(WaitForReaderRequest { name, ..Default::default() })
+        }
         Operation::ResolveParked => {
             Request::ResolveParked(ResolveParkedRequest { name, ..Default::default() })
         }

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
+use kimberlite_wire::constant::READER_LEASE_MS;
+use kimberlite_wire::{GroupHeartbeatRequest, GroupHeartbeatResponse, HandlerOutcome};
 
+use super::heartbeats::HeartbeatTags;
 use super::*;
 use crate::subscription::options::WorkerOptions;
 
@@ -15,33 +18,39 @@ fn end_of(index: usize) -> Place {
     Place { position: 1 + index as u64 / 3, stream_id: 1, offset: index as u64 + 1 }
 }
 
+fn event_of(index: usize) -> Place {
+    Place { offset: index as u64, ..end_of(index) }
+}
+
 struct Model {
     random: Rng,
     now_ms: u64,
     scheduler: Scheduler,
-    log: Vec<JobKind>,
+    /// The partition of each event; `None` for a notice.
+    log: Vec<Option<u32>>,
     /// The server's partitions. The epoch is 0 while the worker does not own one.
     stored: Vec<PartitionLease>,
     lease_ends_ms: u64,
     /// The partition and index of everything that was handled or parked.
     done: BTreeSet<(u32, usize)>,
     feed: Option<(Place, Vec<u32>)>,
-    /// The index of the handler's event, and the partitions for which it was delivered.
-    handling: Option<(usize, Vec<u32>)>,
-    response: Option<(GroupHeartbeatRequest, GroupHeartbeatResponse, u64)>,
+    /// The partition and index of everything that the handler has.
+    handling: Option<Vec<(u32, usize)>>,
+    response: Option<(GroupHeartbeatRequest, HeartbeatTags, GroupHeartbeatResponse, u64)>,
     has_faults: bool,
     /// An event that always fails.
     poison: Option<usize>,
 }
 
 impl Model {
-    fn new(seed: u64, max_attempts: u64) -> Model {
+    fn new(seed: u64, max_attempts: u64, batch_size: u64) -> Model {
         let mut random = Rng::with_seed(seed);
         let log = (0..EVENTS).map(|index| match index % 13 {
-            12 => JobKind::Notice,
-            _ => JobKind::Event { partition: random.u32(..PARTITIONS) },
+            12 => None,
+            _ => Some(random.u32(..PARTITIONS)),
         });
-        let options = WorkerOptions { max_attempts, max_backoff_ms: 1, ..Default::default() };
+        let options =
+            WorkerOptions { max_attempts, batch_size, max_backoff_ms: 1, ..Default::default() };
         let unowned = |partition| PartitionLease { partition, ..Default::default() };
         Model {
             log: log.collect(),
@@ -64,7 +73,7 @@ impl Model {
     }
 
     fn belongs(&self, index: usize, partition: u32) -> bool {
-        [JobKind::Notice, JobKind::Event { partition }].contains(&self.log[index])
+        [None, Some(partition)].contains(&self.log[index])
     }
 
     /// The end of the partition's first event that is neither handled nor parked.
@@ -91,14 +100,14 @@ impl Model {
     }
 
     fn heartbeat(&mut self) {
-        if let Some((request, response, sent_ms)) = self.response.take() {
-            return self.scheduler.apply_heartbeat(&request, response, sent_ms);
+        if let Some((request, tags, response, sent_ms)) = self.response.take() {
+            return self.scheduler.apply_heartbeat((&request, &tags), (response, None), sent_ms);
         }
         if self.now_ms < self.scheduler.heartbeat_ms() {
             return;
         }
         let mut request = GroupHeartbeatRequest::default();
-        self.scheduler.fill_heartbeat(&mut request, self.now_ms);
+        let tags = self.scheduler.fill_heartbeat(&mut request, self.now_ms);
         self.store(&request);
         let mut response = GroupHeartbeatResponse { same_filter: true, ..Default::default() };
         for at in 0..self.stored.len() {
@@ -109,13 +118,13 @@ impl Model {
         }
         response.owned.extend(self.stored.iter().filter(|stored| stored.epoch != 0).cloned());
         self.lease_ends_ms = self.now_ms + READER_LEASE_MS;
-        self.response = (!self.fault(6)).then_some((request, response, self.now_ms));
+        self.response = (!self.fault(6)).then_some((request, tags, response, self.now_ms));
     }
 
     fn store(&mut self, request: &GroupHeartbeatRequest) {
         for outcome in &request.outcomes {
             let (index, is_full) = (outcome.event.offset as usize, self.fault(3));
-            assert_eq!(self.log[index], JobKind::Event { partition: outcome.partition });
+            assert_eq!(self.log[index], Some(outcome.partition));
             let stored = &mut self.stored[outcome.partition as usize];
             if stored.epoch == outcome.epoch && !is_full {
                 stored.place = stored.place.max(end_of(index));
@@ -124,7 +133,7 @@ impl Model {
         }
         for commit in &request.commits {
             assert!(commit.place < self.first_open(commit.partition), "{commit:?} skips an event");
-            let is_busy = self.handling.as_ref().is_some_and(|h| h.1.contains(&commit.partition));
+            let is_busy = self.handling.iter().flatten().any(|h| h.0 == commit.partition);
             assert!(!(commit.release && is_busy), "{commit:?} overtakes the handler");
             let stored = &mut self.stored[commit.partition as usize];
             if stored.epoch == commit.epoch {
@@ -145,35 +154,55 @@ impl Model {
         }
         let Some((from, partitions)) = self.feed.take() else { return };
         for index in (0..EVENTS).filter(|index| end_of(*index) > from) {
-            let is_sent = partitions.iter().any(|partition| self.belongs(index, *partition));
-            if is_sent && self.scheduler.begin(self.log[index], end_of(index)) {
-                self.feed = Some((end_of(index), partitions));
-                return self.start_handler(index);
+            let offer = match self.log[index] {
+                _ if !partitions.iter().any(|partition| self.belongs(index, *partition)) => {
+                    continue;
+                }
+                Some(number) => {
+                    self.scheduler.offer_event(number, None, event_of(index), self.now_ms)
+                }
+                None => self.scheduler.offer_notice(event_of(index)),
+            };
+            if offer == Offer::Later || self.scheduler.has_full_job() {
+                break;
             }
+        }
+        if let Some(job) = &self.scheduler.job {
+            self.feed = Some((job.event, partitions));
+            return self.start_handler();
         }
         self.feed = Some((end_of(EVENTS), partitions));
         self.scheduler.advance(end_of(EVENTS));
         self.scheduler.caught_up();
     }
 
-    fn start_handler(&mut self, index: usize) {
-        self.scheduler.mark_delivered();
-        let job = self.scheduler.delivered().unwrap();
-        let affected = self.scheduler.partitions.iter().filter(|owned| job.affects(owned));
-        for owned in affected.clone() {
-            assert_eq!(owned.epoch, self.stored[owned.number as usize].epoch, "a stale delivery");
-            assert!(job.end <= self.first_open(owned.number), "{job:?} is out of order");
+    fn start_handler(&mut self) {
+        self.scheduler.mark_delivered(self.now_ms);
+        let (items, mut handling) = (&self.scheduler.job.as_ref().unwrap().items, Vec::new());
+        for item in items {
+            let (partition, index) = (item.partition, item.event.offset as usize);
+            assert_eq!(item.epoch, self.stored[partition as usize].epoch, "a stale delivery");
+            let is_before = |i: usize| {
+                self.done.contains(&(partition, i)) || handling.contains(&(partition, i))
+            };
+            let mut earlier = (0..index).filter(|earlier| self.belongs(*earlier, partition));
+            assert!(earlier.all(is_before), "{item:?} is out of order");
+            handling.push((partition, index));
         }
-        self.handling = Some((index, affected.map(|owned| owned.number).collect()));
+        self.handling = Some(handling);
     }
 
     fn finish_handler(&mut self) {
-        let Some((index, partitions)) = self.handling.take() else { return };
-        let fails = self.poison == Some(index) || self.fault(3);
-        if !fails {
-            self.done.extend(partitions.into_iter().map(|partition| (partition, index)));
+        let Some(items) = self.handling.take() else { return };
+        let outcome = match items.iter().any(|item| self.poison == Some(item.1)) {
+            true => HandlerOutcome::Failed,
+            false if self.fault(3) => HandlerOutcome::ALL[self.random.usize(1..4)],
+            false => HandlerOutcome::Handled,
+        };
+        if outcome == HandlerOutcome::Handled {
+            self.done.extend(items);
         }
-        self.scheduler.settle(fails.then_some("Failure"), self.now_ms);
+        self.scheduler.settle(outcome, "Failure", self.now_ms);
     }
 
     fn finished_partitions(&self) -> u32 {
@@ -187,7 +216,7 @@ impl Model {
 fn faults_lose_and_reorder_nothing() {
     for seed in kimberlite_testbed::seeds(60, 5_000) {
         println!("seed {seed}");
-        let mut model = Model { has_faults: true, ..Model::new(seed, seed % 3) };
+        let mut model = Model { has_faults: true, ..Model::new(seed, seed % 3, seed % 4) };
         model.run(600);
         model.has_faults = false;
         model.run(1_000);
@@ -198,7 +227,7 @@ fn faults_lose_and_reorder_nothing() {
 /// An event whose retry is always due blocks only its own partition.
 #[test]
 fn retries_do_not_starve_other_partitions() {
-    let mut model = Model { poison: Some(0), ..Model::new(1, 0) };
+    let mut model = Model { poison: Some(0), ..Model::new(1, 0, 1) };
     model.run(2_000);
     assert_eq!(model.finished_partitions(), PARTITIONS - 1);
 }
@@ -206,23 +235,23 @@ fn retries_do_not_starve_other_partitions() {
 /// A prepared event is withdrawn when the lease expires, but one that the handler has is not.
 #[test]
 fn an_expired_lease_withdraws_an_undelivered_event() {
-    let mut model = Model { now_ms: 1, ..Model::new(1, 0) };
+    let mut model = Model { now_ms: 1, ..Model::new(1, 0, 1) };
     model.heartbeat();
     model.heartbeat();
     let scheduler = &mut model.scheduler;
     scheduler.plan_feed(1, false);
-    assert!(scheduler.begin(model.log[0], end_of(0)));
+    assert!(scheduler.offer_event(model.log[0].unwrap(), None, event_of(0), 1) == Offer::Taken);
     assert!(!scheduler.withdraw(READER_LEASE_MS) && scheduler.withdraw(READER_LEASE_MS + 1));
-    assert!(scheduler.begin(model.log[0], end_of(0)));
-    scheduler.mark_delivered();
+    assert!(scheduler.offer_event(model.log[0].unwrap(), None, event_of(0), 1) == Offer::Taken);
+    scheduler.mark_delivered(1);
     assert!(!scheduler.withdraw(READER_LEASE_MS + 1));
 }
 
-/// A handler that outlasts the lease causes a recheck, which waits for a later heartbeat.
+/// A handler that outlasts the lease causes a search for its notice, which the server learns of.
 #[test]
 fn an_overdue_event_is_rechecked() {
     for (settled_ms, poison) in [(2, None), (9_000, None), (9_000, Some(0))] {
-        let mut model = Model { now_ms: 1, poison, ..Model::new(1, 0) };
+        let mut model = Model { now_ms: 1, poison, ..Model::new(1, 0, 1) };
         model.scheduler.has_notices = true;
         model.heartbeat();
         model.heartbeat();
@@ -230,10 +259,8 @@ fn an_overdue_event_is_rechecked() {
         model.now_ms = settled_ms;
         model.heartbeat();
         model.finish_handler();
-        model.heartbeat();
-        assert_eq!(model.scheduler.is_ready(settled_ms), settled_ms == 2);
-        model.heartbeat();
-        model.heartbeat();
-        assert_eq!(model.scheduler.begin_recheck().is_some(), settled_ms > 2);
+        assert_eq!(model.scheduler.search().is_some(), settled_ms > 2);
+        let tags = model.scheduler.fill_heartbeat(&mut Default::default(), settled_ms);
+        assert_eq!(tags.report.overdue == event_of(0), settled_ms > 2);
     }
 }
