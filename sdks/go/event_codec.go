@@ -45,6 +45,10 @@ func Upcast[Old, E any](convert func(Old) (E, error)) Upcaster[E] {
 // [time.Duration] is written in nanoseconds, and is also read from ISO 8601 and .NET's format. If
 // an event's struct has the method Validate() error, both encoding and decoding call it.
 //
+// A type with its own UnmarshalJSON also gets keys in the spelling that it reads. The codec finds
+// that spelling by calling the method with single keys, so it must have no side effects. A method
+// that rejects those calls before it looks at the key, or keeps every key, gets the stored keys.
+//
 // Encoding compares every field that is not tagged json:"-" with its decoded value, including the
 // unexported fields of types that encode themselves. Nil and empty slices and maps are equal, and
 // so are times with the same instant and offset. A field of type any can hold built-in numbers,

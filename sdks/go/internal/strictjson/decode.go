@@ -92,6 +92,8 @@ func (p *preparation) value(s *Shape, node any) (any, *fieldError) {
 		}
 	case p.triesValues:
 		return node, try(s, node)
+	case s.kind == reflect.Invalid && (isObject || isList):
+		p.changed = s.respell(node) || p.changed
 	case s.goType == reflect.TypeFor[time.Duration]():
 		if text, isText := node.(string); isText {
 			if nanoseconds, ok := parseDuration(text); ok {
