@@ -54,6 +54,28 @@ type Snapshot[S any] struct {
 	LastTimestampNS int64
 }
 
+// CommandParams are the options of [Aggregate.ExecuteWith].
+type CommandParams struct {
+	_ keyed
+	// RequestID makes the command safe to repeat: if the stream or subject has events of a command
+	// with this id, nothing is decided or appended. Empty means none.
+	RequestID string
+	// Metadata is the text of a JSON object, which each event gets as its metadata.
+	Metadata string
+}
+
+// Executed is the result of a command.
+type Executed[S any] struct {
+	_ keyed
+	// Snapshot is the state after the command.
+	Snapshot Snapshot[S]
+	// CommitPosition is the position of the command's events, for [Client.WaitForReader]. If it has
+	// none, this is the position of its read.
+	CommitPosition Position
+	// Repeated is true if an earlier command had the request id.
+	Repeated bool
+}
+
 // Aggregate builds a state S from events E, and runs commands against it. It is safe for concurrent
 // use.
 type Aggregate[S, E any] struct {
@@ -93,11 +115,21 @@ func (a Aggregate[S, E]) Execute(
 	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
 	decide func(S) ([]E, error),
 ) (Snapshot[S], error) {
+	executed, err := a.ExecuteWith(ctx, client, id, saved, CommandParams{}, decide)
+	return executed.Snapshot, err
+}
+
+// ExecuteWith is [Aggregate.Execute] with a request id or metadata. It also returns the commit
+// position. Repeating a command whose events were erased returns [ErrEventIDConflict].
+func (a Aggregate[S, E]) ExecuteWith(
+	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S], params CommandParams,
+	decide func(S) ([]E, error),
+) (Executed[S], error) {
 	if decide == nil {
-		return Snapshot[S]{}, failed(ErrInvalidArgument, "decide is nil")
+		return Executed[S]{}, failed(ErrInvalidArgument, "decide is nil")
 	}
 	if err := a.validate(id, saved); err != nil {
-		return Snapshot[S]{}, err
+		return Executed[S]{}, err
 	}
 	p := native.Aggregate{MaxAttempts: uint64(a.MaxAttempts)}
 	if a.SkipRemoved {
@@ -109,14 +141,18 @@ func (a Aggregate[S, E]) Execute(
 		p.ResumeOffset, p.Position = uint64(saved.ResumeOffset), uint64(saved.Position)
 		p.LastOffset, p.LastTimestampNS = uint64(saved.LastOffset), uint64(saved.LastTimestampNS)
 	}
-	if err := a.run(ctx, client, id, &p, &state, decide); err != nil {
-		return Snapshot[S]{}, err
+	if err := a.run(ctx, client, id, params, &p, &state, decide); err != nil {
+		return Executed[S]{}, err
 	}
-	return Snapshot[S]{
+	snapshot := Snapshot[S]{
 		State: state, Stream: id.stream, StreamName: id.name, Subject: id.subject,
 		ResumeOffset: Offset(p.ResumeOffset), Position: Position(p.Position),
 		EventCount: p.EventCount, LastOffset: Offset(p.LastOffset),
 		LastTimestampNS: int64(p.LastTimestampNS),
+	}
+	return Executed[S]{
+		Snapshot: snapshot, CommitPosition: Position(p.CommitPosition),
+		Repeated: p.Flags&native.AggregateRepeated != 0,
 	}, nil
 }
 
@@ -137,13 +173,17 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 
 // run takes the steps that the library asks for, until the command is complete.
 func (a Aggregate[S, E]) run(
-	ctx context.Context, client *Client, id AggregateID, progress *native.Aggregate, state *S,
-	decide func(S) ([]E, error),
+	ctx context.Context, client *Client, id AggregateID, params CommandParams,
+	progress *native.Aggregate, state *S, decide func(S) ([]E, error),
 ) error {
+	var settings appendSettings
+	if settings.set(RequestID(params.RequestID)); a.CreateStream != nil {
+		settings.set(CreateStream(*a.CreateStream))
+	}
 	var events []NewEvent
 	var decoded []E
 	for {
-		page, err := client.aggregateStep(ctx, id, a.CreateStream, progress, events)
+		page, err := client.aggregateStep(ctx, id, settings, progress, events)
 		if events = nil; err != nil {
 			return err
 		}
@@ -166,6 +206,9 @@ func (a Aggregate[S, E]) run(
 			return nil
 		}
 		if progress.Flags&native.AggregateDecide != 0 {
+			if progress.Flags&native.AggregateRepeated != 0 {
+				return nil
+			}
 			values, err := decide(*state)
 			if err != nil || len(values) == 0 {
 				return err
@@ -175,6 +218,7 @@ func (a Aggregate[S, E]) run(
 				if events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
 					return err
 				}
+				events[i].Metadata = params.Metadata
 			}
 		}
 	}
@@ -182,7 +226,7 @@ func (a Aggregate[S, E]) run(
 
 // aggregateStep reads a page or, with events, appends them. It updates the progress.
 func (c *Client) aggregateStep(
-	ctx context.Context, id AggregateID, class *DataClass, progress *native.Aggregate,
+	ctx context.Context, id AggregateID, settings appendSettings, progress *native.Aggregate,
 	events []NewEvent,
 ) (Page, error) {
 	packed, err := packEvents(events)
@@ -200,10 +244,7 @@ func (c *Client) aggregateStep(
 	}
 	defer call.Release()
 	call.Stepwise = true
-	var settings appendSettings
-	if settings.trace(call); class != nil {
-		settings.set(CreateStream(*class))
-	}
+	settings.trace(call)
 	appending := &c.connected().appending
 	appending.RLock()
 	defer appending.RUnlock()

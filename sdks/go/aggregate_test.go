@@ -171,3 +171,28 @@ func TestFirstCommandCreatesStream(t *testing.T) {
 		a.expectBalance(&saved, 3, 1)
 	})
 }
+
+// A command with a request id is stored once, with its metadata, and reports its first position.
+func TestCommandsAreSafeToRepeat(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		params := kimberlite.CommandParams{RequestID: "r", Metadata: `{"user":"ann"}`}
+		first := must(a.ExecuteWith(background, a.client, a.id, nil, params, deposits(2)))
+		all := kimberlite.ReadParams{Filter: &kimberlite.Filter{}}
+		for event, err := range a.client.EventsWith(background, a.stream, all) {
+			if must(must(event, err).MetadataMap())["user"] != "ann" ||
+				event.Position() != first.CommitPosition {
+				a.Errorf("%+v", event.Attributes)
+			}
+		}
+		later := must(a.execute(deposits(1)))
+		again := must(a.ExecuteWith(background, a.client, a.id, &later, params,
+			func(totals) ([]any, error) { return nil, errors.New("decide was called") }))
+		if first.Repeated || !again.Repeated || again.CommitPosition != first.CommitPosition ||
+			again.Snapshot.State["balance"] != 3 {
+			a.Errorf("%+v, then %+v", first, again)
+		}
+		params = kimberlite.CommandParams{Metadata: "[]"}
+		_, err := a.ExecuteWith(background, a.client, a.id, nil, params, deposits(1))
+		a.expectError(kimberlite.ErrInvalidArgument)(later, err)
+	})
+}

@@ -26,7 +26,7 @@ func FromCloudEvents(json []byte) ([]NewEvent, error) {
 
 // ToCloudEvent writes an event that was read as a CloudEvent, in one line of JSON. The source is a
 // URI such as /clinic/visits; one in the event's metadata takes precedence. An event without an id
-// gets its offset, and one without a type "kimberlite.event".
+// gets its offset and commit time, and one without a type "kimberlite.event".
 func ToCloudEvent(event Event, source string) ([]byte, error) {
 	packed, err := packEvents([]NewEvent{event.ToNewEvent()})
 	if err != nil {
@@ -34,9 +34,10 @@ func ToCloudEvent(event Event, source string) ([]byte, error) {
 	}
 	defer packed.release()
 	page, err := pageFrom(func(page, detail *uintptr) uint32 {
-		return native.ToCloudEvents(unsafe.SliceData(packed.data), uintptr(len(packed.data)),
+		return native.ToCloudEventsAt(unsafe.SliceData(packed.data), uintptr(len(packed.data)),
 			unsafe.SliceData(packed.lengths), 1, packed.attributes, uint64(event.Offset),
-			unsafe.StringData(source), uintptr(len(source)), page, detail)
+			nanosecondsOf(event.Timestamp), unsafe.StringData(source), uintptr(len(source)),
+			page, detail)
 	})
 	return page.data, err
 }

@@ -4,46 +4,57 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"io"
 	"log/slog"
 	"runtime"
-	"strings"
+	"time"
 	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
 
-// Handler processes one event of a worker group. If it returns an error, the event is retried.
-type Handler func(context.Context, Event) error
-
-// Handler adapts a function of decoded values for [Client.Consume]. Ignored events are skipped, and
-// an event that cannot be decoded is a failure.
-func (c *EventCodec[E]) Handler(handle func(context.Context, E, Event) error) Handler {
-	if c == nil || handle == nil {
-		return nil
-	}
-	return func(ctx context.Context, event Event) error {
-		value, ok, err := c.Decode(event)
-		if !ok {
-			return err
-		}
-		return handle(ctx, value, event)
-	}
-}
-
 // Consume joins a worker group, and calls the handler for its share of the events, one at a time on
 // the caller's goroutine. Each event goes to one of the group's workers, at least once and in order
-// per subject. A failed event is retried, and parked after [ConsumeParams.MaxAttempts].
+// per subject. A failed event is retried, and parked after [ConsumeParams.MaxAttempts]; see also
+// [RetryLater] and [ParkEvent]. A context error from the handler is a failure like any other.
 //
-// When the context ends, Consume waits for the handler, commits the progress and returns nil. If
-// the client is closed, it returns [ErrClosed]. It does not recover panics. Unless the program uses
-// [ConsumeParams.OnError] or [SetLogger], failures are logged to [slog.Default].
+// When the context ends, Consume lets the running handler finish, commits the progress and returns
+// nil. If that handler fails without a signal, the attempt does not count. The handler's context
+// has the values of ctx, but only [ConsumeParams.HandlerTimeout] cancels it.
+//
+// If the client is closed, Consume returns [ErrClosed]. It does not recover panics. Unless the
+// program uses [ConsumeParams.OnError] or [SetLogger], failures are logged to [slog.Default].
 func (c *Client) Consume(
 	ctx context.Context, group string, handler Handler, params ConsumeParams,
-) (err error) {
+) error {
 	if handler == nil {
 		return failed(ErrInvalidArgument, "the handler is nil")
 	}
+	if params.BatchSize != 0 {
+		return failed(ErrInvalidArgument, "BatchSize requires ConsumeBatches")
+	}
+	return c.consume(ctx, group, params, func(ctx context.Context, events []Event) error {
+		return handler(ctx, events[0])
+	})
+}
+
+// ConsumeBatches is [Client.Consume] with up to [ConsumeParams.BatchSize] events in each call, by
+// default 100. If a batch fails, [ConsumeParams.OnError] receives its first event, and its events
+// are delivered again as batches of one. After [RetryLater], they can remain a batch.
+func (c *Client) ConsumeBatches(
+	ctx context.Context, group string, handler BatchHandler, params ConsumeParams,
+) error {
+	if handler == nil {
+		return failed(ErrInvalidArgument, "the handler is nil")
+	}
+	params.BatchSize = cmp.Or(params.BatchSize, native.DefaultBatchSize)
+	return c.consume(ctx, group, params, handler)
+}
+
+// consume passes each of a worker's pages to the handler, and settles it.
+func (c *Client) consume(
+	ctx context.Context, group string, params ConsumeParams, handler BatchHandler,
+) (err error) {
 	worker, err := c.join(ctx, group, params)
 	if err != nil {
 		return unlessStopped(ctx, err)
@@ -53,16 +64,23 @@ func (c *Client) Consume(
 			err = left
 		}
 	}()
-	for event, err := range worker.Events(ctx) {
+	uncancelled := context.WithoutCancel(ctx)
+	for {
+		events, err := worker.Next(ctx)
 		if err != nil {
 			return unlessStopped(ctx, err)
 		}
-		failure := params.dispatch(ctx, handler, event)
+		// The handler may modify the slice.
+		first := events[0]
+		failure := params.dispatch(uncancelled, handler, events)
 		if failure != nil {
-			if ctx.Err() != nil {
-				break
+			if ctx.Err() != nil && signalOf(failure) == nil {
+				// The program's shutdown may have caused the failure.
+				return nil
 			}
-			if err := params.report(group, failure, event); err != nil {
+			if err := params.report(group, failure, first); signalOf(err) != nil {
+				failure = err
+			} else if err != nil {
 				return err
 			}
 		}
@@ -70,7 +88,6 @@ func (c *Client) Consume(
 			return err
 		}
 	}
-	return nil
 }
 
 func (c *Client) join(ctx context.Context, group string, p ConsumeParams) (*Subscription, error) {
@@ -86,19 +103,27 @@ func (c *Client) join(ctx context.Context, group string, p ConsumeParams) (*Subs
 	return c.subscribe(ctx, "open_reader", &pinner, &options, params)
 }
 
-// unlessStopped drops an error that only reports the end of the context.
+// unlessStopped drops an error that only reports the end of the context or the subscription.
 func unlessStopped(ctx context.Context, err error) error {
-	if (errors.Is(err, ErrCancelled) || errors.Is(err, ErrTimeout)) && ctx.Err() != nil {
+	isInterrupted := errors.Is(err, ErrCancelled) || errors.Is(err, ErrTimeout)
+	if err == io.EOF || isInterrupted && ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-func (p *ConsumeParams) dispatch(ctx context.Context, handler Handler, event Event) error {
-	if p.OnRemoval == nil || event.Type() != SystemEventTypeRemoval {
-		return handler(ctx, event)
+func (p *ConsumeParams) dispatch(ctx context.Context, handler BatchHandler, events []Event) error {
+	if timeout := p.HandlerTimeout; timeout > 0 {
+		// The library rounds up to milliseconds, and its deadline must not be the later one.
+		rounded := (timeout + time.Millisecond - 1).Truncate(time.Millisecond)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, max(timeout, rounded))
+		defer cancel()
 	}
-	notice, err := ParseRemovalNotice(string(event.Data))
+	if p.OnRemoval == nil || events[0].Type() != SystemEventTypeRemoval {
+		return handler(ctx, events)
+	}
+	notice, err := ParseRemovalNotice(string(events[0].Data))
 	if err != nil {
 		return err
 	}
@@ -117,23 +142,14 @@ func (p *ConsumeParams) report(group string, failure error, event Event) error {
 	return nil
 }
 
-// errorType names an error's type, ignoring the wrappers of fmt.Errorf.
-func errorType(err error) string {
-	name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
-	if name == "fmt.wrapError" {
-		return errorType(errors.Unwrap(err))
-	}
-	return name
-}
-
 func (s *Subscription) settle(failure error) error {
-	var text *byte
-	var length, detail uintptr
+	outcome, name := uint32(native.HandlerHandled), ""
 	if failure != nil {
-		name := errorType(failure)
-		text, length = unsafe.StringData(name), uintptr(len(name))
+		outcome, name = outcomeOf(failure), errorType(failure)
 	}
-	code := native.SubscriptionSettle(s.handle, text, length, &detail)
+	var detail uintptr
+	code := native.SubscriptionSettleWith(s.handle, outcome,
+		unsafe.StringData(name), uintptr(len(name)), &detail)
 	return taken(code, detail)
 }
 

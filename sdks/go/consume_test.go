@@ -2,12 +2,14 @@ package kimberlite_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/kimberlitedb/kimberlite-go"
 	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
@@ -116,11 +118,184 @@ func TestConsumeRejectsInvalidArguments(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	for i, err := range []error{
 		client.Consume(background, "g", nil, parkAtOnce),
+		client.ConsumeBatches(background, "g", nil, parkAtOnce),
+		client.Consume(background, "g", accept, kimberlite.ConsumeParams{BatchSize: 1}),
 		client.Consume(background, "", accept, parkAtOnce),
 		client.Consume(background, "g", accept, kimberlite.ConsumeParams{Backoff: -1}),
 	} {
 		if !errors.Is(err, kimberlite.ErrInvalidArgument) {
 			t.Error(i, err)
+		}
+	}
+}
+
+// The handler's context has the caller's values, and outlives a stop.
+func TestStoppingLetsTheHandlerFinish(t *testing.T) {
+	type key struct{}
+	client := kimberlitetest.Open(t)
+	id := stream(t, client, "a", "b")
+	ctx, stop := context.WithCancel(context.WithValue(background, key{}, 7))
+	defer stop()
+	must(0, client.Consume(ctx, "g", func(ctx context.Context, _ kimberlite.Event) error {
+		if stop(); ctx.Value(key{}) != 7 {
+			t.Error("the value is missing")
+		}
+		_, err := client.StreamInfo(ctx, id)
+		return err
+	}, parkAtOnce))
+	consumeOne(t, client, 1, nil)
+}
+
+// consumeScript makes one handler call for each step. It returns the offsets of the calls, and the
+// parked events' offsets, attempts and error types.
+func consumeScript(
+	t *testing.T, params kimberlite.ConsumeParams, steps ...func(context.Context) error,
+) string {
+	client := kimberlitetest.Open(t)
+	stream(t, client, "a", "b", "c", "d")
+	ctx, stop := context.WithCancel(background)
+	defer stop()
+	var seen []any
+	params.Backoff = 1
+	must(0, client.Consume(ctx, "g", func(ctx context.Context, event kimberlite.Event) error {
+		if seen = append(seen, event.Offset); len(seen) == len(steps) {
+			stop()
+		}
+		return steps[len(seen)-1](ctx)
+	}, params))
+	for _, p := range must(client.GroupStatus(background, "g")).Parked {
+		seen = append(seen, fmt.Sprintf("%d:%d:%s", p.Offset, p.Attempts, p.ErrorType))
+	}
+	return fmt.Sprint(seen)
+}
+
+func returns(err error) func(context.Context) error {
+	return func(context.Context) error { return err }
+}
+
+// Signals classify a failure, also when wrapped or during a stop. A cancellation is a failure.
+func TestHandlersClassifyFailures(t *testing.T) {
+	outage, reported := kimberlite.RetryLater(io.EOF), 0
+	params := kimberlite.ConsumeParams{MaxAttempts: 2}
+	params.OnError = func(error, kimberlite.Event) error { reported++; return nil }
+	got := consumeScript(t, params,
+		returns(outage), returns(errors.Join(io.EOF, outage)), returns(kimberlite.RetryLater(nil)),
+		returns(fmt.Errorf("wrapped: %w", kimberlite.ParkEvent(&fs.PathError{Err: io.EOF}))),
+		returns(context.Canceled), returns(context.Canceled), returns(kimberlite.ParkEvent(nil)))
+	want := "[0 0 0 0 1 1 2 0:1:fs.PathError 1:2:errors.errorString 2:1:kimberlite.ParkEvent]"
+	if got != want || reported != 7 || !errors.Is(outage, io.EOF) {
+		t.Error(got, reported)
+	}
+}
+
+// A signal from OnError classifies the failure, and the worker continues.
+func TestOnErrorClassifiesFailures(t *testing.T) {
+	params := kimberlite.ConsumeParams{MaxAttempts: 2}
+	params.OnError = func(err error, _ kimberlite.Event) error {
+		if err == io.EOF {
+			return kimberlite.RetryLater(err)
+		}
+		return kimberlite.ParkEvent(err)
+	}
+	got := consumeScript(t, params,
+		returns(io.EOF), returns(io.EOF), returns(&fs.PathError{}), returns(nil))
+	if got != "[0 0 0 1 0:1:fs.PathError]" {
+		t.Error(got)
+	}
+}
+
+// The deadline cancels one call, and neither stops the worker nor discards a late success.
+func TestHandlerTimeoutCancelsOneCall(t *testing.T) {
+	params := kimberlite.ConsumeParams{MaxAttempts: 1, HandlerTimeout: 20100 * time.Microsecond}
+	var first time.Time
+	got := consumeScript(t, params, func(ctx context.Context) error {
+		first, _ = ctx.Deadline()
+		<-ctx.Done()
+		return ctx.Err()
+	}, func(ctx context.Context) error {
+		if deadline, _ := ctx.Deadline(); !deadline.After(first) {
+			t.Error("the second call has the first one's deadline")
+		}
+		<-ctx.Done()
+		return nil
+	}, returns(nil))
+	if got != "[0 1 2 0:1:HandlerTimeout]" {
+		t.Error(got)
+	}
+}
+
+// Typed batches omit ignored events. An undecodable event fails its batch, and is parked alone.
+func TestTypedBatches(t *testing.T) {
+	client := kimberlitetest.Open(t)
+	id := stream(t, client)
+	var events []kimberlite.NewEvent
+	for i, name := range []string{
+		"deposited", "viewed", "unknown", "viewed", "viewed", "viewed",
+		"deposited", "viewed", "deposited",
+	} {
+		data := fmt.Sprintf(`{"amount":%d}`, 10*i)
+		events = append(events, kimberlite.NewEvent{Type: name, Data: []byte(data)})
+	}
+	must(client.AppendEvents(background, id, events))
+	ctx, stop := context.WithCancel(background)
+	defer stop()
+	var calls []string
+	params := kimberlite.ConsumeParams{MaxAttempts: 1, BatchSize: 3}
+	params.OnError = func(_ error, event kimberlite.Event) error {
+		calls = append(calls, fmt.Sprint("failed ", event.Offset))
+		return nil
+	}
+	handle := func(_ context.Context, batch []kimberlite.Decoded[any]) error {
+		call := ""
+		for _, item := range batch {
+			call += fmt.Sprintf("%d=%d;", item.Event.Offset, item.Value.(deposited).Amount)
+			if item.Event.Offset == 8 {
+				stop()
+			}
+		}
+		calls = append(calls, call)
+		return nil
+	}
+	must(0, client.ConsumeBatches(ctx, "g", accountCodec.BatchHandler(handle), params))
+	if !slices.Equal(calls, []string{"failed 0", "0=0;", "failed 2", "6=60;8=80;"}) {
+		t.Errorf("%q", calls)
+	}
+}
+
+// A batch has 100 events by default, and its success is committed.
+func TestBatchesHaveADefaultSize(t *testing.T) {
+	client := kimberlitetest.Open(t)
+	stream(t, client, slices.Repeat([]string{"a"}, 101)...)
+	ctx, stop := context.WithCancel(background)
+	defer stop()
+	must(0, client.ConsumeBatches(ctx, "g", func(context.Context, []kimberlite.Event) error {
+		stop()
+		return nil
+	}, parkAtOnce))
+	consumeOne(t, client, 100, nil)
+}
+
+// Identities and generated CloudEvents ids contain the commit time, which reads can also check.
+func TestCommitTimesIdentifyEvents(t *testing.T) {
+	client := kimberlitetest.Open(t)
+	id := stream(t, client, "a", "b")
+	params := kimberlite.ReadParams{FromOffset: 1, Filter: &kimberlite.Filter{}}
+	page := must(client.ReadWith(background, id, params))
+	event := page.Event(0)
+	place := fmt.Sprint("1-", event.Timestamp.UnixNano())
+	var cloudEvent struct{ ID string }
+	must(0, json.Unmarshal(must(kimberlite.ToCloudEvent(event, "/s")), &cloudEvent))
+	if event.Identity() != fmt.Sprint(id, "-", place) || cloudEvent.ID != place ||
+		(kimberlite.Event{}).Identity() != "" {
+		t.Error(event.Identity(), cloudEvent.ID)
+	}
+	for shift, want := range []error{nil, kimberlite.ErrOffsetOutOfRange} {
+		params.LastTimestamp = event.Timestamp.Add(time.Duration(shift) * time.Microsecond)
+		var got error
+		for _, got = range client.EventsWith(background, id, params) {
+		}
+		if !errors.Is(got, want) {
+			t.Error(shift, got)
 		}
 	}
 }

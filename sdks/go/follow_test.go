@@ -41,7 +41,7 @@ func TestFilteredPagesKeepTheirOffsets(t *testing.T) {
 	if got := texts(kept); got != "1: 3: 4:" || kept[0].Stream() != "events" {
 		t.Errorf("%s of %s", got, kept[0].Stream())
 	}
-	if line := must(kimberlite.ToCloudEvent(kept[1], "/")); !strings.Contains(string(line), `"3"`) {
+	if line := must(kimberlite.ToCloudEvent(kept[1], "/")); !strings.Contains(string(line), `"3-`) {
 		t.Error(string(line))
 	}
 }

@@ -99,7 +99,7 @@ const (
 	ErrorReasonQuotaExceeded ErrorReason = 15
 	// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
 	// dropped.
-	ErrorReasonErasedEventId ErrorReason = 16
+	ErrorReasonErasedEventID ErrorReason = 16
 )
 
 // String returns the value's name, which is the same in every language.
@@ -137,7 +137,7 @@ func (v ErrorReason) String() string {
 		return "InvalidData"
 	case ErrorReasonQuotaExceeded:
 		return "QuotaExceeded"
-	case ErrorReasonErasedEventId:
+	case ErrorReasonErasedEventID:
 		return "ErasedEventId"
 	}
 	return unknown("ErrorReason", uint64(v))

@@ -826,7 +826,7 @@ func (c *Client) SkipEvent(
 func (c *Client) WaitForReader(
 	ctx context.Context,
 	name string,
-	position uint64,
+	position Position,
 ) (WaitResult, error) {
 	var args record
 	args.putText("name", name)

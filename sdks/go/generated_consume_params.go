@@ -21,7 +21,8 @@ type ConsumeParams struct {
 	// OnRemoval deletes the program's copies of removed events. It is retried until it succeeds.
 	OnRemoval func(context.Context, RemovalNotice) error
 	// OnError receives each failure of the handler or OnRemoval. If it returns an error, Consume
-	// ends with that error, and the attempt does not count.
+	// ends with that error, and the attempt does not count. If that error is from [RetryLater] or
+	// [ParkEvent], it classifies the failure instead, and Consume continues.
 	OnError func(error, Event) error
 	// OnState is called when the worker catches up, falls behind or is disconnected.
 	OnState func(SubscriptionState)

@@ -56,7 +56,7 @@ func TestExamples(t *testing.T) {
 	for name, expected := range map[string]string{
 		"readme":              "1 fracture",
 		"quickstart":          "verify: valid=true, 3 events, heads equal=true",
-		"attributes":          "visit.created patient/7\n" + `{"specversion":"1.0","id":"0"`,
+		"attributes":          "visit.created patient/7\n" + `{"specversion":"1.0","id":"0-`,
 		"transactions":        "[1 0]\nthe address is taken",
 		"read_models":         "account-1 1 withdrawn\nmap[account-1:70 account-2:50]",
 		"consumers":           "caught up after 2 events",

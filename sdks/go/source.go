@@ -1,6 +1,10 @@
 package kimberlite
 
-import "github.com/kimberlitedb/kimberlite-go/internal/native"
+import (
+	"fmt"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
+)
 
 // Source says where an event of a [Filter] or a follower is, and who wrote it. The events of one
 // append share it. Methods such as [Event.Stream] work for every event.
@@ -45,6 +49,16 @@ func (e Event) ActingFor() string { return e.source().ActingFor }
 
 // Purpose returns [Source.Purpose]; empty if the event has no source.
 func (e Event) Purpose() string { return e.source().Purpose }
+
+// Identity returns the event's stream id, offset and commit time in nanoseconds, separated by
+// hyphens; empty if it has no [Source]. No other event has this identity, even after a restore or
+// in a recreated stream.
+func (e Event) Identity() string {
+	if e.StreamID() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d-%d-%d", e.StreamID(), e.Offset, nanosecondsOf(e.Timestamp))
+}
 
 // NextPlace returns the place right after the event, to follow from or to commit. If it has no
 // [Source], only the offset is set.

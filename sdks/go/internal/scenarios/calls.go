@@ -288,7 +288,7 @@ func consume(ctx context.Context, c *kimberlite.Client, a arguments) (any, error
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	left, failing := a.number("wanted"), listOf(a, "fail_offsets", number[kimberlite.Offset])
-	var offsets, removed list
+	var offsets, removed, batches, identities list
 	count := func() {
 		if left--; left == 0 {
 			stop()
@@ -297,7 +297,8 @@ func consume(ctx context.Context, c *kimberlite.Client, a arguments) (any, error
 	params := kimberlite.ConsumeParams{
 		Prefix: record(a["filter"]).text("prefix"), Partitions: a.number("partitions"),
 		MaxAttempts: a.number("max_attempts"), Backoff: a.duration("backoff_ms"),
-		MaxBackoff: a.duration("max_backoff_ms"),
+		MaxBackoff: a.duration("max_backoff_ms"), HandlerTimeout: a.duration("handler_timeout_ms"),
+		BatchSize: a.number("batch_size"), OrderedStreams: a["ordered_streams"] == true,
 	}
 	if a["removals"] == true {
 		params.OnRemoval = func(_ context.Context, notice kimberlite.RemovalNotice) error {
@@ -308,16 +309,42 @@ func consume(ctx context.Context, c *kimberlite.Client, a arguments) (any, error
 			return nil
 		}
 	}
-	err := c.Consume(ctx, a.text("name"), func(_ context.Context, e kimberlite.Event) error {
+	handle := func(_ context.Context, events []kimberlite.Event) error {
 		count()
-		offsets = append(offsets, e.Offset)
-		if i := slices.Index(failing, e.Offset); i >= 0 {
-			failing = slices.Delete(failing, i, i+1)
-			return errors.New("the scenario fails this call")
+		batches = append(batches, len(events))
+		var own []kimberlite.Offset
+		for _, e := range events {
+			own = append(own, e.Offset)
+			offsets, identities = append(offsets, e.Offset), append(identities, e.Identity())
+		}
+		for i, offset := range failing {
+			if slices.Contains(own, offset) {
+				failing = slices.Delete(failing, i, i+1)
+				return a.failure()
+			}
 		}
 		return nil
-	}, params)
-	return list{offsets, removed}, err
+	}
+	var err error
+	if params.BatchSize > 0 {
+		err = c.ConsumeBatches(ctx, a.text("name"), handle, params)
+	} else {
+		err = c.Consume(ctx, a.text("name"), func(ctx context.Context, e kimberlite.Event) error {
+			return handle(ctx, []kimberlite.Event{e})
+		}, params)
+	}
+	return list{offsets, removed, batches, identities}, err
+}
+
+func (a arguments) failure() error {
+	err := errors.New("the scenario fails this call")
+	switch a.text("signal") {
+	case "retry_later":
+		return kimberlite.RetryLater(err)
+	case "park":
+		return kimberlite.ParkEvent(err)
+	}
+	return err
 }
 
 type added struct {
@@ -352,12 +379,16 @@ func aggregate(ctx context.Context, c *kimberlite.Client, a arguments) (_ any, e
 		decidedOn = append(decidedOn, total)
 		return listOf(a, "add", func(amount any) any { return added{number[uint64](amount)} }), err
 	}
-	var s kimberlite.Snapshot[uint64]
+	var done kimberlite.Executed[uint64]
 	if a.has("add") {
-		s, err = sum.Execute(ctx, c, id, saved, decide)
+		params := kimberlite.CommandParams{
+			RequestID: a.text("request_id"), Metadata: a.text("command_metadata"),
+		}
+		done, err = sum.ExecuteWith(ctx, c, id, saved, params, decide)
 	} else {
-		s, err = sum.Load(ctx, c, id, saved)
+		done.Snapshot, err = sum.Load(ctx, c, id, saved)
 	}
+	s := done.Snapshot
 	fields := list{s.State, s.ResumeOffset, s.Position, s.EventCount, s.LastOffset, s.LastTimestampNS}
-	return list{fields, decidedOn}, err
+	return list{fields, decidedOn, done.CommitPosition, done.Repeated}, err
 }

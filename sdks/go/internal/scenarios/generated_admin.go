@@ -212,7 +212,7 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		result, err := client.SkipEvent(ctx, a.text("name"), a.stream("stream"), a.offset("offset"))
 		return result, err
 	case "wait_for_reader":
-		result, err := client.WaitForReader(ctx, a.text("name"), a.number("position"))
+		result, err := client.WaitForReader(ctx, a.text("name"), number[kimberlite.Position](a["position"]))
 		return result, err
 	case "create_view":
 		var options kimberlite.CreateViewOptions
