@@ -54,6 +54,7 @@ var account = kimberlite.Aggregate[int64, any]{
 // cut-end
 
 // cut-begin consume
+// A row is keyed by its event, so that a repeated delivery changes nothing.
 type key struct {
 	stream kimberlite.StreamID
 	offset kimberlite.Offset
@@ -105,19 +106,6 @@ func testWithoutDatabase(ctx context.Context) {
 	rows.Clear()
 }
 
-// waitFor returns when the model has this many rows and an event is parked.
-func waitFor(ctx context.Context, client *kimberlite.Client, wanted int) {
-	for ; ; time.Sleep(10 * time.Millisecond) {
-		must(0, ctx.Err())
-		if count, total := summary(); count == wanted {
-			if parked := must(client.GroupStatus(ctx, "statements")).Parked; len(parked) > 0 {
-				fmt.Printf("rows: %d, total: %d, parked: %d\n", count, total, len(parked))
-				return
-			}
-		}
-	}
-}
-
 func main() {
 	ctx, stop := context.WithTimeout(context.Background(), 100*time.Second)
 	testWithoutDatabase(ctx)
@@ -132,15 +120,21 @@ func main() {
 		id := kimberlite.OfSubject("accounts", subject)
 		must(account.Execute(ctx, client, id, nil,
 			func(int64) ([]any, error) { return []any{deposited{100}}, nil }))
-		must(account.Execute(ctx, client, id, nil,
+		// If the request is repeated, its id prevents a second withdrawal.
+		request := kimberlite.CommandParams{RequestID: "withdrawal-1"}
+		done := must(account.ExecuteWith(ctx, client, id, nil, request,
 			func(balance int64) ([]any, error) { return withdraw(balance, 30) }))
+		must(client.WaitForReader(ctx, "statements", done.CommitPosition))
 		// cut-end
 	}
 	poison := kimberlite.NewEvent{Data: []byte("not JSON"), Type: "deposited", Subject: "account/1"}
 	must(client.AppendNamed(ctx, "accounts", []kimberlite.NewEvent{poison}))
-	waitFor(ctx, client, 6)
-	must(client.EraseSubject(ctx, "ticket-1", "account/2", kimberlite.EraseSubjectOptions{}))
-	waitFor(ctx, client, 4)
+	erased := must(client.EraseSubject(ctx, "ticket-1", "account/2",
+		kimberlite.EraseSubjectOptions{}))
+	must(client.WaitForReader(ctx, "statements", erased.Position))
+	count, total := summary()
+	parked := must(client.GroupStatus(ctx, "statements")).Parked
+	fmt.Printf("rows: %d, total: %d, parked: %d\n", count, total, len(parked))
 	stop()
 	must(0, errors.Join(<-ended, <-ended, <-ended))
 }
