@@ -84,6 +84,10 @@ abstract class GeneratedConsumeOptions {
         return withNumber(7, handlerTimeout.isNegative() ? -1 : Millis.of(handlerTimeout), "handlerTimeout");
     }
 
+    long handlerTimeoutMs() {
+        return subscription.packed[7];
+    }
+
     /**
      * Limits the number of events in one call of a batch handler. A worker never waits to fill a
      * batch.
@@ -93,6 +97,10 @@ abstract class GeneratedConsumeOptions {
      */
     public ConsumeOptions withBatchSize(long batchSize) {
         return withNumber(8, batchSize, "batchSize");
+    }
+
+    long batchSize() {
+        return subscription.packed[8];
     }
 
     /**

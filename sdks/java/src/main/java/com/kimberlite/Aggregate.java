@@ -156,6 +156,44 @@ public final class Aggregate<S, E> {
             AggregateId id,
             Snapshot<S> saved,
             Function<S, List<? extends E>> decide) {
+        return executeWith(client, id, saved, CommandOptions.DEFAULT, decide).snapshot();
+    }
+
+    /**
+     * Like {@link #execute(KimberliteClient, AggregateId, Function)}, with a request id or
+     * metadata. It also returns the commit position.
+     *
+     * @param client the client
+     * @param id the stream or subject
+     * @param command the options
+     * @param decide returns the events; it is not called for a repeated request id
+     * @return the state after those events, and their position
+     */
+    public Executed<S> executeWith(
+            KimberliteClient client,
+            AggregateId id,
+            CommandOptions command,
+            Function<S, List<? extends E>> decide) {
+        return executeWith(client, id, null, command, decide);
+    }
+
+    /**
+     * Like {@link #executeWith(KimberliteClient, AggregateId, CommandOptions, Function)}, starting
+     * from a snapshot.
+     *
+     * @param client the client
+     * @param id the stream or subject
+     * @param saved as for {@link #load(KimberliteClient, AggregateId, Snapshot)}
+     * @param command the options
+     * @param decide returns the events
+     * @return the state after those events, and their position
+     */
+    public Executed<S> executeWith(
+            KimberliteClient client,
+            AggregateId id,
+            Snapshot<S> saved,
+            CommandOptions command,
+            Function<S, List<? extends E>> decide) {
         long[] progress = start(id, saved);
         S state = saved == null ? null : copy.apply(saved.state());
         StreamArgument stream =
@@ -163,11 +201,12 @@ public final class Aggregate<S, E> {
                         ? new StreamArgument(id.streamName)
                         : new StreamArgument(id.stream);
         byte[] subject = id.subject == null ? null : Text.utf8(id.subject, "subject");
-        AppendOptions options = AppendOptions.DEFAULT;
+        AppendOptions options = command.append;
         options = createStream == null ? options : options.withCreateStream(createStream);
         List<Encoded<E>> decision = List.of();
         while (true) {
-            Batch batch = Batch.ofEvents(decision.stream().map(Encoded::event).toList());
+            Batch batch =
+                    Batch.ofEvents(decision.stream().map(e -> command.applyTo(e.event())).toList());
             List<Event> page =
                     client.operations().aggregateStep(stream, subject, batch, options, progress);
             long flags = progress[0];
@@ -180,7 +219,7 @@ public final class Aggregate<S, E> {
                 for (Encoded<E> committed : decision) {
                     state = evolve.apply(state, committed.decoded());
                 }
-                return Snapshot.of(state, id, progress);
+                return Executed.of(state, id, progress);
             }
             if ((flags & Abi.AGGREGATE_DECIDE) == 0) {
                 // An embedded database responds too quickly for a call to notice an interrupt.
@@ -188,11 +227,12 @@ public final class Aggregate<S, E> {
                 decision = List.of();
                 continue;
             }
-            List<? extends E> values = decide.apply(state);
+            boolean repeated = (flags & Abi.AGGREGATE_REPEATED) != 0;
+            List<? extends E> values = repeated ? List.of() : decide.apply(state);
             Objects.requireNonNull(values, "decide must return a list of events");
             decision = values.stream().map(codec::roundTrip).toList();
             if (decision.isEmpty()) {
-                return Snapshot.of(state, id, progress);
+                return Executed.of(state, id, progress);
             }
         }
     }
@@ -201,7 +241,7 @@ public final class Aggregate<S, E> {
     private long[] start(AggregateId id, Snapshot<S> saved) {
         long flags = skipRemoved ? Abi.AGGREGATE_SKIP_REMOVED : 0;
         if (saved == null) {
-            return new long[] {flags, maxAttempts, 0, 0, 0, 0, 0, 0};
+            return new long[] {flags, maxAttempts, 0, 0, 0, 0, 0, 0, 0};
         }
         if (copy == null) {
             throw new InvalidArgumentException("starting from a snapshot requires withCopy");

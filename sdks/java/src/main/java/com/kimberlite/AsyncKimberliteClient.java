@@ -385,4 +385,18 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
             String group, ConsumeOptions options, Handler<? super Event> handler) {
         return Worker.start(() -> Worker.consume(operations, group, handler, options), executor());
     }
+
+    /**
+     * Like {@link KimberliteClient#consumeBatches}, on a new thread, as for {@link #consume}.
+     *
+     * @param group the group's name
+     * @param options the options
+     * @param handler the handler, which may block
+     * @return a future that fails if the worker does
+     */
+    public CompletableFuture<Void> consumeBatches(
+            String group, ConsumeOptions options, Handler<? super List<Event>> handler) {
+        return Worker.start(
+                () -> Worker.consumeBatches(operations, group, handler, options), executor());
+    }
 }

@@ -24,7 +24,7 @@ public final class ConsumeOptions extends GeneratedConsumeOptions {
     }
 
     /**
-     * Consumes only matching events. All workers of a group need the same filter.
+     * Consumes only matching events. A new worker may widen the filter of its group.
      *
      * @param filter the streams, types and subjects to match
      * @return a copy with this option
@@ -45,9 +45,11 @@ public final class ConsumeOptions extends GeneratedConsumeOptions {
     }
 
     /**
-     * Sets a callback for each failure of a handler.
+     * Sets a callback for each failure of a handler, including the signals. For a batch, it
+     * receives the first event.
      *
-     * @param onError if it throws an exception, the worker ends, and the attempt does not count
+     * @param onError it may classify the failure by throwing {@link RetryLaterException} or {@link
+     *     ParkEventException}; any other exception ends the worker, and the attempt does not count
      * @return a copy with this option
      */
     public ConsumeOptions withOnError(BiConsumer<? super Exception, ? super Event> onError) {

@@ -216,6 +216,17 @@ public final class Event {
     }
 
     /**
+     * Its stream id, offset and commit time in nanoseconds, separated by hyphens. No other event
+     * has this identity, even after a restore or in a recreated stream.
+     *
+     * @return a key with which a handler can detect a repeated delivery
+     * @throws InvalidArgumentException if it {@linkplain #hasOrigin has no origin}
+     */
+    public String identity() {
+        return Long.toUnsignedString(streamId().value()) + "-" + offset() + "-" + timestampNs;
+    }
+
+    /**
      * The name of its stream.
      *
      * @return the name
@@ -320,8 +331,8 @@ public final class Event {
     }
 
     /**
-     * The event as a CloudEvent 1.0. A missing id is derived from its offset; the default type is
-     * {@code kimberlite.event}.
+     * The event as a CloudEvent 1.0. A missing id is derived from its offset and commit time; the
+     * default type is {@code kimberlite.event}.
      *
      * @param source a URI for the stream, such as {@code /clinic/visits}; a {@code source} in the
      *     event's metadata takes precedence
@@ -331,7 +342,8 @@ public final class Event {
         byte[] uri = Text.utf8(source, "source");
         Batch batch = Batch.ofEvents(List.of(toNewEvent()));
         long lines =
-                Native.toCloudEvents(batch.data, batch.lengths, batch.attributes, offset(), uri);
+                Native.toCloudEvents(
+                        batch.data, batch.lengths, batch.attributes, offset(), timestampNs, uri);
         return Page.take(lines).get(0).text();
     }
 

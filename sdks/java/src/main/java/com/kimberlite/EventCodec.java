@@ -1,6 +1,8 @@
 package com.kimberlite;
 
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -153,6 +155,25 @@ public final class EventCodec<E> {
             Optional<E> value = decode(event);
             if (value.isPresent()) {
                 typed.handle(value.get(), event);
+            }
+        };
+    }
+
+    /**
+     * Adapts a handler of decoded values for {@link KimberliteClient#consumeBatches}.
+     *
+     * @param typed the handler, which is not called if all events of a batch are ignored
+     * @return a handler that omits ignored events, and fails if an event cannot be decoded
+     */
+    public Handler<List<Event>> batchHandler(Handler<? super List<DecodedEvent<E>>> typed) {
+        Objects.requireNonNull(typed, "typed");
+        return events -> {
+            List<DecodedEvent<E>> batch = new ArrayList<>();
+            for (Event event : events) {
+                decode(event).ifPresent(value -> batch.add(new DecodedEvent<>(value, event)));
+            }
+            if (!batch.isEmpty()) {
+                typed.handle(batch);
             }
         };
     }

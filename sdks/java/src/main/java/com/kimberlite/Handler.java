@@ -3,7 +3,7 @@ package com.kimberlite;
 /**
  * Processes the events or removal notices of {@link KimberliteClient#consume}.
  *
- * @param <T> {@link Event} or {@link RemovalNotice}
+ * @param <T> {@link Event}, a list for a batch, or {@link RemovalNotice}
  */
 @FunctionalInterface
 public interface Handler<T> {
@@ -11,7 +11,8 @@ public interface Handler<T> {
      * Processes one item. It may receive the same item again.
      *
      * @param item the item
-     * @throws Exception to have it retried
+     * @throws Exception to have it retried; see also {@link RetryLaterException} and {@link
+     *     ParkEventException}
      */
     void handle(T item) throws Exception;
 

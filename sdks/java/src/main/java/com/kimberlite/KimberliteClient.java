@@ -401,9 +401,14 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
     /**
      * Joins a worker group, and calls a handler on this thread for its share of the events. Each
      * event goes to one of the group's workers, at least once and in order per subject. A failed
-     * event is retried, and parked after {@link ConsumeOptions#withMaxAttempts}.
+     * event is retried, and parked after {@link ConsumeOptions#withMaxAttempts}. The handler can
+     * change that by throwing {@link RetryLaterException} or {@link ParkEventException}.
      *
-     * <p>An interrupt commits the progress and returns; the thread remains interrupted.
+     * <p>An interrupt commits the progress and returns; the thread remains interrupted. A cancelled
+     * future or an interrupted task that the handler waits for is an ordinary failure.
+     *
+     * <p>With {@link ConsumeOptions#withHandlerTimeout}, all calls of the handler run on one other
+     * thread, which is interrupted at the deadline. The worker always waits for the call to end.
      *
      * @param group the group's name
      * @param options the options
@@ -412,6 +417,20 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      */
     public void consume(String group, ConsumeOptions options, Handler<? super Event> handler) {
         Worker.consume(operations, group, handler, options);
+    }
+
+    /**
+     * Like {@link #consume}, with up to {@link ConsumeOptions#withBatchSize} events in each call,
+     * by default 100. After a batch fails, its events are delivered as batches of one.
+     *
+     * @param group the group's name
+     * @param options the options
+     * @param handler the handler; for typed events, use {@link EventCodec#batchHandler}
+     * @throws ClosedException if the client is closed
+     */
+    public void consumeBatches(
+            String group, ConsumeOptions options, Handler<? super List<Event>> handler) {
+        Worker.consumeBatches(operations, group, handler, options);
     }
 
     // Queries.

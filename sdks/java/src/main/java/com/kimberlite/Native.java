@@ -280,8 +280,8 @@ final class Native {
     /** Returns a page for {@link #pageFree} or 0, and writes the delivery to the array. */
     static native long subscriptionPoll(long subscription, int flags, long[] delivery);
 
-    /** The error type is null for a success. */
-    static native long subscriptionSettle(long worker, byte[] errorType);
+    /** The outcome is a {@code KMB_HANDLER_*} value. The error type is null for a success. */
+    static native long subscriptionSettle(long worker, int outcome, byte[] errorType);
 
     static native long subscriptionLeave(long worker, long queue, long tag);
 
@@ -301,7 +301,12 @@ final class Native {
     static native long maskSql(byte[] sql);
 
     static native long toCloudEvents(
-            byte[] data, int[] lengths, int attributes, long firstOffset, byte[] source);
+            byte[] data,
+            int[] lengths,
+            int attributes,
+            long firstOffset,
+            long timestampNs,
+            byte[] source);
 
     // Results.
 

@@ -34,7 +34,15 @@ public record Snapshot<S>(
     /** Returns those numbers for a command that starts from this snapshot. */
     long[] progress(long flags, long maxAttempts) {
         return new long[] {
-            flags, maxAttempts, 0, resumeOffset, position, eventCount, lastOffset, lastTimestampNs
+            flags,
+            maxAttempts,
+            0,
+            resumeOffset,
+            position,
+            eventCount,
+            lastOffset,
+            lastTimestampNs,
+            0
         };
     }
 

@@ -1,12 +1,20 @@
 package com.kimberlite;
 
 import java.nio.charset.StandardCharsets;
+import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
 
 /** Runs a handler as a member of a worker group. The library decides what it receives, and when. */
 final class Worker implements AutoCloseable {
+    /** Limits the search for a signal, because causes can form a cycle. */
+    private static final int MAX_CAUSES = 100;
+
     private final LiveSource source;
 
     private Worker(LiveSource source) {
@@ -19,6 +27,27 @@ final class Worker implements AutoCloseable {
             Handler<? super Event> handler,
             ConsumeOptions options) {
         Objects.requireNonNull(handler, "handler");
+        if (options.batchSize() != 0) {
+            throw new InvalidArgumentException("withBatchSize requires consumeBatches");
+        }
+        join(operations, group, page -> handler.handle(page.get(0)), options);
+    }
+
+    static void consumeBatches(
+            Operations operations,
+            String group,
+            Handler<? super List<Event>> handler,
+            ConsumeOptions options) {
+        Objects.requireNonNull(handler, "handler");
+        long size = options.batchSize() == 0 ? Abi.DEFAULT_BATCH_SIZE : options.batchSize();
+        join(operations, group, handler, options.withBatchSize(size));
+    }
+
+    private static void join(
+            Operations operations,
+            String group,
+            Handler<? super Page> handler,
+            ConsumeOptions options) {
         try (Worker worker =
                 Waiting.run(operations.namedReader(group, options.subscription, Worker::new))) {
             worker.run(handler, options);
@@ -53,25 +82,25 @@ final class Worker implements AutoCloseable {
         }
     }
 
-    private void run(Handler<? super Event> handler, ConsumeOptions options) {
-        try {
-            for (Event event : new Subscription(source)) {
-                byte[] errorType = null;
-                try {
-                    dispatch(event, handler, options);
-                } catch (Exception e) {
-                    // Throwing it has cleared the interrupt, and many libraries wrap it.
-                    if (e instanceof InterruptedException
-                            || e.getCause() instanceof InterruptedException) {
-                        Thread.currentThread().interrupt();
-                    }
-                    if (stopped()) {
-                        return;
-                    }
-                    options.onError.accept(e, event);
-                    errorType = e.getClass().getName().getBytes(StandardCharsets.UTF_8);
+    private void run(Handler<? super Page> handler, ConsumeOptions options) {
+        LiveSource.Receiver receiver = source.receiver();
+        long timeoutMs = options.handlerTimeoutMs();
+        try (HandlerThread timed = timeoutMs == 0 ? null : new HandlerThread(timeoutMs)) {
+            while (true) {
+                Page page = receiver.next(LiveSource::takePage, Abi.FOREVER);
+                if (page == null) {
+                    return;
                 }
-                Failure.check(Native.subscriptionSettle(source.handle(), errorType));
+                Supplier<Exception> call = () -> attempt(page, handler, options);
+                Exception failure = timed == null ? call.get() : timed.run(call);
+                if (failure == null) {
+                    Failure.check(
+                            Native.subscriptionSettle(source.handle(), Abi.HANDLER_HANDLED, null));
+                } else if (stopped()) {
+                    return;
+                } else {
+                    fail(failure, page.get(0), options);
+                }
             }
         } catch (CallCancelledException e) {
             // This returns normally, so that a failure to commit in close is not suppressed.
@@ -79,13 +108,66 @@ final class Worker implements AutoCloseable {
         }
     }
 
-    private static void dispatch(
-            Event event, Handler<? super Event> handler, ConsumeOptions options) throws Exception {
-        if (options.onRemoval != null && event.type().orElse("").equals(SystemEventType.REMOVAL)) {
-            options.onRemoval.handle(Notices.parseRemovalNotice(Text.of(event.data())));
-        } else {
-            handler.handle(event);
+    /** Passes a page to its handler, and returns the failure or null. */
+    private static Exception attempt(
+            Page page, Handler<? super Page> handler, ConsumeOptions options) {
+        Event first = page.get(0);
+        try {
+            if (options.onRemoval != null
+                    && first.type().orElse("").equals(SystemEventType.REMOVAL)) {
+                options.onRemoval.handle(Notices.parseRemovalNotice(Text.of(first.data())));
+            } else {
+                handler.handle(page);
+            }
+            return null;
+        } catch (Exception e) {
+            if (consumedInterrupt(isSignal(e) ? cause(e, e) : e)) {
+                Thread.currentThread().interrupt();
+            }
+            return e;
         }
+    }
+
+    /**
+     * Whether an error reports an interrupt of this thread. Throwing it has cleared the flag, and
+     * many libraries wrap it. A future's failure reports what happened to another thread.
+     */
+    private static boolean consumedInterrupt(Throwable error) {
+        boolean ofFuture =
+                error instanceof ExecutionException || error instanceof CompletionException;
+        return error instanceof InterruptedException
+                || (!ofFuture && error.getCause() instanceof InterruptedException);
+    }
+
+    /** Reports a failure to the callback and then to the library. */
+    private void fail(Exception failure, Event event, ConsumeOptions options) {
+        Throwable signal = chain(failure).filter(Worker::isSignal).findFirst().orElse(null);
+        Throwable error = signal == null ? failure : cause(signal, signal);
+        try {
+            options.onError.accept(failure, event);
+        } catch (RetryLaterException | ParkEventException e) {
+            signal = e;
+            error = cause(e, error);
+        }
+        int outcome =
+                signal instanceof RetryLaterException
+                        ? Abi.HANDLER_RETRY_LATER
+                        : signal == null ? Abi.HANDLER_FAILED : Abi.HANDLER_PARK;
+        byte[] errorType = error.getClass().getName().getBytes(StandardCharsets.UTF_8);
+        Failure.check(Native.subscriptionSettle(source.handle(), outcome, errorType));
+    }
+
+    private static boolean isSignal(Throwable error) {
+        return error instanceof RetryLaterException || error instanceof ParkEventException;
+    }
+
+    /** Returns the error that a signal wraps, or the fallback if there is none. */
+    private static Throwable cause(Throwable signal, Throwable fallback) {
+        return chain(signal).filter(error -> !isSignal(error)).findFirst().orElse(fallback);
+    }
+
+    private static Stream<Throwable> chain(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(MAX_CAUSES);
     }
 
     /** Commits the settled events and releases the partitions. */

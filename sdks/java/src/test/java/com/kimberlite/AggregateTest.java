@@ -3,7 +3,10 @@ package com.kimberlite;
 import static com.kimberlite.EventCodecTest.JSON;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.fail;
 
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.kimberlite.EventCodecTest.Deposited;
@@ -14,6 +17,7 @@ import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.ValueSource;
 
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -71,6 +75,28 @@ class AggregateTest {
         expectBalance(null, 2102, 2101);
     }
 
+    /** A repeated request decides nothing and reports the first commit. Events have metadata. */
+    @Test
+    void repeatsARequest() throws Exception {
+        var command = CommandOptions.DEFAULT.withRequestId("r").withMetadata("{\"by\": 7}");
+        var first =
+                account.executeWith(
+                        client, id, command, state -> Collections.nCopies(2, new Deposited(1)));
+        assertFalse(first.repeated());
+        Page page = client.read(stream, ReadOptions.DEFAULT.withFilter(EventFilter.ALL));
+        assertEquals(2, page.size());
+        for (Event event : page) {
+            assertEquals(first.commitPosition(), event.position());
+            assertEquals(7, JSON.readTree(event.metadata().orElseThrow()).get("by").asInt());
+        }
+        for (Snapshot<long[]> saved : Arrays.asList(null, deposit(1))) {
+            var again = account.executeWith(client, id, saved, command, state -> fail("decided"));
+            assertTrue(again.repeated());
+            assertEquals(first.commitPosition(), again.commitPosition());
+            assertEquals(3, again.snapshot().state()[0]);
+        }
+    }
+
     private static List<Deposited> withdraw(long balance, Phaser loaded) {
         if (balance == 5) {
             loaded.arriveAndAwaitAdvance();
@@ -118,10 +144,15 @@ class AggregateTest {
     @Test
     void rejectsMistakes() {
         Snapshot<long[]> saved = deposit(1);
+        CommandOptions notJson = CommandOptions.DEFAULT.withMetadata("{");
         List<Executable> mistakes =
                 List.of(
                         () -> AggregateId.ofSubject(stream, ""),
                         () -> account.withMaxAttempts(0),
+                        () -> CommandOptions.DEFAULT.withRequestId(""),
+                        () ->
+                                account.executeWith(
+                                        client, id, notJson, s -> List.of(new Deposited(1))),
                         () -> account.load(client, other, saved),
                         () -> account.withCopy(null).load(client, id, saved),
                         () -> account.execute(client, id, s -> List.of(new Deposited(1), stream)));

@@ -71,9 +71,26 @@ class FollowingTest {
         Inbox inbox = Inbox.of(client.async().subscribe(stream, 0, X), 3);
         assertEquals(expected, shown(List.of(inbox.take(), inbox.take(), inbox.take())));
         inbox.subscription.cancel();
-        assertTrue(page.get(1).toCloudEvent("/s").contains("\"id\":\"3\""));
+        String id = "3-" + page.get(1).timestampNs();
+        assertTrue(page.get(1).toCloudEvent("/s").contains("\"id\":\"" + id + "\""));
+        assertEquals(stream.value() + "-" + id, page.get(1).identity());
         assertEquals(3L, page.get(1).toMap().get("offset"));
         assertEquals("s", page.get(1).toMap().get("stream"));
+    }
+
+    /** Every way to read checks the commit time of the last event that the program has seen. */
+    @Test
+    void readsCheckTheLastTimestamp() {
+        ReadOptions rest = ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(2);
+        long last = client.read(stream).get(0).timestampNs();
+        assertEquals(
+                client.events(stream, rest).toList(),
+                client.events(stream, rest.withLastTimestampNs(last)).toList());
+        ReadOptions stale = rest.withLastTimestampNs(last - 1);
+        var failure = OffsetOutOfRangeException.class;
+        assertThrows(failure, () -> client.read(stream, stale));
+        assertThrows(failure, () -> client.events(stream, stale).forEach(event -> {}));
+        assertThrows(failure, () -> client.forEachPage(stream, stale, page -> {}));
     }
 
     /** Events of plain reads have no origin, and say how to get one. */

@@ -266,7 +266,16 @@ final class ScenarioOperations {
                     decidedOn.add(total);
                     return a.numbers("add").stream().map(Added::new).toList();
                 };
-        var s = a.has("add") ? sum.execute(target, id, saved, decide) : sum.load(target, id, saved);
+        CommandOptions command = CommandOptions.DEFAULT;
+        command = a.has("request_id") ? command.withRequestId(a.text("request_id")) : command;
+        if (a.has("command_metadata")) {
+            command = command.withMetadata(a.text("command_metadata"));
+        }
+        Executed<Long> done =
+                a.has("add")
+                        ? sum.executeWith(target, id, saved, command, decide)
+                        : new Executed<>(sum.load(target, id, saved), 0, false);
+        Snapshot<Long> s = done.snapshot();
         return List.of(
                 List.of(
                         s.state(),
@@ -275,16 +284,19 @@ final class ScenarioOperations {
                         s.eventCount(),
                         s.lastOffset(),
                         s.lastTimestampNs()),
-                decidedOn);
+                decidedOn,
+                done.commitPosition(),
+                done.repeated());
     }
 
     private Object consume(ScenarioArguments a) {
-        List<Long> offsets = new ArrayList<>();
+        List<Event> events = new ArrayList<>();
+        List<Integer> batches = new ArrayList<>();
         List<Long> failing = new ArrayList<>(a.numbers("fail_offsets"));
         List<RemovalNotice> notices = new ArrayList<>();
         Runnable stopIfDone =
                 () -> {
-                    if (offsets.size() + notices.size() == a.number("wanted")) {
+                    if (batches.size() + notices.size() == a.number("wanted")) {
                         Thread.currentThread().interrupt();
                     }
                 };
@@ -294,7 +306,10 @@ final class ScenarioOperations {
                         .withPartitions(a.number("partitions"))
                         .withMaxAttempts(a.number("max_attempts"))
                         .withBackoff(a.duration("backoff_ms"))
-                        .withMaxBackoff(a.duration("max_backoff_ms"));
+                        .withMaxBackoff(a.duration("max_backoff_ms"))
+                        .withHandlerTimeout(a.duration("handler_timeout_ms"))
+                        .withBatchSize(a.number("batch_size"))
+                        .withOrderedStreams(a.flag("ordered_streams"));
         if (a.flag("removals")) {
             options =
                     options.withOnRemoval(
@@ -303,21 +318,35 @@ final class ScenarioOperations {
                                 stopIfDone.run();
                             });
         }
+        Handler<List<Event>> handler =
+                batch -> {
+                    events.addAll(batch);
+                    batches.add(batch.size());
+                    stopIfDone.run();
+                    List<Long> own = batch.stream().map(Event::offset).toList();
+                    if (failing.remove(
+                            failing.stream().filter(own::contains).findFirst().orElse(null))) {
+                        throw switch (String.valueOf(a.text("signal"))) {
+                            case "retry_later" -> new RetryLaterException();
+                            case "park" -> new ParkEventException();
+                            default -> new IllegalStateException("the scenario fails this call");
+                        };
+                    }
+                };
         try {
-            client.consume(
-                    a.text("name"),
-                    options,
-                    event -> {
-                        offsets.add(event.offset());
-                        stopIfDone.run();
-                        if (failing.remove(Long.valueOf(event.offset()))) {
-                            throw new IllegalStateException("the scenario fails this call");
-                        }
-                    });
+            if (a.number("batch_size") == 0) {
+                client.consume(a.text("name"), options, event -> handler.handle(List.of(event)));
+            } else {
+                client.consumeBatches(a.text("name"), options, handler);
+            }
         } finally {
             Thread.interrupted();
         }
         var ranges = notices.stream().flatMap(notice -> notice.ranges().stream());
-        return List.of(offsets, ranges.map(r -> List.of(r.firstOffset(), r.endOffset())).toList());
+        return List.of(
+                events.stream().map(Event::offset).toList(),
+                ranges.map(r -> List.of(r.firstOffset(), r.endOffset())).toList(),
+                batches,
+                events.stream().map(Event::identity).toList());
     }
 }

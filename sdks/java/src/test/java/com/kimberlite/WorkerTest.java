@@ -1,6 +1,7 @@
 package com.kimberlite;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -13,11 +14,24 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
+import java.util.function.BiConsumer;
 
 /** How {@code consume} stops, and what it does with a handler's errors. */
 class WorkerTest {
     private static final ConsumeOptions PARK = ConsumeOptions.DEFAULT.withMaxAttempts(1);
+    private static final ConsumeOptions QUICK =
+            ConsumeOptions.DEFAULT.withBackoff(Duration.ofMillis(1));
+    private static final ConsumeOptions TIMED = PARK.withHandlerTimeout(Duration.ofMillis(1));
+    private static final EventCodec<Paid> CODEC =
+            new EventCodec<Paid>(EventFormat.records((text, type) -> Map.of(), value -> "{}"))
+                    .withType("paid", Paid.class)
+                    .withIgnored("noise");
 
     private final KimberliteClient client = KimberliteClient.connect("memory:");
 
@@ -88,23 +102,168 @@ class WorkerTest {
     /** Failures of the handler and the codec are parked with their type. */
     @Test
     void parksFailures() {
-        EventFormat format = EventFormat.records((text, type) -> Map.of(), value -> "{}");
-        var codec = new EventCodec<Paid>(format).withType("paid", Paid.class).withIgnored("noise");
         Handler.Typed<Paid> failing =
                 (paid, event) -> {
                     throw event.offset() == 3 ? new InterruptedException() : new IOException("Ada");
                 };
-        client.consume("g", PARK, codec.handler(failing));
+        client.consume("g", PARK, CODEC.handler(failing));
         assertTrue(Thread.interrupted());
         assertEquals(
-                List.of("java.io.IOException", "com.kimberlite.EventDecodeException"),
-                client.groupStatus("g").parked().stream().map(ParkedEvent::errorType).toList());
+                List.of("java.io.IOException", "com.kimberlite.EventDecodeException"), parked());
+    }
+
+    private List<String> parked() {
+        return client.groupStatus("g").parked().stream().map(ParkedEvent::errorType).toList();
+    }
+
+    /** Fails one call with each error, stops in the next call, and returns the calls' offsets. */
+    private List<Long> failWith(ConsumeOptions options, Exception... errors) {
+        List<Long> seen = new ArrayList<>();
+        client.consume(
+                "g",
+                options,
+                event -> {
+                    seen.add(event.offset());
+                    if (seen.size() <= errors.length) {
+                        throw errors[seen.size() - 1];
+                    }
+                    Thread.currentThread().interrupt();
+                });
+        assertTrue(Thread.interrupted());
+        return seen;
+    }
+
+    /** An outage does not count, even if it is wrapped, and onError sees it. */
+    @Test
+    void retriesLater() {
+        List<Exception> reported = new ArrayList<>();
+        var options = QUICK.withMaxAttempts(1).withOnError((error, event) -> reported.add(error));
+        Exception plain = new RetryLaterException("down");
+        Exception wrapped = new CompletionException(new RetryLaterException(new IOException()));
+        assertEquals(List.of(0L, 0L, 0L), failWith(options, plain, wrapped));
+        assertEquals(List.of(plain, wrapped), reported);
+        assertEquals(List.of(), parked());
+    }
+
+    /** Without a limit on attempts, the signal parks an event with the type of its cause. */
+    @Test
+    void parksAtOnce() {
+        failWith(QUICK, new ParkEventException(new IOException()), new ParkEventException());
+        assertEquals(List.of("java.io.IOException", "com.kimberlite.ParkEventException"), parked());
+    }
+
+    /** A signal from onError classifies the failure, and overrides the handler's signal. */
+    @Test
+    void classifiesInOnError() {
+        BiConsumer<Exception, Event> classify =
+                (error, event) -> {
+                    throw error instanceof IOException
+                            ? new RetryLaterException(error)
+                            : new ParkEventException();
+                };
+        var options = QUICK.withMaxAttempts(1).withOnError(classify);
+        Exception overridden = new RetryLaterException(new ArithmeticException());
+        assertEquals(List.of(0L, 0L, 1L), failWith(options, new IOException(), overridden));
+        assertEquals(List.of("java.lang.ArithmeticException"), parked());
+    }
+
+    /** The cancellation of something that a handler waits for does not stop the worker. */
+    @Test
+    void countsCancellations() {
+        failWith(
+                PARK,
+                new CancellationException(),
+                new ExecutionException(new InterruptedException()),
+                new CallCancelledException("cancelled"));
+        assertEquals(3, parked().size());
+    }
+
+    /** An interrupt stops the worker even if the handler wraps it in a signal. */
+    @Test
+    void stopsInsideASignal() {
+        Exception wrapped = new ParkEventException(new IOException(new InterruptedException()));
+        assertEquals(List.of(0L), failWith(PARK, wrapped));
+        assertEquals(List.of(), parked());
+    }
+
+    private static void awaitInterrupt() {
+        assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+    }
+
+    /** The deadline's interrupt fails a call, and does not stop the worker or hide a stop. */
+    @Test
+    void interruptsAtTheDeadline() {
+        Thread worker = Thread.currentThread();
+        List<Long> ended = new ArrayList<>();
+        client.consume(
+                "g",
+                TIMED,
+                event -> {
+                    awaitInterrupt();
+                    if (event.offset() == 2) {
+                        worker.interrupt();
+                        awaitInterrupt();
+                    }
+                    ended.add(event.offset());
+                    Thread.currentThread().interrupt();
+                    if (event.offset() != 1) {
+                        throw new InterruptedException();
+                    }
+                });
+        assertTrue(Thread.interrupted());
+        assertEquals(List.of(0L, 1L, 2L), ended);
+        assertEquals("HandlerTimeout", parked().get(0));
+    }
+
+    /** A call that ends before its deadline has the same effects as one without a deadline. */
+    @Test
+    void endsBeforeTheDeadline() {
+        ConsumeOptions patient = PARK.withHandlerTimeout(Duration.ofHours(1));
+        assertEquals(List.of(0L, 1L), failWith(patient, new IOException()));
+        assertEquals(List.of("java.io.IOException"), parked());
+        assertThrows(
+                AssertionError.class, () -> client.consume("g", patient, e -> assertTrue(false)));
+        assertFalse(Thread.interrupted());
+    }
+
+    /** A batch that fails is split, and a typed handler gets neither ignored events nor none. */
+    @Test
+    void consumesBatches() {
+        List<Object> calls = new ArrayList<>();
+        Handler<List<Event>> handler =
+                CODEC.batchHandler(
+                        batch -> {
+                            assertEquals(new Paid(), batch.get(0).value());
+                            calls.add(batch.stream().map(one -> one.event().offset()).toList());
+                            if (batch.get(batch.size() - 1).event().offset() == 3) {
+                                Thread.currentThread().interrupt();
+                            }
+                        });
+        client.consumeBatches(
+                "g", PARK.withOnError((e, first) -> calls.add(first.offset())), handler);
+        assertTrue(Thread.interrupted());
+        assertEquals(List.of(0L, List.of(0L), 1L, List.of(3L)), calls);
+        assertEquals(List.of("com.kimberlite.EventDecodeException"), parked());
+    }
+
+    /** An asynchronous worker takes batches of the given size, and a caller can wait for it. */
+    @Test
+    void consumesBatchesAsynchronously() {
+        long position = client.append("s", NewEvent.of("{}")).position();
+        List<Integer> sizes = new CopyOnWriteArrayList<>();
+        var ended =
+                client.async().consumeBatches("g", PARK.withBatchSize(3), b -> sizes.add(b.size()));
+        client.async().waitForReader("g", position).join();
+        ended.cancel(true);
+        assertEquals(List.of(3, 2), sizes);
     }
 
     /** Invalid arguments are rejected. */
     @Test
     void rejectsInvalidArguments() {
         assertThrows(NullPointerException.class, () -> client.consume("g", PARK, null));
+        ConsumeOptions batches = PARK.withBatchSize(2);
+        assertThrows(InvalidArgumentException.class, () -> client.consume("g", batches, e -> {}));
         assertThrows(InvalidArgumentException.class, () -> PARK.withPartitions(-1));
         assertThrows(InvalidArgumentException.class, () -> PARK.withBackoff(Duration.ofNanos(-1)));
     }
