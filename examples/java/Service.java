@@ -1,6 +1,7 @@
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.kimberlite.Aggregate;
 import com.kimberlite.AggregateId;
+import com.kimberlite.CommandOptions;
 import com.kimberlite.ConsumeOptions;
 import com.kimberlite.DataClass;
 import com.kimberlite.EraseSubjectOptions;
@@ -14,6 +15,7 @@ import com.kimberlite.RemovalNotice;
 
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -53,6 +55,7 @@ final class Service {
     // cut-end
 
     // cut-begin consume
+    /** Each event has its own row, so that a repeated delivery changes nothing. */
     record Key(long streamId, long offset) {}
 
     static final Map<Key, Long> ROWS = new ConcurrentHashMap<>();
@@ -84,29 +87,31 @@ final class Service {
         }
     }
 
-    private static int parked(KimberliteClient client) {
-        return client.groupStatus("statements").parked().size();
+    private static void depositAndWithdraw(KimberliteClient client, String subject) {
+        // cut-begin execute
+        AggregateId id = AggregateId.ofSubject("accounts", subject);
+        ACCOUNT.execute(client, id, balance -> List.of(new Deposited(100)));
+        // With a request id, the command is safe to repeat, such as after a timeout.
+        var request = CommandOptions.DEFAULT.withRequestId(UUID.randomUUID().toString());
+        var done = ACCOUNT.executeWith(client, id, request, balance -> withdraw(balance, 30));
+        client.waitForReader("statements", done.commitPosition());
+        // cut-end
+        if (!ACCOUNT.executeWith(client, id, request, balance -> withdraw(balance, 30))
+                .repeated()) {
+            throw new AssertionError("the withdrawal was applied twice");
+        }
     }
 
-    private static void demonstrate(KimberliteClient client) throws InterruptedException {
-        for (String subject : List.of("account/1", "account/2", "account/3")) {
-            // cut-begin execute
-            AggregateId id = AggregateId.ofSubject("accounts", subject);
-            ACCOUNT.execute(client, id, balance -> List.of(new Deposited(100)));
-            ACCOUNT.execute(client, id, balance -> withdraw(balance, 30));
-            // cut-end
-        }
+    private static void demonstrate(KimberliteClient client) {
+        depositAndWithdraw(client, "account/1");
+        depositAndWithdraw(client, "account/2");
         NewEvent poison = NewEvent.of("not JSON").withType("deposited").withSubject("account/1");
         client.append("accounts", poison);
-        while (ROWS.size() < 6 || parked(client) < 1) {
-            Thread.sleep(10);
-        }
         client.eraseSubject("ticket-1", "account/2", EraseSubjectOptions.DEFAULT);
-        while (ROWS.size() > 4) {
-            Thread.sleep(10);
-        }
+        // The wait for this command also covers the parking and the erasure, which precede it.
+        depositAndWithdraw(client, "account/3");
         long total = ROWS.values().stream().reduce(0L, Long::sum);
-        int parked = parked(client);
+        int parked = client.groupStatus("statements").parked().size();
         System.out.println("rows: " + ROWS.size() + ", total: " + total + ", parked: " + parked);
     }
 
