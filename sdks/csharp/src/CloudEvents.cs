@@ -30,10 +30,10 @@ namespace Kimberlite.Client
             fixed (byte* data = packed.Data.Span, start = uri)
             fixed (uint* lengths = packed.Lengths)
             {
-                uint error = Native.kmb_to_cloud_events(
+                uint error = Native.kmb_to_cloud_events_at(
                     data, (UIntPtr)packed.Data.Length, lengths, (UIntPtr)packed.Count,
-                    packed.Attributes, (ulong)one.Offset, start, (UIntPtr)uri.Length,
-                    &page, &detail);
+                    packed.Attributes, (ulong)one.Offset, (ulong)one.TimestampNs,
+                    start, (UIntPtr)uri.Length, &page, &detail);
                 Failure.Check(error, detail);
             }
             return Take(page)[0].Text;

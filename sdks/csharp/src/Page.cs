@@ -115,6 +115,14 @@ namespace Kimberlite.Client
 #endif
         public StreamId? StreamId => Source?.StreamId;
 
+        /// <summary>Its stream id, offset and commit time, separated by hyphens; null without an
+        /// origin. No other event has this identity, even after a restore.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public string? Identity =>
+            StreamId is StreamId id ? $"{id.Value}-{Offset}-{TimestampNs}" : null;
+
         /// <summary>The name of its stream; null without an origin.</summary>
 #if NETCOREAPP
         [JsonIgnore]
@@ -187,8 +195,8 @@ namespace Kimberlite.Client
         public NewEvent ToNewEvent() =>
             new NewEvent(part.Span(index).ToArray(), Type, Subject, EventId, TimeNs, Metadata);
 
-        /// <summary>Writes the event as a CloudEvent 1.0. A missing id is derived from its offset,
-        /// and the default type is <c>kimberlite.event</c>.</summary>
+        /// <summary>Writes the event as a CloudEvent 1.0. A missing id is derived from its offset
+        /// and commit time, and the default type is <c>kimberlite.event</c>.</summary>
         /// <param name="source">A URI for the stream, such as <c>/clinic/visits</c>; a
         /// <c>source</c> in the event's metadata takes precedence.</param>
         /// <returns>One line of JSON.</returns>

@@ -40,7 +40,7 @@ namespace Kimberlite.Client.Tests
             Check.Same(expected, page.Select(Shown));
             Check.Same(expected, Enumerable.Range(0, page.Count).Select(i => Shown(page[i])));
             Check.Equal((1L, 21L), (page.FirstOffset, page.NextOffset));
-            Check.Contains("\"id\":\"19\"", page[9].ToCloudEvent("/s"));
+            Check.Contains($"\"id\":\"19-{page[9].TimestampNs}\"", page[9].ToCloudEvent("/s"));
             var read = new List<string>();
             await foreach (Event one in client.ReadAllFilteredAsync(stream, X))
             {
