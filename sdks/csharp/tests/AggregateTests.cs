@@ -61,6 +61,31 @@ namespace Kimberlite.Client.Tests
             await ExpectAsync(null, 2102, 2101);
         });
 
+        /// <summary>A repeat decides nothing, and returns the first position with the current
+        /// state, even from a snapshot. Each event has the metadata.</summary>
+        [Test]
+        public Task RepeatsARequest() => ForBothAsync(async () =>
+        {
+            var options = new CommandOptions { RequestId = "r", Metadata = "{\"by\":\"ada\"}" };
+            Executed<long[]> first = await Account.ExecuteWithAsync(
+                client, id, _ => Enumerable.Repeat(new Deposited(1), 2), options);
+            Check.Equal((2L, false), (first.Snapshot.State[0], first.Repeated));
+            Page page = await client.ReadFilteredAsync(id.Stream, EventFilter.All);
+            Check.Same(new[] { "ada", "ada" }, page.Select(e => $"{e.ParseMetadata()["by"]}"));
+            Check.Equal(page[0].Position, first.CommitPosition);
+            foreach (Snapshot<long[]>? saved in new[] { null, await DepositAsync(1) })
+            {
+                Executed<long[]> again = await Account.ExecuteWithAsync(
+                    client, id, _ => throw new Exception("it decided again"), options, saved);
+                Check.Equal(
+                    (3L, true, first.CommitPosition),
+                    (again.Snapshot.State[0], again.Repeated, again.CommitPosition));
+            }
+            await Check.ThrowsAsync<InvalidArgumentException>(() => Account.ExecuteWithAsync(
+                client, id, _ => new[] { new Deposited(1) }, new() { Metadata = "[]" }));
+            await ExpectAsync(null, 3, 3);
+        });
+
         /// <summary>Concurrent withdrawals never overdraw the account.</summary>
         [Test]
         public Task SerializesCommands() => ForBothAsync(async () =>

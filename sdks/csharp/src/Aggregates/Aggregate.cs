@@ -83,19 +83,45 @@ namespace Kimberlite.Client
             AggregateId id,
             Func<TState, IEnumerable<TEvent>> decide,
             Snapshot<TState>? saved = null,
+            CancellationToken cancellationToken = default) =>
+            (await ExecuteWithAsync(client, id, decide, null, saved, cancellationToken)
+                .ConfigureAwait(false)).Snapshot;
+
+        /// <summary><see cref="ExecuteAsync"/> with a request id or metadata. It also returns the
+        /// commit position.</summary>
+        /// <param name="client">The client.</param>
+        /// <param name="id">The stream or subject.</param>
+        /// <param name="decide">As for <see cref="ExecuteAsync"/>.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="saved">As for <see cref="LoadAsync"/>.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The state, the commit position, and whether the command was a repeat.</returns>
+        /// <exception cref="OffsetMismatchException">The last attempt conflicted.</exception>
+        public async Task<Executed<TState>> ExecuteWithAsync(
+            KimberliteClient client,
+            AggregateId id,
+            Func<TState, IEnumerable<TEvent>> decide,
+            CommandOptions? options = null,
+            Snapshot<TState>? saved = null,
             CancellationToken cancellationToken = default)
         {
             _ = client ?? throw new InvalidArgumentException("client is null");
             KmbAggregate progress = Start(id, saved);
             TState state = saved == null ? default! : copy!(saved.State);
-            var options = new AppendOptions { CreateStream = CreateStream };
+            var append = new AppendOptions
+            {
+                CreateStream = CreateStream, RequestId = options?.RequestId,
+            };
+            string? metadata = options?.Metadata;
             var decision = new List<(NewEvent Event, TEvent Decoded)>();
             while (true)
             {
-                NewEvent[] events = decision.Select(one => one.Event).ToArray();
+                NewEvent[] events = decision
+                    .Select(one => metadata == null ? one.Event : one.Event.WithMetadata(metadata))
+                    .ToArray();
                 Page? page;
                 (page, progress) = await client
-                    .AggregateStep(id, progress, events, options, cancellationToken)
+                    .AggregateStep(id, progress, events, append, cancellationToken)
                     .ConfigureAwait(false);
                 state = (progress.Flags & Abi.AggregateReset) == 0 ? state : initial();
                 state = page == null ? state : Apply(state, page, id.Stream);
@@ -107,6 +133,10 @@ namespace Kimberlite.Client
                 decision.Clear();
                 if ((progress.Flags & Abi.AggregateDecide) != 0)
                 {
+                    if ((progress.Flags & Abi.AggregateRepeated) != 0)
+                    {
+                        break;
+                    }
                     IEnumerable<TEvent> values = decide?.Invoke(state)
                         ?? throw new InvalidArgumentException("decide is null, or returned null");
                     decision.AddRange(values.Select(value => codec.RoundTrip(value, null)));
@@ -116,7 +146,12 @@ namespace Kimberlite.Client
                     }
                 }
             }
-            return new Snapshot<TState>
+            return Result(id, state, progress);
+        }
+
+        private static Executed<TState> Result(AggregateId id, TState state, KmbAggregate progress)
+        {
+            var snapshot = new Snapshot<TState>
             {
                 State = state,
                 Stream = id.Stream,
@@ -127,6 +162,12 @@ namespace Kimberlite.Client
                 EventCount = (long)progress.EventCount,
                 LastOffset = (long)progress.LastOffset,
                 LastTimestampNs = (long)progress.LastTimestampNs,
+            };
+            return new Executed<TState>
+            {
+                Snapshot = snapshot,
+                CommitPosition = (long)progress.CommitPosition,
+                Repeated = (progress.Flags & Abi.AggregateRepeated) != 0,
             };
         }
 

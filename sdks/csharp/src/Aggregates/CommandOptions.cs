@@ -1,0 +1,13 @@
+namespace Kimberlite.Client
+{
+    /// <summary>The options of <see cref="Aggregate{TState, TEvent}.ExecuteWithAsync"/>.</summary>
+    public sealed class CommandOptions
+    {
+        /// <summary>Makes the command safe to repeat: if the stream or subject has events of a
+        /// command with this id, nothing is decided or appended. An empty id is none.</summary>
+        public string? RequestId { get; set; }
+
+        /// <summary>The text of a JSON object, which each event receives as its metadata.</summary>
+        public string? Metadata { get; set; }
+    }
+}
