@@ -4,7 +4,8 @@ using System.Threading.Tasks;
 
 namespace Kimberlite.Client
 {
-    /// <summary>The options of <see cref="KimberliteClient.ConsumeAsync"/>.</summary>
+    /// <summary>The options of <see cref="KimberliteClient.ConsumeAsync"/> and
+    /// <see cref="KimberliteClient.ConsumeBatchesAsync"/>.</summary>
     public sealed partial class ConsumeOptions
     {
         /// <summary>Selects streams and events; null selects all. All workers of a group need the
@@ -15,9 +16,11 @@ namespace Kimberlite.Client
         /// succeeds.</summary>
         public Func<RemovalNotice, CancellationToken, Task>? OnRemoval { get; set; }
 
-        /// <summary>Receives each failure of a handler. If it throws an exception, the worker ends,
-        /// and the attempt does not count. Without this or a listener for
-        /// <see cref="KimberliteLog"/>, failures are written to standard error.</summary>
+        /// <summary>Receives each failure of a handler, with its event or the first of its batch.
+        /// It can classify the failure by throwing <see cref="RetryLaterException"/> or
+        /// <see cref="ParkEventException"/>. Any other exception ends the worker, and the attempt
+        /// does not count. Without this or a listener for <see cref="KimberliteLog"/>, failures are
+        /// written to standard error.</summary>
         public Action<Exception, Event>? OnError { get; set; }
 
         /// <summary>Called when the worker catches up, falls behind or is disconnected.</summary>

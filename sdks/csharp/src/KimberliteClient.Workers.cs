@@ -1,4 +1,5 @@
 using System;
+using System.Collections.Generic;
 using System.Threading;
 using System.Threading.Tasks;
 
@@ -12,7 +13,10 @@ namespace Kimberlite.Client
         /// and in order per subject.</summary>
         /// <param name="group">The group's name.</param>
         /// <param name="handler">Processes an event. If it fails, the event is retried, and parked
-        /// after <see cref="ConsumeOptions.MaxAttempts"/>. For typed events, use
+        /// after <see cref="ConsumeOptions.MaxAttempts"/>. It can throw
+        /// <see cref="RetryLaterException"/> or <see cref="ParkEventException"/> instead. Its token
+        /// is also cancelled after <see cref="ConsumeOptions.HandlerTimeout"/>, and the worker
+        /// always waits until it has ended. For typed events, use
         /// <see cref="EventCodec{TEvent}.Handler"/>.</param>
         /// <param name="options">The options; null for the defaults.</param>
         /// <param name="cancellationToken">Stops the worker. Handlers receive it too.</param>
@@ -24,9 +28,46 @@ namespace Kimberlite.Client
             ConsumeOptions? options = null,
             CancellationToken cancellationToken = default)
         {
-            _ = group ?? throw new InvalidArgumentException("group is null");
             _ = handler ?? throw new InvalidArgumentException("handler is null");
             ConsumeOptions chosen = options?.Copy() ?? new ConsumeOptions();
+            if (chosen.BatchSize != 0)
+            {
+                throw new InvalidArgumentException("batchSize requires ConsumeBatchesAsync");
+            }
+            await WorkAsync(
+                group, (page, token) => handler(page[0], token), chosen, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
+        /// <summary><see cref="ConsumeAsync"/> with up to <see cref="ConsumeOptions.BatchSize"/>
+        /// events in each call, by default 100.</summary>
+        /// <param name="group">The group's name.</param>
+        /// <param name="handler">Processes a batch. If it fails, the events are delivered again in
+        /// batches of one; after <see cref="RetryLaterException"/>, they can stay together. For
+        /// typed events, use <see cref="EventCodec{TEvent}.BatchHandler"/>.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Stops the worker. Handlers receive it too.</param>
+        /// <returns>A task that succeeds once the worker has stopped and committed.</returns>
+        /// <exception cref="ClosedException">The client was disposed.</exception>
+        public async Task ConsumeBatchesAsync(
+            string group,
+            Func<IReadOnlyList<Event>, CancellationToken, Task> handler,
+            ConsumeOptions? options = null,
+            CancellationToken cancellationToken = default)
+        {
+            _ = handler ?? throw new InvalidArgumentException("handler is null");
+            ConsumeOptions chosen = options?.Copy() ?? new ConsumeOptions();
+            chosen.BatchSize = chosen.BatchSize == 0 ? Abi.DefaultBatchSize : chosen.BatchSize;
+            await WorkAsync(group, handler, chosen, cancellationToken).ConfigureAwait(false);
+        }
+
+        private async Task WorkAsync(
+            string group,
+            Func<Page, CancellationToken, Task> handler,
+            ConsumeOptions chosen,
+            CancellationToken cancellationToken)
+        {
+            _ = group ?? throw new InvalidArgumentException("group is null");
             try
             {
                 using Worker worker = await Open(

@@ -9,12 +9,16 @@ namespace Kimberlite.Client
     /// and when.</summary>
     internal sealed class Worker : Subscription
     {
-        private readonly Func<Event, CancellationToken, Task> handler;
+        /// <summary>Timers follow a clock that ticks up to 16 ms apart, so they can fire early. The
+        /// library reports a timeout only if the handler fails after the deadline.</summary>
+        private static readonly TimeSpan TimerTolerance = TimeSpan.FromMilliseconds(20);
+
+        private readonly Func<Page, CancellationToken, Task> handler;
         private readonly ConsumeOptions options;
 
         internal Worker(
             SubscriptionBuffer buffer,
-            Func<Event, CancellationToken, Task> handler,
+            Func<Page, CancellationToken, Task> handler,
             ConsumeOptions options)
             : base(buffer) => (this.handler, this.options) = (handler, options);
 
@@ -22,20 +26,21 @@ namespace Kimberlite.Client
         {
             try
             {
-                await foreach (Event one in this.WithCancellation(stop).ConfigureAwait(false))
+                while (await NextPageAsync(Timeout.InfiniteTimeSpan, stop).ConfigureAwait(false)
+                    is Page page)
                 {
-                    Exception? failure = null;
+                    (uint Outcome, string? ErrorType) result = (Abi.HandlerHandled, null);
                     try
                     {
-                        await DispatchAsync(one, stop).ConfigureAwait(false);
+                        using CancellationTokenSource? deadline = StartDeadline(stop);
+                        await DispatchAsync(page, deadline?.Token ?? stop).ConfigureAwait(false);
                     }
                     catch (Exception e) when (e is not OutOfMemoryException)
                     {
                         stop.ThrowIfCancellationRequested();
-                        Report(e, one);
-                        failure = e;
+                        result = Report(e, page[0]);
                     }
-                    Settle(failure);
+                    Settle(result.Outcome, result.ErrorType);
                 }
             }
             catch (OperationCanceledException) when (stop.IsCancellationRequested)
@@ -51,35 +56,69 @@ namespace Kimberlite.Client
             await LeaveAsync().ConfigureAwait(false);
         }
 
-        private Task DispatchAsync(Event one, CancellationToken stop) =>
-            options.OnRemoval != null && one.Type == SystemEventType.Removal
-                ? options.OnRemoval(
-                    Notices.ParseRemovalNotice(Encoding.UTF8.GetString(one.Data.Span)), stop)
-                : handler(one, stop);
+        private static uint OutcomeOf(Exception failure) => failure switch
+        {
+            RetryLaterException => Abi.HandlerRetryLater,
+            ParkEventException => Abi.HandlerPark,
+            _ => Abi.HandlerFailed,
+        };
 
-        private void Report(Exception failure, Event one)
+        private static bool IsSignal(Exception failure) => OutcomeOf(failure) != Abi.HandlerFailed;
+
+        private static string ErrorTypeOf(Exception failure) =>
+            IsSignal(failure) && failure.InnerException is Exception cause
+                ? ErrorTypeOf(cause)
+                : failure.GetType().Name;
+
+        /// <summary>Each call has its own source, so its deadline cannot cancel the next.</summary>
+        private CancellationTokenSource? StartDeadline(CancellationToken stop)
+        {
+            if (options.HandlerTimeout == TimeSpan.Zero)
+            {
+                return null;
+            }
+            var deadline = CancellationTokenSource.CreateLinkedTokenSource(stop);
+            deadline.CancelAfter(options.HandlerTimeout + TimerTolerance);
+            return deadline;
+        }
+
+        private Task DispatchAsync(Page page, CancellationToken token) =>
+            options.OnRemoval != null && page[0].Type == SystemEventType.Removal
+                ? options.OnRemoval(Notices.ParseRemovalNotice(page[0].Text), token)
+                : handler(page, token);
+
+        /// <summary>Reports a failure, and returns how to settle it.</summary>
+        private (uint Outcome, string ErrorType) Report(Exception failure, Event first)
         {
             if (options.OnError != null)
             {
-                options.OnError(failure, one);
+                try
+                {
+                    options.OnError(failure, first);
+                }
+                catch (Exception signal) when (IsSignal(signal))
+                {
+                    return (OutcomeOf(signal), ErrorTypeOf(signal.InnerException ?? failure));
+                }
             }
             else if (!Log.HasListener)
             {
                 // The exception's message could contain personal data.
                 Console.Error.WriteLine(
-                    $"kimberlite: a handler failed with {failure.GetType().Name} at offset "
-                    + $"{one.Offset} of stream {one.StreamId}; set OnError for details");
+                    $"kimberlite: a handler failed with {ErrorTypeOf(failure)} at offset "
+                    + $"{first.Offset} of stream {first.StreamId}; set OnError for details");
             }
+            return (OutcomeOf(failure), ErrorTypeOf(failure));
         }
 
-        private unsafe void Settle(Exception? failure)
+        private unsafe void Settle(uint outcome, string? errorType)
         {
-            byte[]? type = failure == null ? null : Encoding.UTF8.GetBytes(failure.GetType().Name);
+            byte[]? type = errorType == null ? null : Encoding.UTF8.GetBytes(errorType);
             fixed (byte* text = type)
             {
                 KmbDetail* detail = null;
-                uint error = Native.kmb_subscription_settle(
-                    Buffer.Value, text, (UIntPtr)(type?.Length ?? 0), &detail);
+                uint error = Native.kmb_subscription_settle_with(
+                    Buffer.Value, outcome, text, (UIntPtr)(type?.Length ?? 0), &detail);
                 Failure.Check(error, detail);
             }
         }

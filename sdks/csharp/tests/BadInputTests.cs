@@ -63,6 +63,8 @@ namespace Kimberlite.Client.Tests
                 (c, s) => c.SubscribeNamedAsync("")),
             Bad<InvalidArgumentException>("ConsumeAsync", "handler is null",
                 (c, s) => c.ConsumeAsync("g", null!)),
+            Bad<InvalidArgumentException>("ConsumeBatchesAsync", "handler is null",
+                (c, s) => c.ConsumeBatchesAsync("g", null!)),
             Bad<InvalidArgumentException>("ReadNamedAsync", "name is empty",
                 (c, s) => c.ReadNamedAsync("")),
             Bad<StreamNotFoundException>("ReadAllNamedAsync", "",

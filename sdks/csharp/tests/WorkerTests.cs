@@ -124,6 +124,12 @@ namespace Kimberlite.Client.Tests
                 client.ConsumeAsync(null!, Accept),
                 client.ConsumeAsync("g", null!),
                 client.ConsumeAsync("g", Accept, negative),
+                client.ConsumeAsync("g", Accept, new ConsumeOptions { BatchSize = 1 }),
+                client.ConsumeBatchesAsync(null!, (_, _) => Task.CompletedTask),
+                client.ConsumeBatchesAsync(
+                    "g", (_, _) => Task.CompletedTask, new ConsumeOptions { BatchSize = -1 }),
+                client.ConsumeAsync(
+                    "g", Accept, new ConsumeOptions { HandlerTimeout = TimeSpan.MaxValue }),
             })
             {
                 await Check.ThrowsAsync<InvalidArgumentException>(() => call);

@@ -92,6 +92,29 @@ namespace Kimberlite.Client
                 : (one, stop) =>
                     Decode(one) is TEvent value ? typed(value, one, stop) : Task.CompletedTask;
 
+        /// <summary>Adapts a handler of decoded values for
+        /// <see cref="KimberliteClient.ConsumeBatchesAsync"/>.</summary>
+        /// <param name="typed">The handler, which never receives an empty list.</param>
+        /// <returns>A handler that omits ignored events, and fails if an event cannot be
+        /// decoded.</returns>
+        public Func<IReadOnlyList<Event>, CancellationToken, Task> BatchHandler(
+            Func<IReadOnlyList<(TEvent Value, Event Event)>, CancellationToken, Task> typed)
+        {
+            _ = typed ?? throw new InvalidArgumentException("typed is null");
+            return (events, stop) =>
+            {
+                var pairs = new List<(TEvent, Event)>(events.Count);
+                foreach (Event one in events)
+                {
+                    if (Decode(one) is TEvent value)
+                    {
+                        pairs.Add((value, one));
+                    }
+                }
+                return pairs.Count == 0 ? Task.CompletedTask : typed(pairs, stop);
+            };
+        }
+
         /// <summary>Decodes an event.</summary>
         /// <param name="stored">The event.</param>
         /// <returns>Its value; null for an ignored or erased event.</returns>

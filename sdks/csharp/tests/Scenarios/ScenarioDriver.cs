@@ -267,25 +267,44 @@ namespace Kimberlite.Client.Tests.Scenarios
                 decidedOn.Add(total);
                 return a.Numbers("add").Select(amount => new Added(amount));
             }
-            Snapshot<long> s = a.Has("add")
-                ? await sum.ExecuteAsync(c, id, Decide, saved)
-                : await sum.LoadAsync(c, id, saved);
+            var options = new CommandOptions
+            {
+                RequestId = a.OptionalText("request_id"),
+                Metadata = a.OptionalText("command_metadata"),
+            };
+            Executed<long> done = a.Has("add")
+                ? await sum.ExecuteWithAsync(c, id, Decide, options, saved)
+                : new() { Snapshot = await sum.LoadAsync(c, id, saved) };
+            Snapshot<long> s = done.Snapshot;
             object fields = Row(
                 s.State, s.ResumeOffset, s.Position, s.EventCount, s.LastOffset, s.LastTimestampNs);
-            return Row(fields, decidedOn);
+            return Row(fields, decidedOn, done.CommitPosition, done.Repeated);
         }
 
         private static async Task<object> ConsumeAsync(KimberliteClient c, ScenarioArguments a)
         {
             (long left, List<long> failing) = (a.Number("wanted"), a.Numbers("fail_offsets"));
             var (offsets, removed) = (new List<long>(), new List<object>());
+            var (batches, identities) = (new List<int>(), new List<string?>());
             using var stop = new CancellationTokenSource();
             Task Count() => --left == 0 ? stop.CancelAsync() : Task.CompletedTask;
-            async Task HandleAsync(Event one, CancellationToken token)
+            async Task HandleAsync(IReadOnlyList<Event> events, CancellationToken token)
             {
                 await Count();
-                offsets.Add(one.Offset);
-                Check.True(!failing.Remove(one.Offset), "the scenario fails this call");
+                offsets.AddRange(events.Select(one => one.Offset));
+                identities.AddRange(events.Select(one => one.Identity));
+                batches.Add(events.Count);
+                int index = failing.FindIndex(offset => events.Any(one => one.Offset == offset));
+                if (index >= 0)
+                {
+                    failing.RemoveAt(index);
+                    throw a.OptionalText("signal") switch
+                    {
+                        "retry_later" => new RetryLaterException(),
+                        "park" => new ParkEventException(),
+                        _ => new Exception("the scenario fails this call"),
+                    };
+                }
             }
             Task Forget(RemovalNotice notice, CancellationToken token)
             {
@@ -299,10 +318,17 @@ namespace Kimberlite.Client.Tests.Scenarios
                 MaxAttempts = a.Number("max_attempts"),
                 Backoff = a.Duration("backoff_ms"),
                 MaxBackoff = a.Duration("max_backoff_ms"),
+                HandlerTimeout = a.Duration("handler_timeout_ms"),
+                BatchSize = a.Number("batch_size"),
+                OrderedStreams = a.Flag("ordered_streams"),
                 OnRemoval = a.Flag("removals") ? Forget : null,
             };
-            await c.ConsumeAsync(a.Text("name"), HandleAsync, options, stop.Token);
-            return Row(offsets, removed);
+            Task HandleOneAsync(Event one, CancellationToken token) =>
+                HandleAsync(new[] { one }, token);
+            await (options.BatchSize == 0
+                ? c.ConsumeAsync(a.Text("name"), HandleOneAsync, options, stop.Token)
+                : c.ConsumeBatchesAsync(a.Text("name"), HandleAsync, options, stop.Token));
+            return Row(offsets, removed, batches, identities);
         }
     }
 }
