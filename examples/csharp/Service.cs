@@ -37,6 +37,7 @@ internal static class Service
     // cut-end
 
     // cut-begin consume
+    // Rows are keyed by stream and offset, so that a repeated event changes nothing.
     private static readonly ConcurrentDictionary<(StreamId?, long), long> Rows =
         new ConcurrentDictionary<(StreamId?, long), long>();
 
@@ -88,25 +89,25 @@ internal static class Service
             // cut-begin execute
             var id = AggregateId.OfSubject("accounts", subject);
             await Account.ExecuteAsync(client, id, _ => new[] { new Deposited { Amount = 100 } });
-            await Account.ExecuteAsync(client, id, balance => Withdraw(balance, 30));
+
+            // A retry with the same request id withdraws nothing more.
+            var request = new CommandOptions { RequestId = $"withdrawal-1-{subject}" };
+            Executed<long> done = await Account.ExecuteWithAsync(
+                client, id, balance => Withdraw(balance, 30), request);
+
+            // After this wait, the read model includes the withdrawal.
+            await client.WaitForReaderAsync("statements", done.CommitPosition);
             // cut-end
         }
 
-        async Task<int> ParkedAsync() => (await client.GroupStatusAsync("statements")).Parked.Count;
         var poison = new NewEvent("not JSON", "deposited", "account/1");
         await client.AppendNamedAsync("accounts", poison);
-        while (Rows.Count < 6 || await ParkedAsync() < 1)
-        {
-            await Task.Delay(10, stop.Token);
-        }
         await client.EraseSubjectAsync("ticket-1", "account/2", new EraseSubjectOptions());
-        while (Rows.Count > 4)
-        {
-            await Task.Delay(10, stop.Token);
-        }
+        var erasures = await client.QueryAsync<long>("SELECT max(position) FROM _removals");
+        await client.WaitForReaderAsync("statements", erasures[0]);
         stop.Cancel();
         await workers;
-        Console.WriteLine(
-            $"rows: {Rows.Count}, total: {Rows.Values.Sum()}, parked: {await ParkedAsync()}");
+        int parked = (await client.GroupStatusAsync("statements")).Parked.Count;
+        Console.WriteLine($"rows: {Rows.Count}, total: {Rows.Values.Sum()}, parked: {parked}");
     }
 }
