@@ -124,8 +124,9 @@ static void exchange(KmbClient *client, uint64_t visits) {
                           &appended, &detail),
         &detail);
   check("format",
-        kmb_to_cloud_events(data, len, lens, page->count, found.attributes, appended.first_offset,
-                            source, strlen(source), &lines, &detail),
+        kmb_to_cloud_events_at(data, len, lens, page->count, found.attributes,
+                               appended.first_offset, appended.timestamp_ns, source, strlen(source),
+                               &lines, &detail),
         &detail);
   printf("%.*s\n", (int)lines->lens[0], lines->data);
   kmb_page_free(lines);

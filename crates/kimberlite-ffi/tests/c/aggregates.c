@@ -2,8 +2,8 @@
 #include "ways.h"
 
 /* Takes a step with no event, or with one of one byte. Returns the page's size in `count`. */
-static KmbError step(Way w, uint64_t stream, const char *subject, const char *event,
-                     KmbAggregate *aggregate, size_t *count) {
+static KmbError step_with(Way w, uint64_t stream, const char *subject, const char *event,
+                          const KmbAppendOptions *options, KmbAggregate *aggregate, size_t *count) {
   const uint32_t lens[] = {1};
   const uint8_t *data = (const uint8_t *)event;
   const size_t events = event != NULL, subject_len = subject ? strlen(subject) : 0;
@@ -11,9 +11,9 @@ static KmbError step(Way w, uint64_t stream, const char *subject, const char *ev
   KmbError error =
       w.is_submitted
           ? kmb_submit_aggregate_step(w.client, w.queue, stream, subject, subject_len, data, events,
-                                      lens, events, NULL, aggregate, NULL, 1, NULL, DETAIL)
+                                      lens, events, options, aggregate, NULL, 1, NULL, DETAIL)
           : kmb_aggregate_step(w.client, stream, subject, subject_len, data, events, lens, events,
-                               NULL, aggregate, NULL, &page, DETAIL);
+                               options, aggregate, NULL, &page, DETAIL);
   if (w.is_submitted && error == KMB_OK) {
     KmbCompletion done = completion_of(w.queue, 1);
     *DETAIL = done.detail;
@@ -24,6 +24,11 @@ static KmbError step(Way w, uint64_t stream, const char *subject, const char *ev
   if (page != NULL) *count = page->count;
   kmb_page_free(page);
   return error;
+}
+
+static KmbError step(Way w, uint64_t stream, const char *subject, const char *event,
+                     KmbAggregate *aggregate, size_t *count) {
+  return step_with(w, stream, subject, event, NULL, aggregate, count);
 }
 
 static void commands(Way w) {
@@ -49,5 +54,29 @@ static void commands(Way w) {
   CHECK(count == 1 && second.last_timestamp_ns == first.last_timestamp_ns);
 }
 
-/* The second of two competing commands loads again, and bad arguments are rejected. */
-void test_aggregates(const Backend *backend) { both_ways(backend, commands); }
+static void repeats(Way w) {
+  const uint64_t s = stream_for(w.client, own_name(w, "repeated"));
+  KmbAggregate first = {.size = sizeof first}, again = first;
+  size_t count = 0;
+  KmbAppendOptions o = {.size = sizeof o, .request_id_len = 3};
+  NULLED("request_id", step_with(w, s, "a", NULL, &o, &first, &count));
+  o.request_id = BAD_TEXT;
+  NOT_UTF8("request_id", step_with(w, s, "a", NULL, &o, &first, &count));
+
+  o.request_id = "r-1";
+  OK(step_with(w, s, "a", NULL, &o, &first, &count));
+  CHECK((first.flags & KMB_AGGREGATE_DECIDE) && !(first.flags & KMB_AGGREGATE_REPEATED));
+  OK(step_with(w, s, "a", "x", &o, &first, &count));
+  CHECK((first.flags & KMB_AGGREGATE_COMMITTED) && first.commit_position > 0);
+  append_some(w.client, s, 1);
+  OK(step_with(w, s, "a", NULL, &o, &again, &count));
+  CHECK((again.flags & KMB_AGGREGATE_DECIDE) && (again.flags & KMB_AGGREGATE_REPEATED));
+  CHECK(count == 1 && again.commit_position == first.commit_position);
+}
+
+/* The second of two competing commands loads again, a repeated request returns the position of its
+ * first commit, and bad arguments are rejected. */
+void test_aggregates(const Backend *backend) {
+  both_ways(backend, commands);
+  both_ways(backend, repeats);
+}

@@ -68,8 +68,37 @@ static void writes_json(void) {
   kmb_page_free(page);
 }
 
+static void writes_ids_with_the_commit_time(void) {
+  const uint8_t data[] = {'1', '2', 't'};
+  const uint32_t lens[] = {1, 1, /* type */ 0, 1};
+  KmbPage *page = NULL;
+  NULLED("data", kmb_to_cloud_events_at(NULL, 3, lens, 2, TYPE, 7, 9, TEXT("/s"), &page, DETAIL));
+  NULLED("lens", kmb_to_cloud_events_at(data, 3, NULL, 2, TYPE, 7, 9, TEXT("/s"), &page, DETAIL));
+  NULLED("source", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 9, NULL, 2, &page, DETAIL));
+  NULLED("page_out",
+         kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 9, TEXT("/s"), NULL, DETAIL));
+  NOT_UTF8("source",
+           kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 9, TEXT(BAD_TEXT), &page, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "source",
+        kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 9, NULL, 0, &page, DETAIL));
+  NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
+        kmb_to_cloud_events_at(data, 3, lens, SIZE_MAX, TYPE, 7, 9, TEXT("/s"), &page, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "lens",
+        kmb_to_cloud_events_at(data, 2, lens, 2, TYPE, 7, 9, TEXT("/s"), &page, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "attributes",
+        kmb_to_cloud_events_at(data, 3, lens, 2, UINT32_MAX, 7, 9, TEXT("/s"), &page, DETAIL));
+  CHECK(page == NULL);
+
+  if (!OK(kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 9, TEXT("/s"), &page, DETAIL))) return;
+  CHECK(page->count == 2);
+  CHECK(is(page->data + page->ends[0], page->lens[1],
+           "{\"specversion\":\"1.0\",\"id\":\"8-9\",\"source\":\"/s\",\"type\":\"t\",\"data\":2}"));
+  kmb_page_free(page);
+}
+
 /* Both directions give a page, and refuse bad arguments by name without giving one. */
 void test_cloud_events(void) {
   reads_json();
   writes_json();
+  writes_ids_with_the_commit_time();
 }

@@ -120,6 +120,54 @@ static void settle_and_leave(KmbClient *c, KmbQueue *q) {
   OK(kmb_delete_reader(c, TEXT("group"), NULL, DETAIL));
 }
 
+static void expect_batch(KmbSubscription *worker, uint64_t first_offset, size_t count) {
+  KmbPage *page = NULL;
+  OK(kmb_subscription_next(worker, KMB_FOREVER, &page, DETAIL));
+  CHECK(page != NULL && page->first_offset == first_offset && page->count == count);
+  kmb_page_free(page);
+}
+
+/* A failed batch is split, an outage does not count, and a rejected outcome settles nothing. */
+static void settle_with_outcomes(KmbClient *c) {
+  append_some(c, stream_for(c, "outcomes"), 2);
+  KmbFilter filter = with_prefix("outcomes");
+  KmbSubscribeOptions o = {.size = sizeof o,
+                           .flags = KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_WORKER,
+                           .filter = &filter,
+                           .name = "group",
+                           .name_len = 5,
+                           .partitions = 1,
+                           .max_attempts = 2,
+                           .backoff_ms = 1,
+                           .batch_size = KMB_DEFAULT_BATCH_SIZE};
+  KmbSubscription *w = NULL;
+  OK(kmb_subscription_open(c, &o, NULL, &w, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "unsettled",
+        kmb_subscription_settle_with(w, KMB_HANDLER_HANDLED, NULL, 0, DETAIL));
+  expect_batch(w, 0, 2);
+  NULLED("subscription", kmb_subscription_settle_with(NULL, KMB_HANDLER_HANDLED, NULL, 0, DETAIL));
+  NULLED("error_type", kmb_subscription_settle_with(w, KMB_HANDLER_FAILED, NULL, 1, DETAIL));
+  NOT_UTF8("error_type", kmb_subscription_settle_with(w, KMB_HANDLER_PARK, TEXT(BAD_TEXT), DETAIL));
+  const uint32_t unknown[] = {KMB_HANDLER_PARK + 1, 256, UINT32_MAX};
+  for (size_t i = 0; i < sizeof unknown / sizeof *unknown; i++) {
+    NAMES(KMB_ERR_INVALID_ARGUMENT, "outcome",
+          kmb_subscription_settle_with(w, unknown[i], NULL, 0, DETAIL));
+  }
+  OK(kmb_subscription_settle_with(w, KMB_HANDLER_FAILED, TEXT("Failure"), DETAIL));
+  for (int outages = 0; outages < 3; outages++) {
+    expect_batch(w, 0, 1);
+    OK(kmb_subscription_settle_with(w, KMB_HANDLER_RETRY_LATER, NULL, 0, DETAIL));
+  }
+  expect_batch(w, 0, 1);
+  OK(kmb_subscription_settle_with(w, KMB_HANDLER_PARK, TEXT("Poison"), DETAIL));
+  expect_batch(w, 1, 1);
+  OK(kmb_subscription_settle_with(w, KMB_HANDLER_HANDLED, NULL, 0, DETAIL));
+  OK(kmb_subscription_leave(w, NULL, DETAIL));
+  OK(kmb_subscription_close(w, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_subscription_settle_with(w, KMB_HANDLER_HANDLED, NULL, 0, DETAIL));
+  OK(kmb_delete_reader(c, TEXT("group"), NULL, DETAIL));
+}
+
 void test_consumers(const Backend *backend) {
   const uint8_t data_class = KMB_DATA_CLASS_NON_PHI;
   KmbClient *c = client_for(backend);
@@ -137,6 +185,7 @@ void test_consumers(const Backend *backend) {
   contradictory_options(c, s);
   cancel_commit_and_close(c, q, s);
   settle_and_leave(c, q);
+  settle_with_outcomes(c);
   OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(q, DETAIL));
 }

@@ -6,6 +6,7 @@
 #include "scenario_events.h"
 #include "scenario_records.h"
 
+#include <inttypes.h>
 #include <time.h>
 
 #define MAX_HANDLES 256
@@ -193,32 +194,52 @@ static KmbError put_removed(cJSON *ranges, KmbBytes notice) {
   return KMB_OK;
 }
 
-/* Removes an offset from a list. Returns whether it was there. */
-static bool remove_offset(cJSON *list, uint64_t offset) {
+/* Removes the first offset of a list that an event has. Returns whether there was one. */
+static bool remove_offset(cJSON *list, KmbOrigins events) {
   cJSON *item;
   cJSON_ArrayForEach(item, list) {
-    if (number_of(item) != offset) continue;
-    cJSON_Delete(cJSON_DetachItemViaPointer(list, item));
-    return true;
+    for (size_t i = 0; i < events.count; i++) {
+      if (number_of(item) != events.offsets[i]) continue;
+      cJSON_Delete(cJSON_DetachItemViaPointer(list, item));
+      return true;
+    }
   }
   return false;
 }
 
-static KmbError handle_next(KmbSubscription *worker, const cJSON *a, cJSON *offsets,
-                            cJSON *removed) {
+typedef struct {
+  cJSON *offsets, *removed, *batches, *identities;
+} Consumed;
+
+static uint32_t handle_events(const KmbPage *page, const cJSON *a, Consumed consumed) {
+  KmbOrigins o = origins_of(page);
+  put_number(consumed.batches, page->count);
+  for (size_t i = 0; i < page->count; i++) {
+    char identity[64];
+    snprintf(identity, sizeof identity, "%" PRIu64 "-%" PRIu64 "-%" PRIu64,
+             o.stream_ids[o.sources[i]], o.offsets[i], page->timestamps[i]);
+    put_string(consumed.identities, identity);
+    put_number(consumed.offsets, o.offsets[i]);
+  }
+  cJSON *failing = cJSON_GetObjectItemCaseSensitive(a, "fail_offsets");
+  if (!remove_offset(failing, o)) return KMB_HANDLER_HANDLED;
+  if (strcmp(text(a, "signal"), "retry_later") == 0) return KMB_HANDLER_RETRY_LATER;
+  return strcmp(text(a, "signal"), "park") == 0 ? KMB_HANDLER_PARK : KMB_HANDLER_FAILED;
+}
+
+static KmbError handle_next(KmbSubscription *worker, const cJSON *a, Consumed consumed) {
   KmbPage *page = NULL;
   TRY(kmb_subscription_next(worker, KMB_FOREVER, &page, &detail));
-  const char *removal = KMB_SYSTEM_EVENT_TYPE_REMOVAL, *thrown = NULL;
+  const char *removal = KMB_SYSTEM_EVENT_TYPE_REMOVAL, *thrown = "Failure";
+  uint32_t outcome = KMB_HANDLER_HANDLED;
   KmbBytes type = attribute_of(page, 0, KMB_ATTRIBUTE_TYPE);
   if (type.len == strlen(removal) && memcmp(type.data, removal, type.len) == 0) {
-    REQUIRE(put_removed(removed, data_of(page, 0)) == KMB_OK);
+    REQUIRE(put_removed(consumed.removed, data_of(page, 0)) == KMB_OK);
   } else {
-    cJSON *failing = cJSON_GetObjectItemCaseSensitive(a, "fail_offsets");
-    if (remove_offset(failing, page->first_offset)) thrown = "Failure";
-    put_number(offsets, page->first_offset);
+    outcome = handle_events(page, a, consumed);
   }
   kmb_page_free(page);
-  return kmb_subscription_settle(worker, thrown, thrown == NULL ? 0 : strlen(thrown), &detail);
+  return kmb_subscription_settle_with(worker, outcome, thrown, strlen(thrown), &detail);
 }
 
 static KmbError op_consume(const cJSON *a, cJSON *result) {
@@ -229,11 +250,15 @@ static KmbError op_consume(const cJSON *a, cJSON *result) {
   options.max_attempts = number(a, "max_attempts");
   options.backoff_ms = number(a, "backoff_ms");
   options.max_backoff_ms = number(a, "max_backoff_ms");
+  options.handler_timeout_ms = number(a, "handler_timeout_ms");
+  options.batch_size = number(a, "batch_size");
+  if (cJSON_IsTrue(argument(a, "ordered_streams"))) options.flags |= KMB_SUBSCRIBE_ORDERED_STREAMS;
   TRY(kmb_subscription_open(client, &options, &call, &worker, &detail));
-  cJSON *offsets = put_list(result), *removed = put_list(result);
+  cJSON *offsets = put_list(result), *removed = put_list(result), *batches = put_list(result);
+  Consumed consumed = {offsets, removed, batches, put_list(result)};
   KmbError error = KMB_OK;
   for (uint64_t left = number(a, "wanted"); left > 0 && error == KMB_OK; left--) {
-    error = handle_next(worker, a, offsets, removed);
+    error = handle_next(worker, a, consumed);
   }
   if (error == KMB_OK) error = kmb_subscription_leave(worker, &call, &detail);
   REQUIRE(kmb_subscription_close(worker, NULL) == KMB_OK);

@@ -128,24 +128,31 @@ static KmbError op_from_cloud_events(const cJSON *a, cJSON *result) {
   return KMB_OK;
 }
 
-static KmbError op_to_cloud_events(const cJSON *a, cJSON *result) {
-  KmbPage *page = NULL, *lines = NULL;
-  TRY(kmb_read_page(client, number(a, "stream"), 0, 1000, 0, &call, &page, &detail));
-  Packed p = packed_for(page->count);
-  for (size_t i = 0; i < p.count; i++) pack(&p, data_of(page, i));
+static KmbError put_cloud_event(cJSON *list, const KmbPage *page, size_t i, const cJSON *a) {
+  KmbPage *line = NULL;
+  Packed p = packed_for(1);
+  pack(&p, data_of(page, i));
   for (size_t n = 0; n < ATTRIBUTES; n++) {
     p.attributes |= 1u << attributes[n].number;
-    for (size_t i = 0; i < p.count; i++) pack(&p, attribute_of(page, i, attributes[n].number));
+    pack(&p, attribute_of(page, i, attributes[n].number));
   }
-  uint64_t first_offset = page->first_offset;
-  kmb_page_free(page);
-  cJSON *list = put_list(result);
-  if (p.count == 0) return KMB_OK;
-  TRY(kmb_to_cloud_events(p.data, p.data_len, p.lens, p.count, p.attributes, first_offset,
-                          TEXT(a, "source"), &lines, &detail));
-  for (size_t i = 0; i < lines->count; i++) put_text(list, data_of(lines, i));
-  kmb_page_free(lines);
+  TRY(kmb_to_cloud_events_at(p.data, p.data_len, p.lens, 1, p.attributes, page->first_offset + i,
+                             page->timestamps[i], TEXT(a, "source"), &line, &detail));
+  put_text(list, data_of(line, 0));
+  kmb_page_free(line);
   return KMB_OK;
+}
+
+static KmbError op_to_cloud_events(const cJSON *a, cJSON *result) {
+  KmbPage *page = NULL;
+  TRY(kmb_read_page(client, number(a, "stream"), 0, 1000, 0, &call, &page, &detail));
+  cJSON *list = put_list(result);
+  KmbError error = KMB_OK;
+  for (size_t i = 0; i < page->count && error == KMB_OK; i++) {
+    error = put_cloud_event(list, page, i, a);
+  }
+  kmb_page_free(page);
+  return error;
 }
 
 static KmbQueryParam parameter(const cJSON *value) {
