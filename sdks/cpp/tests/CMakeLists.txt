@@ -22,10 +22,16 @@ link_libraries("${library}" Threads::Threads)
 add_compile_options(-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror)
 
 add_executable(tests async_test.cpp attributes_test.cpp client_test.cpp consumer_test.cpp
-  following_test.cpp options_test.cpp values_test.cpp)
+  following_test.cpp options_test.cpp values_test.cpp worker_test.cpp)
 target_link_libraries(tests PRIVATE GTest::gmock GTest::gtest_main)
 # A sanitized program starts slowly on a busy machine.
 gtest_discover_tests(tests DISCOVERY_TIMEOUT 60)
+
+# A device's handlers report their outcomes without exceptions.
+add_executable(device_tests worker_test.cpp)
+target_compile_options(device_tests PRIVATE -fno-exceptions -fno-rtti)
+target_link_libraries(device_tests PRIVATE GTest::gtest_main)
+gtest_discover_tests(device_tests TEST_PREFIX device. DISCOVERY_TIMEOUT 60)
 
 # `cargo xtask test scenarios` compiles its own copy.
 add_executable(scenarios EXCLUDE_FROM_ALL scenarios.cpp)

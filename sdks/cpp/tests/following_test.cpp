@@ -223,7 +223,9 @@ TEST_F(FollowingTest, FilteredEventsHaveGaps) {
   EXPECT_EQ(rest.first_offset(), 3U);
   EXPECT_EQ(rest.next_offset(), 5U);
   EXPECT_EQ(rest[0].stream_id(), a);
-  EXPECT_THAT(kimberlite::to_cloud_event(rest[0], "/a"), HasSubstr(R"("id":"3")"));
+  EXPECT_THAT(kimberlite::to_cloud_event(rest[0], "/a"),
+              HasSubstr(R"("id":"3-)" +
+                        std::to_string(rest[0].timestamp.time_since_epoch().count()) + '"'));
   const nlohmann::json json = rest[0];
   EXPECT_EQ(json["offset"], 3);
   EXPECT_EQ(json["stream"], "a");

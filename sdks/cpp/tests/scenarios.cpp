@@ -1,5 +1,6 @@
 // The scenario driver for this SDK. test-fixtures/README.md describes its protocol.
 
+#include <algorithm>
 #include <iostream>
 #include <map>
 #include <optional>
@@ -148,25 +149,44 @@ Json query(Client &client, const Json &a) {
 Json consume(Client &client, const Json &a) {
   kimberlite::FollowOptions options = selection(a);
   options.removal_notices = a["removals"].get<bool>();
-  auto worker = client.worker(text(a["name"]), options,
-                              {number(a["partitions"]), number(a["max_attempts"]),
-                               number(a["backoff_ms"]), number(a["max_backoff_ms"])});
-  std::map<std::uint64_t, int> failures;
-  for (const Json &offset : a["fail_offsets"]) ++failures[number(offset)];
-  Json offsets = row(), removed = row();
+  const kimberlite::WorkerOptions settings{
+      number(a["partitions"]),         number(a["max_attempts"]),       number(a["backoff_ms"]),
+      number(a["max_backoff_ms"]),     number(a["handler_timeout_ms"]), number(a["batch_size"]),
+      a["ordered_streams"].get<bool>()};
+  auto worker = client.worker(text(a["name"]), options, settings);
+  auto failing = a["fail_offsets"].get<std::vector<kimberlite::Offset>>();
+  Json offsets = row(), removed = row(), batches = row(), identities = row();
   std::uint64_t left = number(a["wanted"]);
-  worker.consume([&](const Event &event) {
+  const auto handle = [&](const std::vector<Event> &events) {
     if (--left == 0) worker.stop();
-    if (event.type() != kimberlite::system_event_type::removal) {
+    if (events[0].type() == kimberlite::system_event_type::removal) {
+      for (const auto &range : kimberlite::parse_removal_notice(events[0].data.text()).ranges) {
+        removed.push_back(row(range.first_offset, range.end_offset));
+      }
+      return true;
+    }
+    batches.push_back(events.size());
+    for (const Event &event : events) {
       offsets.push_back(event.offset);
-      return failures[event.offset]-- <= 0;
+      identities.push_back(nullable(event.identity()));
     }
-    for (const auto &range : kimberlite::parse_removal_notice(event.data.text()).ranges) {
-      removed.push_back(row(range.first_offset, range.end_offset));
-    }
-    return true;
-  });
-  return row(offsets, removed);
+    const auto failure = std::find_first_of(
+        failing.begin(), failing.end(), events.begin(), events.end(),
+        [](kimberlite::Offset offset, const Event &event) { return offset == event.offset; });
+    if (failure == failing.end()) return true;
+    failing.erase(failure);
+    if (a.value("signal", "") == "retry_later") throw kimberlite::RetryLater();
+    if (a.value("signal", "") == "park") throw kimberlite::ParkEvent();
+    return false;
+  };
+  if (settings.batch_size == 0) {
+    worker.consume([&](const Event &event) { return handle({event}); });
+  } else {
+    worker.consume_batches([&](const kimberlite::Page &page) {
+      return handle(std::vector<Event>(page.begin(), page.end()));
+    });
+  }
+  return row(offsets, removed, batches, identities);
 }
 
 /// Performs the calls that open and close nothing.

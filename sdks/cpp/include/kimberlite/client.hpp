@@ -273,9 +273,16 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
                           const WorkerOptions &options = {}) {
     const auto join = [&](const KmbSubscribeOptions *reader, const KmbCallOptions *call) {
       const KmbSubscribeOptions raw = internal::pack_worker(*reader, options);
-      return opener<Worker>(selection.on_state)(&raw, call);
+      return opener<Worker>(selection.on_state, options.batch_size != 0)(&raw, call);
     };
     return Failures::give(internal::pass_follow<Worker>(group, selection, join));
+  }
+
+  /// Joins a worker group for `consume_batches`. It is `worker` with a default `batch_size` of 100.
+  Returned<Worker> batch_worker(std::string_view group, const FollowOptions &selection = {},
+                                WorkerOptions options = {}) {
+    options.batch_size = options.batch_size == 0 ? KMB_DEFAULT_BATCH_SIZE : options.batch_size;
+    return worker(group, selection, options);
   }
 
   /// Runs one SELECT statement; each stream is a table with columns `id`, `timestamp` and `data`.
@@ -352,11 +359,12 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
     };
   }
 
-  template <typename T>
-  auto opener(const StateCallback &on_state) const {
-    return sender<KmbSubscription *>(
-        kmb_subscription_open,
-        [this, &on_state](KmbSubscription *raw) { return T(raw, closed_flag(), on_state); });
+  template <typename T, typename... More>
+  auto opener(const StateCallback &on_state, More... more) const {
+    return sender<KmbSubscription *>(kmb_subscription_open,
+                                     [this, &on_state, more...](KmbSubscription *raw) {
+                                       return T(raw, closed_flag(), on_state, more...);
+                                     });
   }
 
   template <typename T, typename Raw, typename Query, typename... More>

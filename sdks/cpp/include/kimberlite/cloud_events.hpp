@@ -2,6 +2,7 @@
 
 #include <kimberlite-ffi.h>
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -45,9 +46,11 @@ inline Result<std::string> format_cloud_event(const Event &event, std::string_vi
   }
   KmbPage *lines = nullptr;
   KmbDetail *detail = nullptr;
-  const KmbError error = kmb_to_cloud_events(
-      packed->data().data(), packed->data().size(), packed->lengths(), batch.size(),
-      packed->attributes(), event.offset, source.data(), source.size(), &lines, &detail);
+  const auto timestamp_ns = static_cast<std::uint64_t>(event.timestamp.time_since_epoch().count());
+  const KmbError error =
+      kmb_to_cloud_events_at(packed->data().data(), packed->data().size(), packed->lengths(),
+                             batch.size(), packed->attributes(), event.offset, timestamp_ns,
+                             source.data(), source.size(), &lines, &detail);
   if (error != KMB_OK) {
     return Error::take(error, detail);
   }
@@ -66,7 +69,8 @@ typename Failures::template Returned<std::vector<NewEvent>> from_cloud_events(
 
 /// Returns an event as a CloudEvent, in one line of JSON. `source` is a URI such as
 /// `/clinic/visits`, which is used unless the metadata has a source; an event without an id gets
-/// its offset. Errors arrive as from `from_cloud_events`.
+/// its offset and commit time, as `{offset}-{timestamp_ns}`. Errors arrive as from
+/// `from_cloud_events`.
 template <typename Failures = internal::DefaultFailures>
 typename Failures::template Returned<std::string> to_cloud_event(const Event &event,
                                                                  std::string_view source) {

@@ -118,6 +118,16 @@ struct Event {
     const std::optional<Place> place = place_after();
     return place ? std::optional(place->stream_id) : std::nullopt;
   }
+  /// Its stream id, offset and commit time in nanoseconds, separated by hyphens. No other event has
+  /// this identity, even after a restore, so a read model can use it to detect a redelivery.
+  std::optional<std::string> identity() const {
+    const std::optional<StreamId> id = stream_id();
+    if (!id) {
+      return std::nullopt;
+    }
+    return std::to_string(id->value) + "-" + std::to_string(offset) + "-" +
+           std::to_string(timestamp.time_since_epoch().count());
+  }
   /// The name of its stream.
   std::optional<std::string_view> stream() const noexcept {
     return attribute_row.source_text(internal::SourceText::Stream);
