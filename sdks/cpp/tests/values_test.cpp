@@ -3,7 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cfloat>
 #include <chrono>
+#include <cmath>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -150,6 +152,34 @@ TEST_F(ValuesTest, ParametersOfManyTypes) {
   EXPECT_THAT(refusal([&] { one<std::string>("SELECT ?", {year(2026) / 2 / 30}); }),
               HasSubstr("not a date"));
 #endif
+}
+
+// A float has the value's digits, or the read fails and names the column but not the value.
+TEST_F(ValuesTest, FloatsAreNotRounded) {
+  for (const float kept : {0.1F, -36.6F, 1e-45F, 16'777'216.0F, FLT_MAX, HUGE_VALF}) {
+    EXPECT_EQ(one<float>("SELECT ?", {static_cast<double>(kept)}), kept);
+  }
+  EXPECT_EQ(one<float>("SELECT 0.1"), 0.1F);
+  EXPECT_EQ(one<float>("SELECT 0.100000001"), 0.1F);
+  EXPECT_EQ(one<float>("SELECT 1234.567017"), 1234.567F);
+  EXPECT_EQ(one<float>("SELECT 3.4028235e38"), FLT_MAX);
+  EXPECT_EQ(one<std::optional<float>>("SELECT 16777216"), 16'777'216.0F);
+  for (const std::string lost : {"16777217", "123456790", "16777217.0", "1234567.89", "1.0 / 3",
+                                 "1e300", "-1e300", "1e-60"}) {
+    EXPECT_EQ(refusal([&] { one<std::optional<float>>("SELECT " + lost + " AS dose"); }),
+              "the value in the column dose does not fit into a float; read it as a double")
+        << lost;
+  }
+}
+
+// An integer that is out of range names its column, and a missing cell is not NULL.
+TEST_F(ValuesTest, NoValueIsInvented) {
+  const kimberlite::QueryResult rows = client.query("SELECT 256 AS ward");
+  EXPECT_THAT(refusal([&] { rows.as<std::uint8_t>(); }), HasSubstr("column ward does not fit"));
+  EXPECT_THAT(refusal([&] { rows.as<Ward>(); }), HasSubstr("column ward does not fit"));
+  for (const kimberlite::Value missing : {rows[0][1], rows[1][0], rows[0][""]}) {
+    EXPECT_THROW(missing.as<std::optional<int>>(), kimberlite::InvalidArgumentError);
+  }
 }
 
 // Access by a repeated name is an error; access by index works.

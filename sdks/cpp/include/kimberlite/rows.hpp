@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstdio>
+#include <cstdlib>
 #include <iterator>
 #include <limits>
 #include <memory>
@@ -41,6 +43,20 @@ struct IsTime : std::false_type {};
 template <typename Duration>
 struct IsTime<Clock<Duration>> : std::true_type {};
 
+/// Whether printing a float with some number of digits gives `value`. For example, 0.1f prints as
+/// 0.1 or 0.100000001, although it equals neither.
+inline bool prints_as(float number, double value) {
+  for (int digits = std::numeric_limits<float>::digits10;
+       digits < std::numeric_limits<double>::max_digits10; ++digits) {
+    char text[32];
+    std::snprintf(text, sizeof text, "%.*g", digits, static_cast<double>(number));
+    if (std::strtod(text, nullptr) == value) {
+      return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace internal
 
 /// A value in a result. Views of text and bytes are valid as long as the result.
@@ -69,11 +85,13 @@ class Value {
 #if KIMBERLITE_EXCEPTIONS
   /// Returns the value as an integer, a floating-point number, a boolean, std::string,
   /// std::string_view, ByteView, a vector of bytes, an enum (from its number), a time_point of
-  /// std::chrono::system_clock, or an std::optional of these. Throws an error if it has another
-  /// type.
+  /// std::chrono::system_clock, or an std::optional of these. Throws an error that names the
+  /// column if the value has another type or does not fit. A float must hold the value exactly, or
+  /// have the same decimal digits, as for 0.1; to round, read a double and cast it.
   ///
   /// A time is read from ISO 8601 text, or from an integer in the unit with which the column's name
-  /// ends (`_ns`, `_us`, `_ms`), or else in seconds, like the column timestamp.
+  /// ends (`_ns`, `_us`, `_ms`), or else in seconds, like the column timestamp. It becomes the
+  /// time_point whose unit contains it, as with std::chrono::floor.
   template <typename T>
   T as() const {
     return try_as<T>().value();
@@ -87,7 +105,12 @@ class Value {
       return Error(ErrorCode::InvalidArgument, unfit());
     }
     if constexpr (internal::IsOptional<T>::value) {
-      if (is_null()) {
+      // Unlike `is_null`, this fails for a cell that does not exist.
+      const Result<bool> null = read<bool>(kmb_query_result_is_null);
+      if (!null) {
+        return null.error();
+      }
+      if (*null) {
         return T(std::nullopt);
       }
       Result<typename T::value_type> found = try_as<typename T::value_type>();
@@ -96,6 +119,8 @@ class Value {
       return read<bool>(kmb_query_result_get_bool);
     } else if constexpr (std::is_integral_v<T>) {
       return integer<T>();
+    } else if constexpr (std::is_same_v<T, float>) {
+      return single();
     } else if constexpr (std::is_floating_point_v<T>) {
       Result<double> found = read<double>(kmb_query_result_get_f64);
       return found ? Result<T>(static_cast<T>(*found)) : Result<T>(found.error());
@@ -175,9 +200,28 @@ class Value {
     }
     const T cast = static_cast<T>(value);
     if (static_cast<std::int64_t>(cast) != value || (std::is_unsigned_v<T> && value < 0)) {
-      return Error(ErrorCode::InvalidArgument, "the integer does not fit into the requested type");
+      return does_not_fit("the requested integer type");
     }
     return cast;
+  }
+
+  Result<float> single() const {
+    const Result<double> value = read<double>(kmb_query_result_get_f64);
+    if (!value) {
+      return value.error();
+    }
+    static_assert(std::numeric_limits<float>::is_iec559, "an overflow must give infinity");
+    const auto cast = static_cast<float>(*value);
+    if (static_cast<double>(cast) == *value ||
+        (type() == ValueType::Float64 && internal::prints_as(cast, *value))) {
+      return cast;
+    }
+    return does_not_fit("a float; read it as a double");
+  }
+
+  Error does_not_fit(const char *target) const {
+    return {ErrorCode::InvalidArgument,
+            "the value in the column " + name(column_) + " does not fit into " + target};
   }
 
   template <typename T, typename Data, typename Get>
