@@ -4,6 +4,7 @@ import {
   AGGREGATE_COMMITTED,
   AGGREGATE_DECIDE,
   AGGREGATE_MAX_ATTEMPTS,
+  AGGREGATE_REPEATED,
   AGGREGATE_RESET,
   AGGREGATE_SKIP_REMOVED,
 } from './generated-abi.js';
@@ -40,6 +41,20 @@ export interface Snapshot<S> {
   lastTimestampNs: string;
 }
 
+/**
+ * A snapshot, and the outcome of the call that returned it. The additional properties are not
+ * enumerable, so the snapshot is compared, copied and stored without them.
+ */
+export interface Executed<S> extends Snapshot<S> {
+  /**
+   * The position of the command's events, for `waitForReader`, even if they are those of an earlier
+   * command with the same request id. Without any events, it is the position of the read.
+   */
+  readonly commitPosition: Position;
+  /** Whether an earlier command had the request id, so that nothing was appended. */
+  readonly repeated: boolean;
+}
+
 /** The definition of an {@link Aggregate}. */
 export interface AggregateOptions<S, E extends TypedEvent> {
   /** Encodes and decodes the events. */
@@ -70,7 +85,20 @@ export interface LoadOptions<S> {
   snapshot?: Snapshot<S> | undefined;
 }
 
-/** Returns the last five numbers of `KmbAggregate`. */
+/** The options of {@link Aggregate.execute}. */
+export interface CommandOptions<S> extends LoadOptions<S> {
+  /**
+   * Makes the command safe to repeat: if the stream or subject has events of a command with this
+   * id, nothing is decided or appended.
+   */
+  requestId?: string | undefined;
+  /** The metadata of each new event. */
+  metadata?: NewEvent['metadata'];
+  /** The same as JSON text, which can have integers beyond 2^53. */
+  metadataJson?: string | undefined;
+}
+
+/** Returns the five numbers of `KmbAggregate` that a snapshot stores. */
 function numbersOf(saved: Snapshot<unknown> | undefined): U64[] {
   if (!saved) {
     return [0, 0, 0, 0, 0];
@@ -116,7 +144,7 @@ export class Aggregate<S, E extends TypedEvent> {
     client: Client,
     stream: StreamId | string,
     options: LoadOptions<S> = {},
-  ): Promise<Snapshot<S>> {
+  ): Promise<Executed<S>> {
     return this.execute(client, stream, () => [], options);
   }
 
@@ -125,15 +153,17 @@ export class Aggregate<S, E extends TypedEvent> {
    *
    * After a conflict, `decide` runs again, so it must not modify the state or have other side
    * effects. No other error is retried; if it has an `appendKey`, the events may have committed.
+   * With a `requestId`, the command can then be repeated safely.
    */
   async execute(
     client: Client,
     stream: StreamId | string,
     decide: (state: S) => readonly E[] | PromiseLike<readonly E[]>,
-    options: LoadOptions<S> = {},
-  ): Promise<Snapshot<S>> {
+    options: CommandOptions<S> = {},
+  ): Promise<Executed<S>> {
     const { codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream } = this.#options;
-    const { subject, snapshot, timeoutMs, signal, ...rest } = options;
+    const { subject, snapshot, requestId, metadata, metadataJson, timeoutMs, signal, ...rest } =
+      options;
     rejectOptions(rest);
     if (snapshot && (snapshot.stream !== stream || snapshot.subject !== subject)) {
       throw new InvalidArgumentError('snapshot belongs to another stream or subject');
@@ -141,9 +171,10 @@ export class Aggregate<S, E extends TypedEvent> {
     if (snapshot && copy === undefined) {
       throw new InvalidArgumentError('a snapshot needs the option copy, such as structuredClone');
     }
-    const call = { createStream, timeoutMs, signal };
+    const call = { createStream, requestId, timeoutMs, signal };
     const attempts = Math.min(maxAttempts, Number.MAX_SAFE_INTEGER);
-    let progress = [skipRemoved ? AGGREGATE_SKIP_REMOVED : 0, attempts, 0, ...numbersOf(snapshot)];
+    const settings = skipRemoved ? AGGREGATE_SKIP_REMOVED : 0;
+    let progress = [settings, attempts, 0, ...numbersOf(snapshot), 0];
     // Without a snapshot, the first step resets the state.
     let state = (snapshot && copy?.(snapshot.state)) as S;
     let events: NewEvent[] = [];
@@ -166,13 +197,14 @@ export class Aggregate<S, E extends TypedEvent> {
         break;
       }
       if (flags & AGGREGATE_DECIDE) {
-        ({ events, values } = this.#encode(await decide(state)));
+        const decision = flags & AGGREGATE_REPEATED ? [] : await decide(state);
+        ({ events, values } = this.#encode(decision, metadata, metadataJson));
         if (events.length === 0) {
           break;
         }
       }
     }
-    return {
+    const result: Snapshot<S> = {
       state,
       stream,
       subject,
@@ -182,9 +214,17 @@ export class Aggregate<S, E extends TypedEvent> {
       lastOffset: Number(progress[6]),
       lastTimestampNs: String(progress[7]),
     };
+    return Object.defineProperties(result, {
+      commitPosition: { value: Number(progress[8]) },
+      repeated: { value: (Number(progress[0]) & AGGREGATE_REPEATED) !== 0 },
+    }) as Executed<S>;
   }
 
-  #encode(decision: readonly E[]): { events: NewEvent[]; values: E[] } {
+  #encode(
+    decision: readonly E[],
+    metadata: NewEvent['metadata'],
+    metadataJson: string | undefined,
+  ): { events: NewEvent[]; values: E[] } {
     if (!(Symbol.iterator in Object(decision))) {
       throw new TypeError('decide must return an array of events, or [] for none');
     }
@@ -192,7 +232,7 @@ export class Aggregate<S, E extends TypedEvent> {
     const values: E[] = [];
     for (const value of decision) {
       const { data, decoded } = this.#options.codec.roundTrip(value);
-      events.push({ data, type: value.type });
+      events.push({ data, type: value.type, metadata, metadataJson });
       values.push(decoded);
     }
     return { events, values };

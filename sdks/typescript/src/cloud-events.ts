@@ -40,14 +40,16 @@ export function fromCloudEvents(json: Data): ParsedEvent[] {
  * Formats an event that was read as a CloudEvent, in one line of JSON.
  *
  * `source` is a URI such as `/clinic/visits`; it is used unless the event's metadata has a
- * `source`. An event without an `eventId` gets an `id` based on its offset. The default `type` is
- * `kimberlite.event`.
+ * `source`. An event without an `eventId` gets an `id` based on its offset and commit time. The
+ * default `type` is `kimberlite.event`.
  */
 export function toCloudEvent(event: StreamEvent, source: string): string {
   if (typeof event !== 'object' || (event as unknown) === null || isBytes(event)) {
     throw wrongType('event', 'an event that was read', event);
   }
   const [offset, from] = [u64(event.offset, 'event.offset'), text(source, 'source')];
+  // An event that a program has constructed may have no commit time.
+  const time = u64((event as Partial<StreamEvent>).timestampNs ?? 0, 'event.timestampNs');
   const { data, lengths, attributes } = pack([event]);
-  return checked(addon.toCloudEvent(data, lengths, attributes, offset, from));
+  return checked(addon.toCloudEvent(data, lengths, attributes, offset, time, from));
 }

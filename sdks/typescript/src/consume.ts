@@ -1,27 +1,30 @@
 /** Runs a handler in a worker group. `@kimberlite/wasm` replaces this file. @internal */
 
+import { DEFAULT_BATCH_SIZE, HandlerOutcome } from './generated-abi.js';
 import { parseRemovalNotice } from './generated-admin.js';
-import { text, wrongType } from './arguments.js';
+import { text, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
-import type { TypedConsumeOptions } from './consume-options.js';
-import type { FollowedEvent } from './events.js';
+import type { ConsumedEvent, HandlerContext, TypedConsumeOptions } from './consume-options.js';
 import { errorOf } from './failures.js';
 import { startPlaceOf, streamFilterOf } from './filters.js';
 import { WORKER_OPTIONS, packWorker } from './generated-worker-options.js';
-import { CancelledError, SystemEventType } from './generated.js';
-import { FeedIterator } from './iterators.js';
-import type { Failure, NativeQueue, Started, U64 } from './native.js';
+import { CancelledError, InvalidArgumentError, SystemEventType } from './generated.js';
+import { ParkEvent, RetryLater } from './handler-signals.js';
+import { type Feed, FeedIterator } from './iterators.js';
+import type { Failure, NativeQueue, PackedOptions, Started, U64 } from './native.js';
 import { checkKnown } from './options.js';
 import { queue, run } from './queue.js';
 import type { SubscriptionFeed } from './subscription-feed.js';
 import { openFeed } from './subscriptions.js';
 
 type Options = Partial<TypedConsumeOptions<unknown>>;
-type Handle = (event: FollowedEvent) => unknown;
+/** The events of one page, which is settled as a whole. */
+type Events = readonly [ConsumedEvent, ...ConsumedEvent[]];
+type Handle = (events: Events, context: HandlerContext) => unknown;
 
 /** Only the native addon has these methods. */
 interface WorkerQueue extends NativeQueue {
-  settle(worker: U64, errorType: string | undefined): Failure | null;
+  settle(worker: U64, outcome: HandlerOutcome, errorType: string | undefined): Failure | null;
   leave(worker: U64, tag: number): Started;
 }
 
@@ -31,7 +34,8 @@ const NAMES = [
   ...WORKER_OPTIONS,
 ] satisfies (keyof Options)[];
 
-function dispatcher(handler: unknown, { codec, onRemoval, onError }: Options): Handle {
+function dispatcher(handler: unknown, options: Options, takesBatches: boolean): Handle {
+  const { codec, onRemoval, onError } = options;
   for (const [name, value] of Object.entries({ handler, onRemoval, onError })) {
     if (typeof value !== 'function' && (value !== undefined || name === 'handler')) {
       throw wrongType(name, 'a function', value);
@@ -41,16 +45,39 @@ function dispatcher(handler: unknown, { codec, onRemoval, onError }: Options): H
     throw wrongType('codec', 'an EventCodec', codec);
   }
   const call = handler as (...values: unknown[]) => unknown;
-  return (event) => {
-    if (onRemoval !== undefined && event.type === SystemEventType.Removal) {
-      return onRemoval(parseRemovalNotice(event.data.toString()));
+  return (events, context) => {
+    const [first] = events;
+    if (onRemoval !== undefined && first.type === SystemEventType.Removal) {
+      return onRemoval(parseRemovalNotice(first.data.toString()), context);
     }
     if (codec === undefined) {
-      return call(event);
+      return call(takesBatches ? [...events] : first, context);
     }
-    const value = codec.decode(event);
-    return value === undefined ? undefined : call(value, event);
+    const pairs = events
+      .map((event) => [codec.decode(event), event] as const)
+      .filter(([value]) => value !== undefined);
+    return pairs[0] && (takesBatches ? call(pairs, context) : call(...pairs[0], context));
   };
+}
+
+/** Gives each call its own signal, so that a deadline cannot affect another call. */
+async function withDeadline(handle: Handle, events: Events, timeoutMs: number): Promise<unknown> {
+  const deadline = new AbortController();
+  const abort = (): void => {
+    deadline.abort(new DOMException('the handler has exceeded handlerTimeoutMs', 'TimeoutError'));
+  };
+  // A timer can fire up to 1 ms early, when the library would not yet report a HandlerTimeout.
+  const timer = timeoutMs > 0 ? setTimeout(abort, timeoutMs + 1) : undefined;
+  try {
+    return await handle(events, {
+      // Node creates the signal on first access, so a handler that ignores it does not pay for it.
+      get signal() {
+        return deadline.signal;
+      },
+    });
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 /** This ignores the `name` property, which in a thrown object could be a person's. */
@@ -67,36 +94,72 @@ function rejectGenerator(result: unknown): void {
   }
 }
 
+const isSignal = (value: unknown): value is RetryLater | ParkEvent =>
+  value instanceof RetryLater || value instanceof ParkEvent;
+
+const causeOf = (value: unknown): unknown => (isSignal(value) ? value.cause : undefined);
+
+/** Reports a failure to `onError`, and returns its outcome and the error type to store. */
+async function classify(
+  error: unknown,
+  event: ConsumedEvent,
+  onError: Options['onError'],
+): Promise<[HandlerOutcome, string]> {
+  let result: unknown;
+  try {
+    result = await onError?.(error, event);
+  } catch (thrown) {
+    if (!isSignal(thrown)) {
+      throw thrown;
+    }
+    result = thrown;
+  }
+  rejectGenerator(result);
+  const errorType = typeOf(causeOf(result) ?? causeOf(error) ?? error);
+  const signal = [result, error].find(isSignal);
+  if (signal === undefined) {
+    return [HandlerOutcome.Failed, errorType];
+  }
+  return [signal instanceof ParkEvent ? HandlerOutcome.Park : HandlerOutcome.RetryLater, errorType];
+}
+
 async function work(
-  feed: SubscriptionFeed<FollowedEvent>,
+  feed: SubscriptionFeed<ConsumedEvent>,
   handle: Handle,
-  { signal, onError }: Options,
+  { signal, onError, handlerTimeoutMs }: Options,
 ): Promise<void> {
   const isStopped = (): boolean => signal?.aborted === true;
-  for await (const event of new FeedIterator(feed, signal)) {
+  const timeoutMs = Number(u64(handlerTimeoutMs ?? 0, 'handlerTimeoutMs'));
+  const pages: Feed<Events> = {
+    isReady: false,
+    calls: feed.calls,
+    take: () => feed.takeRest() as Events,
+    whenReady: (consumer, take) => feed.whenReady(consumer, take),
+  };
+  for await (const events of new FeedIterator(pages, signal)) {
     if (isStopped()) {
       return;
     }
+    let outcome: HandlerOutcome = HandlerOutcome.Handled;
     let errorType: string | undefined;
     let result: unknown;
     try {
-      result = await handle(event);
+      result = await withDeadline(handle, events, timeoutMs);
     } catch (error) {
       if (isStopped()) {
         return;
       }
-      result = await onError?.(error, event);
-      errorType = typeOf(error);
+      [outcome, errorType] = await classify(error, events[0], onError);
     }
     rejectGenerator(result);
-    const failure = (queue as WorkerQueue).settle(feed.handle, errorType);
+    const failure = (queue as WorkerQueue).settle(feed.handle, outcome, errorType);
     if (failure !== null) {
       throw errorOf(failure);
     }
   }
 }
 
-async function leave(feed: SubscriptionFeed<FollowedEvent>): Promise<void> {
+async function leave(feed: SubscriptionFeed<ConsumedEvent>): Promise<void> {
   const start = (tag: number): Started => (queue as WorkerQueue).leave(feed.handle, tag);
   try {
     await run(feed, start, () => undefined);
@@ -105,19 +168,31 @@ async function leave(feed: SubscriptionFeed<FollowedEvent>): Promise<void> {
   }
 }
 
+function pack(options: Options, takesBatches: boolean): PackedOptions {
+  const given = Number(u64(options.batchSize ?? 0, 'batchSize'));
+  if (given !== 0 && !takesBatches) {
+    throw new InvalidArgumentError('batchSize requires consumeBatches');
+  }
+  const value = takesBatches ? given || DEFAULT_BATCH_SIZE : 0;
+  // A copy would lose inherited options.
+  const sized = Object.create(options, { batchSize: { value } }) as Options;
+  return packWorker(sized, options.onRemoval !== undefined);
+}
+
 /** @internal */
 export async function consume(
   caller: Caller,
   group: string,
   handler: unknown,
   options: Options,
+  takesBatches: boolean,
 ): Promise<void> {
   checkKnown(options, 'options', NAMES);
-  const handle = dispatcher(handler, options);
+  const handle = dispatcher(handler, options, takesBatches);
   const [name, filter] = [text(group, 'group'), streamFilterOf(options)];
   const request = { allStreams: true, from: startPlaceOf(0), filter, name };
-  const packed = packWorker(options, options.onRemoval !== undefined);
-  let feed: SubscriptionFeed<FollowedEvent> | undefined;
+  const packed = pack(options, takesBatches);
+  let feed: SubscriptionFeed<ConsumedEvent> | undefined;
   try {
     feed = await openFeed('open_reader', undefined, caller, request, options, packed);
     await work(feed, handle, options);

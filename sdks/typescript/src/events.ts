@@ -87,6 +87,25 @@ export class StreamEvent implements EventAttributes {
    * undefined for the events of a read, and is not copied by spreading or JSON.
    */
   declare readonly endsTransaction?: boolean | undefined;
+  /**
+   * Its stream id, offset and commit time, separated by hyphens. No other event has this identity,
+   * even after a restore. It is undefined without `streamId`, and not copied by spreading or JSON.
+   */
+  declare readonly identity?: string | undefined;
+
+  static {
+    // A declared accessor would be a required member of every object that is typed as an event.
+    Object.defineProperty(this.prototype, 'identity', {
+      get(this: StreamEvent): string | undefined {
+        const { streamId, offset, timestampNs } = this;
+        return streamId === undefined ? undefined : `${streamId}-${offset}-${timestampNs}`;
+      },
+      // Programs can have their own property of this name.
+      set(this: StreamEvent, value: unknown): void {
+        Object.defineProperty(this, 'identity', { value, enumerable: true, writable: true });
+      },
+    });
+  }
 
   /** Created by the library. */
   constructor(

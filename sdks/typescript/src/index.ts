@@ -6,3 +6,4 @@
  */
 
 export * from './exports.js';
+export { ParkEvent, RetryLater } from './handler-signals.js';

@@ -265,6 +265,7 @@ export interface Addon {
     lengths: Uint32Array,
     attributes: number,
     offset: U64,
+    timestampNs: U64,
     source: string,
   ): string | Failure;
   /** Does nothing if any thread has a sink, or has turned the log off. */

@@ -4,11 +4,13 @@ import { REPEAT_UNKNOWN, REPEAT_YES } from './generated-abi.js';
 import { type Packed, listOf, pack } from './append.js';
 import { expectedOffsetOf, flag, keyOf, list, text, u64 } from './arguments.js';
 import { hasAppendOptions, packAppend } from './generated-options.js';
+import { InvalidArgumentError } from './generated.js';
 import { withJson, withJsonOf } from './json.js';
 import type { NativeCondition, NativePart, NativeWrite, U64 } from './native.js';
 import { checkKnown } from './options.js';
 import { type Answer, counted } from './queue.js';
 import type {
+  AppendOptions,
   AppendResult,
   Data,
   NewEvent,
@@ -27,11 +29,15 @@ export interface PackedTransaction extends Packed {
 }
 
 /** Converts the options that appends and transactions share, if any is given. @internal */
-export function writeOptionsOf(options: WriteOptions): NativeWrite | undefined {
+export function writeOptionsOf(options: AppendOptions): NativeWrite | undefined {
   if (options.key === undefined && options.conditions === undefined && !hasAppendOptions(options)) {
     return undefined;
   }
-  const { key, conditions = [] } = options;
+  const { key, conditions = [], requestId } = options;
+  if (requestId === '') {
+    // The library would take it as absent, and a repeat would be stored again.
+    throw new InvalidArgumentError('requestId is empty; give each request its own id, or omit it');
+  }
   const { flags, numbers, strings } = packAppend(options);
   return {
     key: key === undefined ? undefined : keyOf(key),
@@ -84,11 +90,11 @@ export function packTransaction(
 /** Where `repeated` appears, in addition to the property itself. */
 type RepeatReport = 'enumerable' | 'json' | 'nowhere';
 
-function reportOf(options: WriteOptions): RepeatReport {
+function reportOf(options: AppendOptions): RepeatReport {
   if (flag(options.reportRepeat, 'reportRepeat')) {
     return 'enumerable';
   }
-  return options.idempotent === true ? 'json' : 'nowhere';
+  return options.idempotent === true || options.requestId !== undefined ? 'json' : 'nowhere';
 }
 
 /**

@@ -4,7 +4,14 @@
  * @module
  */
 
-export { Aggregate, type AggregateOptions, type LoadOptions, type Snapshot } from './aggregate.js';
+export {
+  Aggregate,
+  type AggregateOptions,
+  type CommandOptions,
+  type Executed,
+  type LoadOptions,
+  type Snapshot,
+} from './aggregate.js';
 export {
   EventCodec,
   type EventCodecOptions,

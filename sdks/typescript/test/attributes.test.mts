@@ -241,6 +241,33 @@ withStream('the error for a bad attribute names it', async (client, stream) => {
   assert.deepEqual(await client.read(stream), []);
 });
 
+withStream('generated identities contain the commit time', async (client, stream) => {
+  const plain = await stored(client, stream, { data: '1', type: 't' });
+  const { id } = JSON.parse(toCloudEvent(plain, '/')) as { id: string };
+  assert.equal(id, `0-${plain.timestampNs}`);
+  assert.equal(plain.identity, undefined);
+  const [event] = await client.read(stream, { types: ['t'] });
+  assert.equal(event?.identity, `${stream}-${id}`);
+  assert.ok(!Object.keys(event).includes('identity') && !('identity' in event.toJSON()));
+  assert.equal(Object.assign(event, { identity: 'own' }).identity, 'own');
+});
+
+withStream('requestId and lastTimestampNs reach the library', async (client, stream) => {
+  const { timestampNs } = await client.appendResult(stream, ['a'], { requestId: 'r' });
+  const again = await client.appendResult(stream, ['a'], { requestId: 'r' });
+  assert.match(JSON.stringify(again), /"repeated":true/);
+  await assert.rejects(client.append(stream, ['a'], { requestId: '' }), /requestId is empty/);
+  const first = (lastTimestampNs: bigint) => [
+    () => client.read(stream, { fromOffset: 1, lastTimestampNs }),
+    () => client.pages(stream, { fromOffset: 1, lastTimestampNs }).next(),
+    () => client.events(stream, { fromOffset: 1, lastTimestampNs }).next(),
+  ];
+  await Promise.all(first(timestampNs).map((read) => read()));
+  for (const read of first(timestampNs - 1n)) {
+    await assert.rejects(read, { code: 'OFFSET_OUT_OF_RANGE' });
+  }
+});
+
 withStream('CloudEvents come as text or bytes, and leave as they came', async (client, stream) => {
   const time = '2026-03-01T12:00:00.123456789Z';
   const cloud = { specversion: '1.0', id: '1', source: '/é', type: 't', time, data: { a: 1 } };

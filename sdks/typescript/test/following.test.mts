@@ -38,7 +38,7 @@ withEvents('the events of a filter have their own offsets in every form', async 
   assert.deepEqual([page.offsets, page.nextOffset], [new BigUint64Array([0n, 2n, 3n]), 5]);
   const [, event] = page.events;
   assert.ok(event);
-  assert.match(toCloudEvent(event, '/s'), /"id":"2"/);
+  assert.match(toCloudEvent(event, '/s'), /"id":"2-\d+"/);
   const { timestamp: _timestamp, ...json } = event.toJSON();
   const origin = { stream: 's', position: event.position, written_by: 'local' };
   assert.deepEqual(json, { offset: 2, data: '2', type: 'x', ...origin });

@@ -231,3 +231,20 @@ inBothScopes('a page decodes like its events', async (client, id, subject) => {
     offset: 1,
   });
 });
+
+inBothScopes('a request id makes a command safe to repeat', async (client, id, subject) => {
+  const options = { subject, requestId: 'r1', metadata: { user: 'ann' } };
+  const first = await amounts.execute(client, id, () => [7, 8].map(deposit), options);
+  await amounts.execute(client, id, count, { subject });
+  const again = await amounts.execute(client, id, () => assert.fail('decided'), options);
+  assert.deepEqual([first.repeated, again.repeated, again.state], [false, true, [7, 8, 2]]);
+  const events = await client.read(id, { types: ['deposited'] });
+  const users = events.map((event) => event.metadata?.['user']);
+  assert.deepEqual(users, ['ann', 'ann', undefined]);
+  assert.equal(first.commitPosition, events[0]?.position);
+  assert.equal(again.commitPosition, first.commitPosition);
+  // The outcome is no part of the snapshot.
+  assert.deepEqual(again, await amounts.load(client, id, { subject }));
+  assert.doesNotMatch(JSON.stringify(again), /commitPosition|repeated/);
+  await assert.rejects(amounts.execute(client, id, count, { requestId: '' }), /requestId is empty/);
+});

@@ -1,9 +1,20 @@
 /** How `consume` stops, and what it does with a handler's errors. */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import './addon.mjs';
-import { type Client, ClosedError, DataClass, type FollowedEvent } from '@kimberlite/client';
+import {
+  CancelledError,
+  type Client,
+  ClosedError,
+  type ConsumedEvent,
+  DataClass,
+  type FollowedEvent,
+  type HandlerContext,
+  ParkEvent,
+  RetryLater,
+} from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
 import { EventCodec } from '@kimberlite/client/typed';
 import { test } from '../test/harness.mjs';
@@ -97,4 +108,106 @@ test('a generator consumes nothing', async () => {
     await assert.rejects(client.consume('g', handler, { maxAttempts: 1 }), /generator/);
   }
   assert.deepEqual(await next(client), [0]);
+});
+
+async function parkedIn(client: Client): Promise<[number, string][]> {
+  return (await client.groupStatus('g')).parked.map((one) => [one.offset, one.errorType]);
+}
+
+const fail = (error: unknown): never => {
+  throw error;
+};
+
+for (const source of ['the handler throws', 'onError returns', 'onError throws']) {
+  test(`a signal that ${source} classifies the failure`, async () => {
+    await using client = await open();
+    const stop = new AbortController();
+    const isDirect = source === 'the handler throws';
+    const failures = [RangeError, RangeError, RangeError, SyntaxError].map((Type) => new Type());
+    const signalFor = (error: unknown, options?: ErrorOptions): Error =>
+      error instanceof RangeError ? new RetryLater('', options) : new ParkEvent('', options);
+    const offsets: number[] = [];
+    const handle = ({ offset }: FollowedEvent): void => {
+      offsets.push(offset);
+      const cause = failures.shift();
+      if (cause) throw isDirect ? signalFor(cause, { cause }) : cause;
+      stop.abort();
+    };
+    const seen: unknown[] = [];
+    const onError = (error: unknown): unknown => {
+      seen.push(error);
+      if (isDirect) return undefined;
+      return source === 'onError returns' ? signalFor(error) : fail(signalFor(error));
+    };
+    const options = { onError, maxAttempts: 2, backoffMs: 1, partitions: 1, signal: stop.signal };
+    await client.consume('g', handle, options);
+    assert.deepEqual(offsets, [0, 0, 0, 0, 1]);
+    assert.ok(seen[0] instanceof (isDirect ? RetryLater : RangeError));
+    assert.deepEqual(await parkedIn(client), [[0, 'SyntaxError']]);
+  });
+}
+
+test('a deadline aborts only its own call, which is awaited', async () => {
+  await using client = await open();
+  const stop = new AbortController();
+  const log: string[] = [];
+  const handle = async ({ offset }: FollowedEvent, context: HandlerContext): Promise<void> => {
+    const { signal } = { ...context };
+    if (offset === 2) stop.abort();
+    log.push(`${offset} ${String(signal.aborted)}`);
+    if (offset === 2) return;
+    await once(signal, 'abort');
+    await setImmediate();
+    log.push((signal.reason as Error).name);
+    // A late success still counts.
+    if (offset === 0) await client.read('s', context);
+  };
+  const options = { handlerTimeoutMs: 20, maxAttempts: 1, partitions: 1, signal: stop.signal };
+  await client.consume('g', handle, options);
+  assert.deepEqual(log, ['0 false', 'TimeoutError', '1 false', 'TimeoutError', '2 false']);
+  assert.deepEqual(await parkedIn(client), [[0, 'HandlerTimeout']]);
+});
+
+test('a cancellation inside a handler is a failure', async () => {
+  await using client = await open();
+  const stop = new AbortController();
+  const handle = async ({ offset }: FollowedEvent): Promise<void> => {
+    if (offset === 0) await client.read('s', { signal: AbortSignal.abort() });
+    stop.abort();
+  };
+  await client.consume('g', handle, { maxAttempts: 1, signal: stop.signal });
+  assert.deepEqual(await parkedIn(client), [[0, CancelledError.name]]);
+});
+
+test('a failed batch is delivered one by one, without ignored events', async () => {
+  await using client = await open();
+  const codec = new EventCodec({ paid: null, unknown: null }, { ignore: ['noise'] });
+  const stop = new AbortController();
+  const [batches, failed]: [string[][], number[]] = [[], []];
+  await client.consumeBatches(
+    'g',
+    (batch) => {
+      batches.push(batch.map(([value, event]) => `${value.type} ${event.offset}`));
+      if (batch.splice(0).some(([value]) => value.type === 'unknown')) throw new ParkEvent();
+      if (batches.length === 4) stop.abort();
+    },
+    { codec, signal: stop.signal, onError: (_, event) => failed.push(event.offset) },
+  );
+  const all = ['paid 0', 'unknown 1', 'paid 3'];
+  assert.deepEqual(batches, [all, ...all.map((one) => [one])]);
+  assert.deepEqual(failed, [0, 1]);
+  assert.deepEqual(await parkedIn(client), [[1, 'ParkEvent']]);
+});
+
+test('only consumeBatches takes batchSize', async () => {
+  await using client = await open();
+  await assert.rejects(client.consume('g', ignore, { batchSize: 1 }), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(client.consumeBatches('g', ignore, { batchSize: NaN }), /batchSize/);
+  const stop = new AbortController();
+  const sizes: number[] = [];
+  const handle = (events: ConsumedEvent[]): void => {
+    if (sizes.push(events.splice(0).length) === 2) stop.abort();
+  };
+  await client.consumeBatches('g', handle, { batchSize: 3, signal: stop.signal });
+  assert.deepEqual(sizes, [3, 1]);
 });

@@ -537,10 +537,10 @@ export const addon: Addon = {
   },
   invokeOffline: (call, record) => convert('invoke_offline', [call], [record], recordOf),
   fromCloudEvents: (json) => convert('from_cloud_events', [], [json], packedPageOf),
-  toCloudEvent(data, lengths, attributes, offset, source) {
+  toCloudEvent(data, lengths, attributes, offset, timestampNs, source) {
     const pieces = [bytesOf(lengths), data, source];
     const decode = ({ payload }: Answer): string => payload.whole().toString();
-    return convert('to_cloud_event', [attributes, offset], pieces, decode);
+    return convert('to_cloud_event', [attributes, offset, timestampNs], pieces, decode);
   },
   setDefaultLog(level, sink) {
     if (log.sink === undefined) {

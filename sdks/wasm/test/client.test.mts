@@ -77,7 +77,7 @@ withClient('events go in as texts and bytes and come out as both', async (client
 withClient('attributes outlive a borrowed page, and become CloudEvents', async (client) => {
   const stream = await client.createStream('visits', DataClass.PHI);
   const subjects = ['\uFEFFZoë', '𝄞'];
-  await client.append(
+  const { timestampNs } = await client.appendResult(
     stream,
     subjects.map((subject) => ({ data: '7', subject, time: new Date(-1) })),
   );
@@ -89,7 +89,10 @@ withClient('attributes outlive a borrowed page, and become CloudEvents', async (
   const time = '1969-12-31T23:59:59.999Z';
   assert.deepEqual(
     kept.map(({ event, line }) => [event.subject, JSON.parse(line) as unknown]),
-    subjects.map((subject, id) => [subject, { ...cloud, id: String(id), subject, time }]),
+    subjects.map((subject, at) => [
+      subject,
+      { ...cloud, id: `${at}-${timestampNs}`, subject, time },
+    ]),
   );
 });
 

@@ -2,13 +2,16 @@
 
 import {
   Client,
+  type ConsumedEvent,
   type FollowedEvent,
   type Moment,
   NamedReader,
   type NewEvent,
+  ParkEvent,
   type ParsedEvent,
   type RangeOptions,
   type RemovalNotice,
+  RetryLater,
   type StreamEvent,
   type Subscription,
   type WriteOptions,
@@ -211,21 +214,23 @@ async function query(client: Client, a: Arguments): Promise<unknown> {
 
 async function consume(client: Client, a: Arguments): Promise<unknown> {
   const [stop, failing] = [new AbortController(), a.numbers('fail_offsets')];
-  const [offsets, removed]: [number[], number[][]] = [[], []];
+  const [batches, removed]: [ConsumedEvent[][], number[][]] = [[], []];
+  const Failure = { retry_later: RetryLater, park: ParkEvent }[a.text('signal')] ?? Error;
   let left = a.number('wanted');
-  const handle = ({ offset }: FollowedEvent): void => {
+  const handle = (events: ConsumedEvent[]): void => {
     if (--left === 0) stop.abort();
-    offsets.push(offset);
-    if (failing.includes(offset)) {
-      failing.splice(failing.indexOf(offset), 1);
-      throw new Error('the scenario fails this call');
+    batches.push(events);
+    const index = failing.findIndex((offset) => events.some((event) => event.offset === offset));
+    if (index >= 0) {
+      failing.splice(index, 1);
+      throw new Failure('the scenario fails this call');
     }
   };
   const onRemoval = ({ ranges }: RemovalNotice): void => {
     if (--left === 0) stop.abort();
     removed.push(...ranges.map((one) => [one.firstOffset, one.endOffset]));
   };
-  await client.consume(a.text('name'), handle, {
+  const options = {
     ...a.call,
     ...a.options('filter'),
     onRemoval: a.flag('removals') ? onRemoval : undefined,
@@ -234,8 +239,18 @@ async function consume(client: Client, a: Arguments): Promise<unknown> {
     maxAttempts: a.number('max_attempts'),
     backoffMs: a.number('backoff_ms'),
     maxBackoffMs: a.number('max_backoff_ms'),
-  });
-  return [offsets, removed];
+    handlerTimeoutMs: a.number('handler_timeout_ms'),
+    batchSize: a.number('batch_size'),
+    orderedStreams: a.flag('ordered_streams'),
+  };
+  const handleOne = (event: ConsumedEvent): void => {
+    handle([event]);
+  };
+  await (options.batchSize > 0
+    ? client.consumeBatches(a.text('name'), handle, options)
+    : client.consume(a.text('name'), handleOne, options));
+  const [events, sizes] = [batches.flat(), batches.map((batch) => batch.length)];
+  return [events.map((e) => e.offset), removed, sizes, events.map((e) => e.identity)];
 }
 
 interface Added {
@@ -267,9 +282,11 @@ async function aggregate(client: Client, a: Arguments): Promise<unknown> {
     return a.numbers('add').map((amount) => ({ type: 'added', data: { amount } }));
   };
   const options = { ...a.call, subject, snapshot };
+  const command = { requestId: a.text('request_id'), metadataJson: a.text('command_metadata') };
   const s = await (a.has('add')
-    ? sum.execute(client, stream, decide, options)
+    ? sum.execute(client, stream, decide, { ...options, ...command })
     : sum.load(client, stream, options));
   const last = [s.lastOffset, BigInt(s.lastTimestampNs)];
-  return [[s.state, s.resumeOffset, s.position, s.eventCount, ...last], decidedOn];
+  const outcome = a.has('add') ? [s.commitPosition, s.repeated] : [0, false];
+  return [[s.state, s.resumeOffset, s.position, s.eventCount, ...last], decidedOn, ...outcome];
 }
