@@ -39,7 +39,7 @@ export type Validators<E extends TypedEvent> = {
 /** A newer type, and a function that converts an old event's JSON to it. */
 export type Upcaster = readonly [type: string, convert: (json: Record<string, unknown>) => object];
 
-/** The option of an {@link EventCodec} that declares fields. */
+/** The options of an {@link EventCodec} that describe fields. */
 export interface FieldOptions<E extends TypedEvent> {
   /**
    * For each type, the fields to restore before its validator runs, such as
@@ -47,6 +47,12 @@ export interface FieldOptions<E extends TypedEvent> {
    */
   fields?:
     { readonly [Member in E as Member['type']]?: FieldDeclaration<Member['data']> } | undefined;
+  /**
+   * States that the types without a validator have their fields in camelCase. A stored key such as
+   * `room_number` is then renamed, so that a copy such as `{ ...data }` has `roomNumber` too. An
+   * inner object with such keys must be declared: as `{}`, or as `'json'` if it is a map.
+   */
+  camelCase?: boolean | undefined;
 }
 
 /** How an {@link EventCodec} treats types other than the current ones. */
@@ -123,7 +129,14 @@ export class EventCodec<E extends TypedEvent> {
 
   /** Registers every member of the union. */
   constructor(types: Validators<E>, options: EventCodecOptions & FieldOptions<E> = {}) {
-    const { fields = {}, upcasters = {}, ignore = [], ignoreUnknown = false, ...rest } = options;
+    const {
+      fields = {},
+      camelCase = false,
+      upcasters = {},
+      ignore = [],
+      ignoreUnknown = false,
+      ...rest
+    } = options;
     rejectOptions(rest);
     this.#ignoreUnknown = ignoreUnknown;
     const declared = new Map<string, unknown>(Object.entries(fields));
@@ -132,7 +145,7 @@ export class EventCodec<E extends TypedEvent> {
         throw new TypeError(`the validator of "${type}" must be a function or null`);
       }
       const shape = declared.has(type) ? shapeOf(declared.get(type), `fields.${type}`) : undefined;
-      const target = new EventType(validate, shape);
+      const target = new EventType(validate, shape, camelCase);
       this.#types.set(type, target);
       const decode = (text: string) => ({ type, data: target.read(text) }) as TypedEvent as E;
       this.#register(type, { target, decode });

@@ -9,6 +9,8 @@ import { type Aliases, isCapitalized, isSeparated, rename } from './event-names.
  * - `'bigint'`: an integer of any size.
  * - `'number'`: a number, even beyond 2^53.
  * - `'date'`: a `Date`, from an RFC 3339 time in whole milliseconds.
+ * - `'truncatedDate'`: a `Date`, without any digits after the milliseconds, which Python writes.
+ *   To keep them, give the field the type `string`.
  * - `'bytes'`: a `Uint8Array`, from Base64.
  * - `'json'`: the stored value. This declares only the field's name.
  * - `[item]`: an array.
@@ -22,7 +24,7 @@ export type FieldDeclaration<T> =
       : T extends number
         ? 'number'
         : T extends Date
-          ? 'date'
+          ? 'date' | 'truncatedDate'
           : T extends Uint8Array
             ? 'bytes'
             : T extends readonly (infer Item)[]
@@ -40,15 +42,16 @@ export type Shape =
   | 'json'
   | undefined;
 
-const TIME = /^(\d{4}-\d\d-\d\d)T((?:[01]\d|2[0-3]):\d\d:\d\d)(?:\.(\d{1,3})0*)?(Z|[+-]\d\d:\d\d)$/;
+const TIME =
+  /^(\d{4}-\d\d-\d\d)T((?:[01]\d|2[0-3]):\d\d:\d\d)(?:\.(\d{1,3})(\d*))?(Z|[+-]\d\d:\d\d)$/;
 
-function toDate(value: unknown): Date | undefined {
-  const [, day, time, fraction = '', zone] =
+function toDate(value: unknown, truncates = false): Date | undefined {
+  const [, day, time, fraction = '', finer = '', zone] =
     TIME.exec(typeof value === 'string' ? value.toUpperCase() : '') ?? [];
   const date = new Date(`${day ?? ''}T${time ?? ''}.${fraction.padEnd(3, '0')}${zone ?? ''}`);
   // Date moves February 30 to March.
   const exists = day && !Number.isNaN(+date) && new Date(day).toISOString().startsWith(day);
-  return exists ? date : undefined;
+  return exists && (truncates || !/[1-9]/.test(finer)) ? date : undefined;
 }
 
 function toBytes(value: unknown): Uint8Array | undefined {
@@ -70,10 +73,14 @@ const toNumber = (value: unknown): number | undefined =>
     ? Number(value)
     : undefined;
 
+const WHOLE_MS =
+  "an RFC 3339 time in whole milliseconds. Read a finer one as a string, or as 'truncatedDate'";
+
 const KINDS = new Map<unknown, Shape>([
   ['bigint', { convert: toBigint, expected: 'an integer' }],
   ['number', { convert: toNumber, expected: 'a number that JavaScript can represent' }],
-  ['date', { convert: toDate, expected: 'an RFC 3339 time in whole milliseconds' }],
+  ['date', { convert: toDate, expected: WHOLE_MS }],
+  ['truncatedDate', { convert: (value) => toDate(value, true), expected: 'an RFC 3339 time' }],
   ['bytes', { convert: toBytes, expected: 'Base64' }],
   ['json', 'json'],
 ]);
@@ -149,26 +156,34 @@ export function restore(
 
 /**
  * Adds aliases for the keys that are not declared. An inner object may be a map, so a capitalized
- * key counts as a field only if the event's own fields are capitalized.
+ * key counts as a field only if the event's own fields are capitalized. Renaming a map's keys would
+ * change data, so it requires the object to be declared.
  *
  * @internal
  */
 export function addAliases(root: Json, rootShape: Shape, aliases: Aliases): void {
   const hasCapitals = Object.keys(root).some(isCapitalized);
+  const path: (string | number)[] = [];
+  const visitAt = (key: string | number, value: unknown, shape: Shape): void => {
+    path.push(key);
+    visit(value, shape);
+    path.pop();
+  };
   const visit = (value: unknown, shape: Shape): void => {
     if (typeof value !== 'object' || shape === 'json') {
       return;
     }
     if (Array.isArray(value)) {
-      for (const item of value) {
-        visit(item, shapeAt(shape, 0));
+      for (const [index, item] of value.entries()) {
+        visitAt(index, item, shapeAt(shape, 0));
       }
     } else if (isRecord(value)) {
       for (const key of Object.keys(value)) {
         const inner = shapeAt(shape, key);
-        visit(value[key], inner);
-        if (!inner && (value === root || hasCapitals || isSeparated(key))) {
-          aliases.add(value, key);
+        visitAt(key, value[key], inner);
+        const isField = value === root || shape !== undefined;
+        if (!inner && (isField || hasCapitals || isSeparated(key))) {
+          aliases.add(value, key, path, isField);
         }
       }
     }

@@ -168,16 +168,22 @@ function createAlias(key: string): Alias | null {
   return isCapitalized(key) || /[^-_][-_][^-_]/.test(key) ? [name, property] : null;
 }
 
+const UNDECLARED =
+  "has keys that are not in camelCase. Declare it as {} to rename them, or a map as 'json'";
+
 /** Lets programs read keys in camelCase where nothing gives the names of the fields. @internal */
 export class Aliases {
   /** Objects that share their accessors also share their hidden class, which keeps them fast. */
   readonly #byKey = new Map<string, Alias | null>();
 
+  /** With `renames`, a key is replaced by its alias. */
+  constructor(readonly renames: boolean) {}
+
   /** Whether a key is known to be in camelCase already. */
   readonly knows = (key: string): boolean => this.#byKey.get(key) === null;
 
   /** Adds a key's alias. It is not enumerable, so the object compares and copies as before. */
-  add(object: Json, key: string): void {
+  add(object: Json, key: string, path: Path = [], isField = true): void {
     let alias = this.#byKey.get(key);
     if (alias === undefined) {
       alias = createAlias(key);
@@ -190,8 +196,17 @@ export class Aliases {
       return;
     }
     const [name, property] = alias;
-    // Unlike Object's function, Reflect's accepts an object that a validator froze.
-    if (!(name in object)) {
+    if (this.renames) {
+      if (!isField) {
+        throw new FieldError(path, UNDECLARED);
+      }
+      if (Object.hasOwn(object, name)) {
+        throw new FieldError([...path, name], AMBIGUOUS);
+      }
+      object[name] = object[key];
+      Reflect.deleteProperty(object, key);
+    } else if (!(name in object)) {
+      // Unlike Object's function, Reflect's accepts an object that a validator froze.
       Reflect.defineProperty(object, name, property);
     } else if (Object.getOwnPropertyDescriptor(object, name)?.enumerable === false) {
       const get = (): never => {

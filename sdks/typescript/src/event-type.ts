@@ -53,13 +53,15 @@ const CHANGED = 'would be read back as a different value';
 
 /** @internal */
 export class EventType {
-  readonly #aliases = new Aliases();
+  readonly #aliases: Aliases;
   readonly #tracer: NameTracer | undefined;
 
   constructor(
     validate: ((json: Json) => unknown) | null,
     readonly shape: Shape,
+    camelCase: boolean,
   ) {
+    this.#aliases = new Aliases(camelCase && !validate);
     this.#tracer = validate ? new NameTracer(validate) : undefined;
   }
 
@@ -127,7 +129,7 @@ export class EventType {
 
   /** Returns the JSON to store, and the data that readers get for it. */
   write(data: object): { text: string; decoded: Json } {
-    if (!this.#tracer && !this.shape && isPlain(data)) {
+    if (!this.#tracer && !this.shape && !this.#aliases.renames && isPlain(data)) {
       const text = JSON.stringify(data);
       return { text, decoded: this.read(text) };
     }

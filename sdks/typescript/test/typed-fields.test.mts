@@ -16,8 +16,9 @@ type Json = Record<string, unknown>;
 type Validator = ((json: Json) => object) | null;
 
 /** Returns a codec of one type, as functions from data to JSON and back. */
-function codecOf(validate: Validator, fields?: object) {
-  const codec = new EventCodec<TypedEvent>({ e: validate }, fields && { fields: { e: fields } });
+function codecOf(validate: Validator, fields?: object, camelCase = false) {
+  const options = { fields: fields && { e: fields }, camelCase };
+  const codec = new EventCodec<TypedEvent>({ e: validate }, options);
   return {
     write: (data: object) => codec.encode({ type: 'e', data }).data as string,
     read: (data: string) => codec.decode(recordedEvent({ type: 'e', data }))?.data as Json,
@@ -264,6 +265,34 @@ test('without a validator, a field is readable as stored and in camelCase', () =
   assert.deepEqual(codecOf(null, { roomNumber: 'json' }).read('{"ROOMNUMBER":1}'), {
     roomNumber: 1,
   });
+});
+
+test('with camelCase, fields are renamed, and the keys of a map are not', () => {
+  const fields = { careTeam: {}, pastTeams: [{}], rates: 'json' };
+  const { read, write } = codecOf(null, fields, true);
+  const text =
+    '{"room_number":12,"care_team":{"TeamLead":"a"},"past_teams":[{"team_lead":"b"}],' +
+    '"rates":{"ward_a":1}}';
+  const teams = { careTeam: { teamLead: 'a' }, pastTeams: [{ teamLead: 'b' }] };
+  const expected = { roomNumber: 12, ...teams, rates: { ward_a: 1 } };
+  assert.deepEqual({ ...read(text) }, expected);
+  assert.deepEqual(read(write({ ...read(text), roomNumber: 13 })), { ...expected, roomNumber: 13 });
+  const bare = codecOf(null, undefined, true);
+  assert.deepEqual({ ...bare.read('{"RoomNumber":12}') }, { roomNumber: 12 });
+  assertNames(() => bare.read('{"wards":[{},{"ward_SECRET":1,"ward_a":1}]}'), 'wards[1]');
+  assertNames(() => bare.read('{"room_number":1,"roomNumber":2}'), 'roomNumber');
+  assertNames(() => bare.write({ room_number: 12 }), 'room_number');
+});
+
+test('a time with microseconds is truncated only on request', () => {
+  const time = '2026-03-01T12:00:00.123999+00:00';
+  const text = JSON.stringify({ at: time });
+  assert.throws(() => codecOf(null, { at: 'date' }).read(text), /string, or as 'truncatedDate'/);
+  assert.deepEqual(codecOf(null).read(text), { at: time });
+  const { read, write } = codecOf(null, { at: 'truncatedDate' });
+  assert.deepEqual(read(text), { at });
+  assert.deepEqual(read(write({ at })), { at });
+  assertNames(() => read('{"at":"2026-02-30T12:00:00.123456Z"}'), 'at');
 });
 
 test('events of released versions decode as before', () => {
