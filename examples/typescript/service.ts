@@ -1,7 +1,6 @@
 /** A service: typed events, a command, and three workers that keep a read model. */
 
 import assert from 'node:assert/strict';
-import { setTimeout } from 'node:timers/promises';
 import { type Client, DataClass, type RemovalNotice, type StreamEvent } from '@kimberlite/client';
 import { recordedEvent, testClient } from '@kimberlite/client/testing';
 import { Aggregate, EventCodec } from '@kimberlite/client/typed';
@@ -20,13 +19,14 @@ function withdraw(balance: number, amount: number): Change[] {
 }
 
 // Pass a validator, such as a Zod schema's parse, in place of null to check the fields.
-const codec = new EventCodec<Change>({ deposited: null, withdrawn: null });
+const codec = new EventCodec<Change>({ deposited: null, withdrawn: null }, { camelCase: true });
 const account = new Aggregate({ codec, initial: () => 0, evolve, createStream: DataClass.NonPHI });
 // cut-end
 
 // cut-begin consume
 const rows = new Map<string, number>();
 
+// An event can be delivered again, so its row has a key. Removal notices name events by this key.
 function record(change: Change, { streamId, offset }: StreamEvent): void {
   rows.set(`${streamId ?? 0}/${offset}`, evolve(0, change));
 }
@@ -55,19 +55,20 @@ const workers = [1, 2, 3].map(() => work(client, stop.signal));
 for (const subject of ['account/1', 'account/2', 'account/3']) {
   // cut-begin execute
   await account.execute(client, 'accounts', () => [deposit], { subject });
-  await account.execute(client, 'accounts', (balance) => withdraw(balance, 30), { subject });
+  const request = { subject, requestId: 'withdrawal-1', metadata: { teller: 'ann' } };
+  const done = await account.execute(client, 'accounts', (now) => withdraw(now, 30), request);
+  await client.waitForReader('statements', done.commitPosition);
   // cut-end
 }
 
-const signal = AbortSignal.timeout(100_000);
-const parked = async (): Promise<number> => (await client.groupStatus('statements')).parked.length;
 await client.append('accounts', [{ data: 'not JSON', type: 'deposited', subject: 'account/1' }]);
-while (rows.size < 6 || (await parked()) < 1) await setTimeout(10, null, { signal });
-await client.eraseSubject('ticket-1', 'account/2');
-while (rows.size > 4) await setTimeout(10, null, { signal });
+const erasure = await client.eraseSubject('ticket-1', 'account/2');
+await client.waitForReader('statements', erasure.position);
 stop.abort();
 await Promise.all(workers);
 
 const total = [...rows.values()].reduce((sum, amount) => sum + amount);
 assert.equal(total, 140);
-console.log(`rows: ${rows.size}, total: ${total}, parked: ${await parked()}`);
+const { parked } = await client.groupStatus('statements');
+assert.equal(parked.length, 1);
+console.log(`rows: ${rows.size}, total: ${total}, parked: ${parked.length}`);
