@@ -344,6 +344,121 @@ def test_other_spellings() -> None:
         decode(twins, '{"AB":1}')
 
 
+def reader(hint: Any, **config: Any) -> Any:
+    return pydantic.create_model("Reader", my_item=(hint, ...), __config__=config)  # type: ignore[call-overload]
+
+
+@pytest.mark.parametrize(
+    ("hint", "stored"),
+    [
+        (timedelta, "5400000000"),
+        (Optional[timedelta], "1.5"),
+        (Union[timedelta, str], "1000"),
+        (list[timedelta], "[1000]"),
+        (dict[str, timedelta], '{"a":1000}'),
+        (make_dataclass("Wait", [("wait", timedelta)]), '{"wait":1000}'),
+    ],
+)
+def test_a_number_is_not_read_as_seconds(hint: Any, stored: str) -> None:
+    data = f'{{"my_item":{stored}}}'
+    with pytest.raises(EventDecodeError, match=r"field my_item\S* is a number without a unit"):
+        decode(reader(hint), data)
+    with pytest.raises(EventDecodeError, match=r"field item\.my_item"):
+        decode(type(record(reader(hint), None)), f'{{"item":{data}}}')
+    # Such a model has always stored seconds.
+    seconds = reader(hint, ser_json_timedelta="float")
+    assert decode(seconds, data) == seconds.model_validate_json(data)
+
+
+class Delayed(BaseModel):
+    wait: timedelta
+    place: Optional[Point] = None
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def _unchanged(cls, data: Any) -> Any:
+        return data
+
+
+@pytest.mark.parametrize("hint", [Delayed, Union[Delayed, dict[str, str]]])
+def test_a_number_is_rejected_behind_a_validator_and_in_a_union(hint: Any) -> None:
+    with pytest.raises(EventDecodeError, match=r"field my_item\.wait is a number"):
+        decode(reader(hint), '{"my_item":{"wait":1000}}')
+    valid = decode(reader(hint), '{"my_item":{"wait":"PT1S","place":[1,"2026-03-01"]}}')
+    assert valid.my_item.wait == timedelta(seconds=1)
+
+
+def test_a_validator_or_a_union_may_take_the_number() -> None:
+    nanoseconds = pydantic.BeforeValidator(lambda number: timedelta(microseconds=number / 1000))
+    data = '{"my_item":2000000000}'
+    assert decode(reader(Annotated[timedelta, nanoseconds]), data).my_item == timedelta(seconds=2)
+    assert decode(reader(Union[timedelta, int]), data).my_item == 2_000_000_000
+
+
+def test_base64_in_a_model_without_a_format(caplog: pytest.LogCaptureFixture) -> None:
+    foreign = '{"myItem":"AP8="}'
+    for hint in bytes, Optional[bytes], pydantic.SecretBytes:
+        with pytest.raises(EventDecodeError, match="field my_item may be Base64"):
+            decode(reader(hint), foreign)
+    with pytest.raises(EventDecodeError, match=r"field my_item\[0\] may be Base64"):
+        decode(reader(list[bytes]), '{"myItem":["AP8="]}')
+    with pytest.raises(EventDecodeError, match="field my_item may be Base64"):
+        decode(reader(bytes, ser_json_bytes="base64"), '{"my_item":"AP8="}')
+    assert decode(reader(bytes, val_json_bytes="base64"), foreign).my_item == b"\0\xff"
+    assert decode(reader(pydantic.Base64Bytes), foreign).my_item == b"\0\xff"
+    assert decode(reader(bytes, val_json_bytes="utf8"), foreign).my_item == b"AP8="
+    assert decode(reader(bytes), '{"myItem":"a b"}').my_item == b"a b"
+    assert not caplog.records
+    for _ in range(2):
+        assert decode(reader(bytes), '{"my_item":"test"}').my_item == b"test"
+    (warning,) = caplog.messages
+    assert "the model Reader" in warning
+
+
+class Ward(BaseModel):
+    ward_name: str
+    bed_count: int = 0
+
+
+@dataclass
+class Room:
+    ward_name: str
+    bed_count: int = 0
+
+
+class PlainWard(Ward):
+    @pydantic.model_serializer
+    def _stored(self) -> dict[str, Any]:
+        return dict(self)
+
+
+PLAIN = pydantic.PlainSerializer(lambda value: value)
+
+
+@pytest.mark.parametrize(
+    ("hint", "template"),
+    [
+        (Union[Ward, dict[str, int]], "%s"),
+        (Union[Room, dict[str, int]], "%s"),
+        (list[Union[Ward, dict[str, int]]], "[%s]"),
+        (Annotated[Ward, PLAIN], "%s"),
+        (Annotated[dict[str, list[Ward]], PLAIN], '{"a":[%s]}'),
+        (PlainWard, "%s"),
+    ],
+)
+def test_a_spelling_that_cannot_be_matched_fails(hint: Any, template: str) -> None:
+    cls, data = reader(hint), f'{{"my_item":{template}}}'
+    with pytest.raises(EventDecodeError, match=r"field my_item\S*\.bed_count needs its exact name"):
+        decode(cls, data % '{"ward_name":"a","bedCount":3}')
+    for exact in '{"ward_name":"a"}', '{"ward_name":"a","bed_count":3,"bedCount":4}':
+        assert decode(cls, data % exact) == cls.model_validate_json(data % exact)
+
+
+def test_the_keys_of_a_dict_in_a_union_are_kept() -> None:
+    value = model(Union[Ward, dict[str, int]], {"bedCount": 3})
+    assert decode(type(value), encode(value)).item == {"bedCount": 3}
+
+
 def define(is_model: bool, required: dict[str, Any], optional: dict[str, Any]) -> Any:
     if is_model:
         config: Any = {"ser_json_bytes": "base64", "val_json_bytes": "base64"}

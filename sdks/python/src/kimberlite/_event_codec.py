@@ -43,7 +43,9 @@ class EventCodec(Generic[E]):
     ``Decimal``, ``UUID``, enums, ``Literal``, ``Any``, dataclasses, models, named tuples, lists,
     tuples, sets, dicts, and unions of which exactly one member matches; a ``Literal`` field can
     tell similar classes apart. A model follows its own configuration, except that the value of a
-    ``SecretStr`` or ``SecretBytes`` is stored instead of asterisks.
+    ``SecretStr`` or ``SecretBytes`` is stored instead of asterisks, and a duration is read from a
+    number only if the model writes numbers. To share ``bytes`` with other SDKs, a model must set
+    ``ser_json_bytes`` and ``val_json_bytes`` to ``"base64"``; by default it stores them as text.
 
     ``encode`` rejects a value unless every field and private attribute decodes to an equal value of
     the same class. A time zone is stored as its offset, and a ``Sequence`` is read as a list. A
@@ -167,10 +169,11 @@ def _decode_model(cls: Any, data: bytes) -> Any:
     except ValueError:
         # The model may allow NaN.
         parsed = json.loads(data)
-    shape = shape_of(cls)
-    if (adapted := shape.adapt(parsed)) is not parsed:
-        data = json.dumps(adapted).encode()
-    return shape.validate(cls.model_validate_json, data)
+
+    def validate(adapted: Any) -> Any:
+        return cls.model_validate_json(data if adapted is parsed else json.dumps(adapted))
+
+    return shape_of(cls).read(parsed, validate)
 
 
 def _upcasting(upcast: Converter, decode: Converter, converters: Converters) -> Converter:

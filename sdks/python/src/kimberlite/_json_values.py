@@ -264,8 +264,7 @@ def _required_argument(_data: Any) -> NoReturn:
 
 
 def _model(cls: Any, value: Any) -> Any:
-    shape = shape_of(cls)
-    return shape.validate(cls.model_validate, shape.adapt(value))
+    return shape_of(cls).read(value, cls.model_validate)
 
 
 def _scalar(value: Any) -> Any:

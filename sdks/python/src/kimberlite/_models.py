@@ -6,6 +6,7 @@ nested dataclasses, and no forward references.
 
 from __future__ import annotations
 
+import logging
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import timedelta
@@ -16,6 +17,8 @@ from kimberlite._annotations import ANY_KEY, MismatchError, respellings, under
 from kimberlite._iso_times import TIME_SPAN, format_duration, parse_duration
 
 _MONTHS: Final = re.compile(r"[+-]?P[^T]*M")
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/]+={0,2}")
+_NUMBERS: Final = frozenset({"int", "float", "decimal", "enum", "literal"})
 _WRAPPED: Final = ("schema", "lax_schema", "json_schema", "choices")
 
 
@@ -26,6 +29,18 @@ class _Field(NamedTuple):
     """The key that the model writes, or None for an excluded field."""
     accepted: list[str]
     """The keys that the model reads."""
+
+
+class _Context(NamedTuple):
+    """What the enclosing JSON and models tell about a value that is being read."""
+
+    unadapted: dict[int, _Context]
+    """Collects the ids of the JSON values that were not adapted, because keys may be data."""
+    config: Mapping[str, Any] = {}
+    is_custom: bool = False
+    """Whether a function of the application defines the format."""
+    is_foreign: bool = False
+    """Whether a key has a spelling that the model does not write."""
 
 
 @lru_cache(maxsize=1024)
@@ -68,19 +83,67 @@ def _schemas(value: Any) -> list[Any]:
     return [item[0] if item.__class__ is tuple else item for item in value or ()]
 
 
+def _is_application(function: Any) -> bool:
+    module = getattr(getattr(function, "func", function), "__module__", None) or ""
+    return function is not None and not module.startswith("pydantic.")
+
+
+@lru_cache(maxsize=1024)
+def _warn_of_base64(model: str | None) -> None:
+    logging.getLogger("kimberlite").warning(
+        "the model %s treats a bytes field as UTF-8 text, but other SDKs use Base64. Set"
+        " ser_json_bytes and val_json_bytes to 'base64' to share it, or to 'utf8' to keep text",
+        model,
+    )
+
+
+def _reject_misread(value: Any, data: Any, unadapted: dict[int, _Context]) -> None:
+    """Validates the JSON that was not adapted, now that the classes of its values are known."""
+    context = unadapted.get(id(data))
+    if context and not context.is_custom and hasattr(value.__class__, "model_fields"):
+        shape_of(value.__class__)._adapt(data, context)  # pyright: ignore[reportPrivateUsage]
+    if getattr(value.__class__, "__pydantic_root_model__", False):
+        value = value.root
+    fields = getattr(value.__class__, "model_fields", getattr(value, "__dataclass_fields__", None))
+    if data.__class__ is list and isinstance(value, (list, tuple)):
+        for index, pair in enumerate(zip(cast("Any", value), data)):
+            under(index, _reject_misread, *pair, unadapted)
+    elif data.__class__ is dict and fields:
+        keys = {name: keyword_of(value.__class__, name) for name in fields}
+        # A validator may have set a field from another key.
+        given = getattr(value, "model_fields_set", data)
+        absent = [n for n in fields if n not in given and not getattr(fields[n], "exclude", False)]
+        for name in respellings(absent, data, {keys[n] for n in fields if n not in absent}):
+            raise MismatchError("needs its exact name in a union with a dict or a serializer", name)
+        for name, key in keys.items():
+            item = data.get(key, data.get(name))
+            under(name, _reject_misread, getattr(value, name, None), item, unadapted)
+    elif data.__class__ is dict and isinstance(value, Mapping):
+        for pair in zip(cast("Any", value).values(), data.values()):
+            under(ANY_KEY, _reject_misread, *pair, unadapted)
+
+
 class ModelShape:
     """Describes the JSON at one place in a model. It merges the members of a union."""
 
     def __init__(self, schemas: Iterable[Any], definitions: Any, known: Any) -> None:
         self._definitions, self._known = definitions, known
+        # Whether the application has its own serializer here, and its own validator of raw JSON.
+        self._is_custom = self._converts = False
         self._members = [member for schema in schemas for member in self._unwrap(schema, {})]
         self._types = {schema["type"] for schema, _ in self._members}
+        self._config = {key: value for _, config in self._members for key, value in config.items()}
 
     def _unwrap(self, schema: Any, config: Any) -> Iterator[tuple[Any, Any]]:
         self._definitions.update({one["ref"]: one for one in schema.get("definitions", ())})
         serializer = schema.get("serialization", {})
-        module = getattr(serializer.get("function"), "__module__", None) or ""
-        if serializer.get("type") == "function-plain" and not module.startswith("pydantic."):
+        is_validator = schema["type"].startswith("function-")
+        validator = schema["function"]["function"] if is_validator else None
+        # Base64Bytes and its relatives have an encoder.
+        self._converts |= hasattr(getattr(validator, "__self__", None), "encoder")
+        self._converts |= schema["type"] != "function-after" and _is_application(validator)
+        self._is_custom |= _is_application(serializer.get("function"))
+        if serializer.get("type") == "function-plain" and _is_application(serializer["function"]):
             # The application has its own format here.
             yield {"type": "any"}, config
         elif schema["type"] == "definition-ref":
@@ -130,8 +193,17 @@ class ModelShape:
         return [
             (key, name, shape)
             for key, (name, shape) in self._by_key.items()
-            if shape._fields or shape._items or "timedelta" in shape._types
+            if shape._fields
+            or shape._items
+            or shape._is_opaque
+            or shape._types & {"timedelta", "bytes"}
         ]
+
+    @cached_property
+    def _is_opaque(self) -> bool:
+        """Whether an object here may be a model, although its keys cannot be treated as fields."""
+        has_fields = any("fields" in schema for schema, _ in self._members)
+        return not self._fields and (has_fields or (self._is_custom and "any" in self._types))
 
     @cached_property
     def _computed(self) -> set[str]:
@@ -142,6 +214,11 @@ class ModelShape:
             if config.get("extra_fields_behavior") in ("allow", "forbid")
             for field in schema.get("computed_fields", ())
         } - self._by_key.keys()
+
+    @cached_property
+    def _own_keys(self) -> set[str]:
+        """The keys that a model reads or writes."""
+        return {*self._by_key, *self._computed, *(f.stored or f.name for f in self._fields)}
 
     @cached_property
     def _items(self) -> dict[type[Any], list[ModelShape]]:
@@ -191,23 +268,58 @@ class ModelShape:
             return to_json(dumped)
         return dumped
 
-    def adapt(self, data: Any) -> Any:
+    def read(self, parsed: Any, validate: Callable[[Any], Any]) -> Any:
+        """Returns what a model's validator makes of the adapted JSON."""
+        context = _Context({})
+        adapted = self._adapt(parsed, context)
+        value = self._validate(validate, adapted)
+        if context.unadapted:
+            _reject_misread(value, adapted, context.unadapted)
+        return value
+
+    def _adapt(self, data: Any, context: _Context) -> Any:
         """Returns JSON with the keys that the models read. Unchanged JSON is returned itself."""
         kind = data.__class__
+        if self._config or self._is_custom:
+            is_custom = context.is_custom or self._is_custom
+            config = self._config or context.config
+            context = _Context(context.unadapted, config, is_custom, context.is_foreign)
+        if kind not in (dict, list):
+            if not (context.is_custom or self._converts or "any" in self._types):
+                self._check_scalar(data, context)
+        elif self._is_opaque:
+            context.unadapted[id(data)] = context
         if kind is str and self._types - {"none"} == {"timedelta"}:
             if _MONTHS.match(data):
                 raise MismatchError("is a duration in months, whose length varies")
             return format_duration(parse_duration(data)) if TIME_SPAN.fullmatch(data) else data
         if kind is dict and self._fields:
             adapted = data if data.keys() <= self._by_key.keys() else self._renamed(data)
+            if adapted is not data and not data.keys() - adapted.keys() <= self._own_keys:
+                context = context._replace(is_foreign=True)
             steps = [step for step in self._nested if step[0] in adapted]
         else:
             adapted, steps = data, self._steps(data)
         for key, step, shape in steps:
-            if (item := under(step, shape.adapt, adapted[key])) is not adapted[key]:
+            if (item := under(step, shape._adapt, adapted[key], context)) is not adapted[key]:
                 adapted = data.copy() if adapted is data else adapted
                 adapted[key] = item
         return adapted
+
+    def _check_scalar(self, data: Any, context: _Context) -> None:
+        """Rejects the forms of other SDKs that a model would read as another value."""
+        config, types = context.config, self._types
+        if data.__class__ in (int, float) and "timedelta" in types and types.isdisjoint(_NUMBERS):
+            forms = config.get("ser_json_timedelta"), config.get("ser_json_temporal")
+            if {None, "iso8601"}.issuperset(forms):
+                raise MismatchError("is a number without a unit, instead of an ISO 8601 duration")
+        elif data.__class__ is str and "bytes" in types and "str" not in types:
+            if "val_json_bytes" in config or len(data) % 4 or not _BASE64.fullmatch(data):
+                return
+            if context.is_foreign or config.get("ser_json_bytes", "utf8") != "utf8":
+                raise MismatchError("may be Base64, but its model does not set val_json_bytes")
+            # The model may have stored exactly these bytes, so they must stay readable.
+            _warn_of_base64(config.get("title"))
 
     def _renamed(self, data: dict[str, Any]) -> dict[str, Any]:
         absent = {
@@ -216,14 +328,13 @@ class ModelShape:
             if field.stored and data.keys().isdisjoint(field.accepted)
         }
         found = {key: key for key in absent if key in data and key not in self._by_key}
-        exact = {*self._by_key, *self._computed, *(f.stored or f.name for f in self._fields)}
-        found.update(respellings([key for key in absent if key not in found], data, exact))
+        found.update(respellings([key for key in absent if key not in found], data, self._own_keys))
         if not found and self._computed.isdisjoint(data):
             return data
         names = {key: absent[stored].accepted[0] for stored, key in found.items()}
         return {names.get(key, key): data[key] for key in data if key not in self._computed}
 
-    def validate(self, validate: Callable[[Any], Any], data: Any) -> Any:
+    def _validate(self, validate: Callable[[Any], Any], data: Any) -> Any:
         """Calls a model's validator, and replaces its error with one that contains no data."""
         try:
             return validate(data)
