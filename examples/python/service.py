@@ -5,8 +5,6 @@ from __future__ import annotations
 import logging
 import sys
 import threading
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
@@ -72,24 +70,21 @@ def test_without_a_database() -> None:
     # cut-end
 
 
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 100
-    while not condition():
-        assert time.monotonic() < deadline, "the workers made no progress"
-        time.sleep(0.01)
-
-
 def demonstrate(client: Client) -> None:
     for subject in "account/1", "account/2", "account/3":
         # cut-begin execute
         account.execute(client, "accounts", lambda _: [Deposited(100)], subject=subject)
-        result = account.execute(client, "accounts", lambda b: withdraw(b, 30), subject=subject)
-        assert result.state == 70
+        for _ in range(2):  # The request id makes the second call harmless.
+            result = account.execute(
+                client, "accounts", lambda b: withdraw(b, 30), subject=subject, request_id="atm-17"
+            )
+        assert (result.state, result.repeated) == (70, True)
+        client.wait_for_reader("statements", result.commit_position)
         # cut-end
     client.append("accounts", [NewEvent(b"not JSON", type="deposited", subject="account/1")])
-    wait_until(lambda: len(rows) == 6 and client.group_status("statements").parked)
+    assert len(rows) == 6
     client.erase_subject("ticket-1", "account/2")
-    wait_until(lambda: len(rows) == 4)
+    client.wait_for_reader("statements", client.query("SELECT 1 FROM _removals").position)
 
 
 def main() -> None:

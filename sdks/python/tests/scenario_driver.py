@@ -187,28 +187,38 @@ class Driver:
         await of(reader.commit(self._delivered[a["subscription"]][a["event"]], **keywords(a, "")))
 
     async def consume(self, client: Any, a: Args) -> Any:
-        stop, offsets, notices = threading.Event(), list[int](), list[RemovalNotice]()
+        stop, batches, notices = threading.Event(), list[list[Event]](), list[RemovalNotice]()
+        failing = list(a["fail_offsets"])
+        signals = {"retry_later": kimberlite.RetryLater, "park": kimberlite.ParkEvent}
 
-        def handle(item: Event | RemovalNotice) -> None:
-            if len(offsets) + len(notices) + 1 == a["wanted"]:
+        def handle(item: Event | list[Event] | RemovalNotice) -> None:
+            if len(batches) + len(notices) + 1 == a["wanted"]:
                 stop.set()
             if isinstance(item, RemovalNotice):
                 notices.append(item)
                 return
-            offsets.append(item.offset)
-            if offsets.count(item.offset) <= a["fail_offsets"].count(item.offset):
-                raise ValueError
+            batches.append(item if isinstance(item, list) else [item])
+            for offset in failing:
+                if any(event.offset == offset for event in batches[-1]):
+                    failing.remove(offset)
+                    raise signals.get(a.get("signal", ""), ValueError)
 
-        options = keywords(a, "", "partitions", "max_attempts", "backoff_ms", "max_backoff_ms")
+        options = keywords(a, "", *kimberlite.WorkerOptions.__annotations__)
         on_removal = handle if a["removals"] else None
-        await of(client.consume(a["name"], handle, on_removal=on_removal, stop=stop, **options))
-        return [offsets, [[r.first_offset, r.end_offset] for one in notices for r in one.ranges]]
+        consume = client.consume_batches if a.get("batch_size") else client.consume
+        await of(consume(a["name"], handle, on_removal=on_removal, stop=stop, **options))
+        events = [event for batch in batches for event in batch]
+        ranges = [[r.first_offset, r.end_offset] for one in notices for r in one.ranges]
+        sizes = list(map(len, batches))
+        return [[e.offset for e in events], ranges, sizes, [e.identity for e in events]]
 
     async def aggregate(self, client: Any, a: Args) -> Any:
         codec: EventCodec[Added] = EventCodec({"added": Added})
         rules = {key: a[key] for key in ("max_attempts", "skip_removed")}
         total = Aggregate(codec, lambda: 0, lambda state, event: state + event.amount, **rules)
-        stream, options = a["stream"], keywords(a, "", "subject")
+        stream, options = a["stream"], keywords(a, "", "subject", "request_id")
+        if "command_metadata" in a:
+            options["metadata"] = a["command_metadata"]
         if "snapshot" in a:
             state, *rest = a["snapshot"]
             options["snapshot"] = Snapshot(state, stream, a.get("subject"), *rest)
@@ -234,7 +244,8 @@ class Driver:
         else:
             s = total.load(client, stream, **options)
         last = [s.last_offset, s.last_timestamp_ns]
-        return [[s.state, s.resume_offset, s.position, s.event_count, *last], decided_on]
+        result = [s.commit_position, s.repeated] if "add" in a else [0, False]
+        return [[s.state, s.resume_offset, s.position, s.event_count, *last], decided_on, *result]
 
     async def from_cloud_events(self, _: Any, a: Args) -> Any:
         return [list(map(contents, kimberlite.from_cloud_events(a["json"])))]

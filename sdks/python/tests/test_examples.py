@@ -36,7 +36,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("quickstart.py", ["memory:"], "verify: valid=True, 3 events"),
         ("quickstart.py", [], "verify: valid=True, 3 events"),
         ("quickstart_asyncio.py", [], "100"),
-        ("attributes.py", [], 'visit.created patient/7\n{"specversion":"1.0","id":"0"'),
+        ("attributes.py", [], 'visit.created patient/7\n{"specversion":"1.0","id":"0-'),
         ("attributes.py", [], "1 visit.closed"),
         ("transactions.py", [], "(1, 0)\nthe address is taken"),
         ("read_models.py", [], "account-1 1 withdrawn\n{'account-1': 70, 'account-2': 50}"),

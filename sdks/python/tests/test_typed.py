@@ -5,7 +5,7 @@ import json
 import pickle
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field, make_dataclass, replace
+from dataclasses import asdict, dataclass, field, make_dataclass, replace
 from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
@@ -22,6 +22,7 @@ from kimberlite import (
     Client,
     DataClass,
     InvalidArgumentError,
+    LimitExceededError,
     NewEvent,
     OffsetMismatchError,
     StreamId,
@@ -272,3 +273,32 @@ def test_first_command_creates_the_stream(client: Client, subject: Optional[str]
     assert client.stream_info("new").data_class is DataClass.PHI
     with client.subscribe("NEW", 1) as subscription:
         assert CODEC.decode(next(iter(subscription))) == Deposited(1)
+
+
+@both_scopes
+def test_a_request_id_makes_a_command_safe_to_repeat(
+    client: Client, subject: Optional[str]
+) -> None:
+    decide = Mock(return_value=[Deposited(1), Deposited(2)])
+    options: Any = {"subject": subject, "request_id": "r", "metadata": {"user": "ann"}}
+    creating = replace(AMOUNTS, create_stream=DataClass.PHI)
+    first = creating.execute(client, "new", decide, **options)
+    creating.execute(client, "new", lambda _: [Deposited(3)], subject=subject)
+    again = creating.execute(client, "new", decide, **options)
+    assert (decide.call_count, first.repeated, again.repeated) == (1, False, True)
+    assert again.state == [1, 2, 3]
+    events = client.read("new", types="deposited")
+    assert first.commit_position == again.commit_position == events[0].position
+    assert [(event.metadata or {}).get("user") for event in events] == ["ann", "ann", None]
+    with pytest.raises(LimitExceededError, match="request_id"):
+        creating.execute(client, "new", decide, request_id="r" * 201)
+
+
+def test_a_stored_snapshot_has_only_its_fields(client: Client, stream: StreamId) -> None:
+    result = AMOUNTS.execute(client, stream, lambda _: [Deposited(1)])
+    plain = Snapshot(**vars(result))
+    assert (plain, asdict(plain)) == (result, vars(result))
+    for protocol in range(pickle.HIGHEST_PROTOCOL + 1):
+        assert pickle.dumps(result, protocol) == pickle.dumps(plain, protocol)
+        assert pickle.loads(pickle.dumps(result, protocol)) == result
+    assert not hasattr(plain, "commit_position")

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 from kimberlite._appends import Append, SubjectCondition
 from kimberlite._arrow import AsyncEventTable, EventTable
 from kimberlite._attributes import NewEvent
+from kimberlite._callback_results import ParkEvent, RetryLater
 from kimberlite._error_base import AppendKey, KimberliteError
 from kimberlite._events import Event, Offset, Place, Position, SourcedEvent, StreamId
 from kimberlite._generated import (
@@ -234,6 +235,7 @@ __all__ = [
     "PanicError",
     "Param",
     "Params",
+    "ParkEvent",
     "ParkedEvent",
     "ParkedResult",
     "PartitionStatus",
@@ -256,6 +258,7 @@ __all__ = [
     "RemovalStatus",
     "RemovedError",
     "RetainedError",
+    "RetryLater",
     "RewindResult",
     "Role",
     "Row",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable, Iterable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from types import CoroutineType
@@ -18,6 +18,7 @@ from kimberlite._generated_abi import (
     AGGREGATE_COMMITTED,
     AGGREGATE_DECIDE,
     AGGREGATE_MAX_ATTEMPTS,
+    AGGREGATE_REPEATED,
     AGGREGATE_RESET,
     AGGREGATE_SKIP_REMOVED,
 )
@@ -33,9 +34,28 @@ E = TypeVar("E")
 MAX_ATTEMPTS = AGGREGATE_MAX_ATTEMPTS
 
 
+class _CommandResult:
+    """Uses slots, so that ``vars``, ``asdict`` and pickle store a snapshot without these values."""
+
+    __slots__ = ("commit_position", "repeated")
+
+    if TYPE_CHECKING:
+        commit_position: int
+        repeated: bool
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self)
+
+
 @dataclass
-class Snapshot(Generic[S]):
-    """The state of a stream or subject, from which a later call can continue."""
+class Snapshot(_CommandResult, Generic[S]):
+    """The state of a stream or subject, from which a later call can continue.
+
+    A snapshot that a call returns has two more attributes, which are not compared, copied or
+    stored. ``commit_position`` is the position of the command's events, or of its read if there
+    are none; pass it to ``wait_for_reader``. ``repeated`` is whether an earlier command had the
+    same ``request_id``.
+    """
 
     state: S = field(repr=False)
     """The result of applying the events."""
@@ -107,17 +127,23 @@ class Aggregate(Generic[S, E]):
         *,
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
+        request_id: str | None = None,
+        metadata: Mapping[str, Any] | str | None = None,
         timeout_ms: int | None = None,
     ) -> Snapshot[S]:
         """Loads the state, appends the events that ``decide`` returns, and returns the new state.
 
         After a conflict, ``decide`` runs again, so it must not modify the state or have other side
         effects. No other error is retried; after a timeout, the events may have committed.
+
+        A ``request_id`` makes the command safe to repeat: if the stream or subject has the events
+        of a command with that id, ``decide`` is not called, and the result's ``repeated`` is true.
+        Each event gets the ``metadata``.
         """
-        command = _Command(self, client, stream, subject, snapshot, timeout_ms)
+        command = _Command(self, client, stream, subject, snapshot, request_id, timeout_ms)
         while not command.is_complete:
             if command.apply(*command.step()):
-                command.encode(decide(command.state))
+                command.encode(decide(command.state), metadata)
         return command.snapshot()
 
     async def load_async(
@@ -142,14 +168,17 @@ class Aggregate(Generic[S, E]):
         *,
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
+        request_id: str | None = None,
+        metadata: Mapping[str, Any] | str | None = None,
         timeout_ms: int | None = None,
     ) -> Snapshot[S]:
         """``execute`` for asyncio; ``decide`` may be a coroutine function."""
-        command = _Command(self, client, stream, subject, snapshot, timeout_ms)
+        command = _Command(self, client, stream, subject, snapshot, request_id, timeout_ms)
         while not command.is_complete:
             if command.apply(*await command.step()):
                 decision: Any = decide(command.state)
-                command.encode(await decision if hasattr(decision, "__await__") else decision)
+                decision = await decision if hasattr(decision, "__await__") else decision
+                command.encode(decision, metadata)
         return command.snapshot()
 
 
@@ -165,6 +194,7 @@ class _Command(Generic[S, E]):
         stream: StreamId | str,
         subject: str | None,
         saved: Snapshot[S] | None,
+        request_id: str | None,
         timeout_ms: int | None,
     ) -> None:
         if subject is not None and not isinstance(subject, str):
@@ -178,10 +208,10 @@ class _Command(Generic[S, E]):
             fields = [u64(n, "snapshot") for n in (saved.resume_offset, saved.position, *last)]
         flags = AGGREGATE_SKIP_REMOVED if aggregate.skip_removed else 0
         max_attempts = u64(aggregate.max_attempts, "max_attempts")
-        self._progress = AGGREGATE.pack(AGGREGATE.size, flags, max_attempts, 0, *fields)
+        self._progress = AGGREGATE.pack(AGGREGATE.size, flags, max_attempts, 0, *fields, 0)
         self._client: Any = client
         self._aggregate, self._timeout_ms = aggregate, timeout_ms
-        self._stream, self._subject = stream, subject
+        self._stream, self._subject, self._request_id = stream, subject, request_id
         self._events: list[NewEvent] = []
         self._values: list[E] = []
         self.is_complete = False
@@ -191,7 +221,9 @@ class _Command(Generic[S, E]):
         subject = None if self._subject is None else utf8(self._subject, "subject")
         events, self._events = self._events, []
         target, create = (self._stream, subject, self._progress), self._aggregate.create_stream
-        step = AggregateStep(self._client._handle, target, events, create, self._timeout_ms)
+        step = AggregateStep(
+            self._client._handle, target, events, create, self._request_id, self._timeout_ms
+        )
         return self._client._queue.run(step)
 
     def apply(self, progress: bytes, events: Iterable[Event]) -> bool:
@@ -207,21 +239,25 @@ class _Command(Generic[S, E]):
                 state = evolve(state, value)
             self.is_complete = True
         self.state = state
-        return bool(flags & AGGREGATE_DECIDE)
+        if flags & AGGREGATE_DECIDE and flags & AGGREGATE_REPEATED:
+            self.is_complete = True
+        return bool(flags & AGGREGATE_DECIDE) and not self.is_complete
 
-    def encode(self, decision: Iterable[E]) -> None:
+    def encode(self, decision: Iterable[E], metadata: Mapping[str, Any] | str | None) -> None:
         """Prepares the append. A decision without events completes the command."""
         _check_decision(decision)
         self._values = []
         for value in decision:
             name, data, decoded = self._aggregate.codec._round_trip(value)  # pyright: ignore[reportPrivateUsage]
-            self._events.append(NewEvent(data, type=name))
+            self._events.append(NewEvent(data, type=name, metadata=metadata))
             self._values.append(decoded)
         self.is_complete = not self._events
 
     def snapshot(self) -> Snapshot[S]:
-        fields = AGGREGATE.unpack(self._progress)[4:]
-        return Snapshot(self.state, self._stream, self._subject, *fields)
+        numbers = AGGREGATE.unpack(self._progress)
+        result = Snapshot(self.state, self._stream, self._subject, *numbers[4:9])
+        result.commit_position, result.repeated = numbers[9], bool(numbers[1] & AGGREGATE_REPEATED)
+        return result
 
 
 def _check_decision(decision: object) -> None:

@@ -165,11 +165,12 @@ class AggregateStep(Write[Fields]):
         target: tuple[Union[int, str], Optional[bytes], bytes],
         events: Iterable[Appendable],
         create_stream: Optional[DataClass],
+        request_id: Optional[str],
         timeout_ms: Optional[int],
     ) -> None:
         """``target`` has the stream, the subject and the last KmbAggregate."""
         batch = packed(events)
-        options = None, None, (), (False, create_stream, *APPEND_DEFAULTS[2:])
+        options = None, None, (), (False, create_stream, None, 0, request_id, *APPEND_DEFAULTS[5:])
         self.function, self.target, self._convert = aggregate_step, client, tuple
         self.arguments, self.count = (*target, batch, options, call_options(timeout_ms)), batch[2]
         self.known = self.key = self._result = None

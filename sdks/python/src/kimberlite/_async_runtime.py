@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import AsyncGenerator, Awaitable, Iterator
+from contextlib import suppress
 from types import AsyncGeneratorType, CoroutineType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
-from kimberlite._callback_results import reject_generator
+from kimberlite._callback_results import failure_of, signal_in
 from kimberlite._chunks import NOTHING
 from kimberlite._handles import AnyClient
 from kimberlite._loops import LoopQueue, loop_queue
@@ -99,18 +101,80 @@ class _Items(AsyncGenerator[Any, None]):
 iterate = _Items
 
 
-async def complete(function: Callable[..., Any], *arguments: object) -> Exception | None:
-    """Runs a function of the user to its end; returns its exception, if any."""
-    try:
-        if hasattr(result := function(*arguments), "__await__"):
-            result = await result
-        # A coroutine may return its last call without awaiting it.
-        while isinstance(result, CoroutineType) or asyncio.isfuture(result):
-            result = await cast("Awaitable[Any]", result)
-    except Exception as error:
-        return error
-    reject_generator(result)
-    return None
+class AsyncCallbacks:
+    """Runs a worker's callbacks in a separate task.
+
+    Only this tells the cancellation of the worker from that of a deadline or inside a callback.
+    """
+
+    _task: asyncio.Task[BaseException | None]
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._ended: asyncio.Future[None] = self._loop.create_future()
+        self._is_overdue = False
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether the worker's own task was cancelled."""
+        return self._ended.cancelled()
+
+    async def supervise(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Runs the worker's loop, and waits for its end even after a cancellation."""
+
+        async def guarded() -> BaseException | None:
+            try:
+                await work()
+            except (KeyboardInterrupt, SystemExit) as error:
+                # These would stop the event loop before the worker has left its group.
+                return error
+            return None
+
+        def end(_: object) -> None:
+            if not self._ended.done():
+                self._ended.set_result(None)
+
+        self._task = self._loop.create_task(guarded())
+        self._task.add_done_callback(end)
+        try:
+            await self._ended
+        except asyncio.CancelledError:
+            self._task.cancel()
+            with suppress(asyncio.CancelledError):
+                await self._task
+            raise
+        if (fatal := self._task.result()) is not None:
+            raise fatal
+
+    async def complete(
+        self, timeout_ms: int, function: Callable[..., Any], *arguments: object
+    ) -> Exception | None:
+        """Runs a function of the user to its end; returns its exception or signal, if any."""
+        timer = self._loop.call_later(timeout_ms / 1000, self._interrupt) if timeout_ms else None
+        try:
+            if hasattr(result := function(*arguments), "__await__"):
+                result = await result
+            # A coroutine may return its last call without awaiting it.
+            while isinstance(result, CoroutineType) or asyncio.isfuture(result):
+                result = await cast("Awaitable[Any]", result)
+        except BaseException as error:
+            if self._is_overdue and isinstance(error, asyncio.CancelledError):
+                overdue = TimeoutError(f"the handler exceeded handler_timeout_ms ({timeout_ms})")
+                overdue.__cause__ = error
+                return overdue
+            return failure_of(error)
+        finally:
+            if timer is not None:
+                timer.cancel()
+            if self._is_overdue and sys.version_info >= (3, 11):
+                self._task.uncancel()
+            self._is_overdue = False
+        return signal_in(result)
+
+    def _interrupt(self) -> None:
+        # The task is suspended inside the handler, so the cancellation cannot reach another call.
+        self._is_overdue = True
+        self._task.cancel()
 
 
 async def run_until(

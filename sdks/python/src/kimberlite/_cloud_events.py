@@ -31,22 +31,24 @@ def to_cloud_event(event: Event, source: str) -> str:
     """Writes an event that was read as a CloudEvent, in one line of JSON.
 
     ``source`` is a URI such as ``/clinic/visits``; one in the event's metadata takes precedence. An
-    event without an id gets one based on its offset. The default type is ``kimberlite.event``.
+    event without an id gets one from its offset and commit time. The default type is
+    ``kimberlite.event``.
     """
     if not isinstance(event, Event):
         raise TypeError(f"event must be an Event that was read, not {type(event).__name__}")
-    return _line_of(event.to_new_event(), u64(event.offset, "event.offset"), utf8(source, "source"))
+    offset, time = u64(event.offset, "event.offset"), u64(event.timestamp_ns, "event.timestamp_ns")
+    return _line_of(event.to_new_event(), offset, time, utf8(source, "source"))
 
 
 def check_attributes(event: NewEvent) -> None:
     """Raises the error that an append would raise for an event's attributes, without a client."""
-    _line_of(new_event_of(b"", values_of(event)), 0, b"/")
+    _line_of(new_event_of(b"", values_of(event)), 0, 0, b"/")
 
 
-def _line_of(event: NewEvent, offset: int, source: bytes) -> str:
+def _line_of(event: NewEvent, offset: int, timestamp_ns: int, source: bytes) -> str:
     data, lens, count, attributes = packed([event])
-    arguments = data, len(data), lens, count, attributes, offset, source, len(source)
-    return str(_page_from(quick.kmb_to_cloud_events, *arguments).data, "utf-8")
+    arguments = data, len(data), lens, count, attributes, offset, timestamp_ns, source, len(source)
+    return str(_page_from(quick.kmb_to_cloud_events_at, *arguments).data, "utf-8")
 
 
 def _page_from(function: Callable[..., int], *arguments: object) -> Page:

@@ -91,6 +91,11 @@ class Event(_EventFields, HasAttributes):
         """The place right after it, if it is a ``SourcedEvent``."""
         return None
 
+    @property
+    def identity(self) -> Optional[str]:
+        """A key that no other event has, if it is a ``SourcedEvent``."""
+        return None
+
     def to_new_event(self) -> NewEvent:
         """Returns its data and attributes, to append them to another stream."""
         return new_event_of(self.data, self._values)
@@ -183,6 +188,14 @@ class SourcedEvent(EventWithAttributes):
     def next_place(self) -> Place:
         """The place right after it, to follow from or to commit."""
         return Place(self._position, self.stream_id, Offset(self.offset + 1))
+
+    @property
+    def identity(self) -> str:
+        """Its stream id, offset and commit time, joined by hyphens.
+
+        No other event has this identity, even after a restore or in a recreated stream.
+        """
+        return f"{self._origin[0]}-{self.offset}-{self.timestamp_ns}"
 
     def __repr__(self) -> str:
         return f"Sourced{super().__repr__()[:-1]}, stream={self.stream!r})"

@@ -120,10 +120,12 @@ def join(
     return _open(client, PLACE.pack(0, 0, 0), name, wanted, packed, timeout_ms, adopt)
 
 
-def settle(worker: int, error: Exception | None) -> None:
-    """Reports the outcome of a worker's event."""
-    name, detail = None if error is None else type(error).__name__.encode(), ctypes.c_void_p()
-    code = quick.kmb_subscription_settle(worker, name, len(name or b""), ctypes.byref(detail))
+def settle(worker: int, outcome: int, error_type: str = "") -> None:
+    """Reports the outcome of a worker's page."""
+    name, detail = error_type.encode(), ctypes.c_void_p()
+    code = quick.kmb_subscription_settle_with(
+        worker, outcome, name, len(name), ctypes.byref(detail)
+    )
     check(code, detail)
 
 

@@ -56,7 +56,8 @@ class ErrorReason(enum.IntEnum):
     """LIMIT_EXCEEDED: the write would exceed the tenant's storage quota."""
 
     ERASED_EVENT_ID = 16
-    """EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped."""
+    """EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
+    dropped."""
 
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":

@@ -44,9 +44,12 @@ def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
     for name in options.keys() - WorkerOptions.__optional_keys__:
         raise TypeError(f"consume() got an unexpected keyword argument {name!r}")
     flags = abi.SUBSCRIBE_WORKER | (abi.SUBSCRIBE_REMOVAL_NOTICES if notices else 0)
-    flags |= flag(options.get("skip_expired", False), "skip_expired", abi.SUBSCRIBE_SKIP_EXPIRED)
-    flags |= flag(options.get("from_now", False), "from_now", abi.SUBSCRIBE_FROM_NOW)
-    flags |= flag(options.get("ordered_streams", False), "ordered_streams", abi.SUBSCRIBE_ORDERED_STREAMS)
+    is_set = options.get("skip_expired", False)
+    flags |= flag(is_set, "skip_expired", abi.SUBSCRIBE_SKIP_EXPIRED)
+    is_set = options.get("from_now", False)
+    flags |= flag(is_set, "from_now", abi.SUBSCRIBE_FROM_NOW)
+    is_set = options.get("ordered_streams", False)
+    flags |= flag(is_set, "ordered_streams", abi.SUBSCRIBE_ORDERED_STREAMS)
     return (
         flags,
         *[0] * 2,

@@ -5,14 +5,17 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast, overload
+from functools import partial
+from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, overload
 
 from kimberlite import _following as following
-from kimberlite._runtime import complete, run_until
+from kimberlite._runtime import Callbacks, run_until
 from kimberlite._generated_subscriptions import Subscription, OnState
+from kimberlite._callback_results import HandlerSignal, outcome_of
 from kimberlite._error_base import KimberliteError
 from kimberlite._filters import Classes, Texts, packed_filter
-from kimberlite._generated import SystemEventType
+from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEventType
+from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
 if TYPE_CHECKING:
     from typing_extensions import Protocol, Unpack
@@ -25,6 +28,17 @@ if TYPE_CHECKING:
     class _Stop(Protocol):
         def is_set(self) -> bool: ...
 
+    class _ConsumeOptions(WorkerOptions, total=False):
+        prefix: str
+        data_classes: Classes
+        types: Texts
+        subjects: Texts
+        on_removal: Callable[[RemovalNotice], object] | None
+        on_error: Callable[[Exception, SourcedEvent], object] | None
+        on_state: OnState
+        stop: _Stop | None
+        timeout_ms: int | None
+
 
 E = TypeVar("E")
 
@@ -35,23 +49,33 @@ _STOP_CHECK_MS: Final = 100
 class _Worker(Subscription):
     def run(
         self,
-        handle: Callable[[SourcedEvent], object],
+        callbacks: Callbacks,
+        handle: Callable[[list[SourcedEvent]], object],
+        handler_timeout_ms: int,
         on_error: Callable[[Exception, SourcedEvent], object] | None,
         stop: _Stop | None,
     ) -> None:
-        stopped: Callable[[], bool] = bool if stop is None else stop.is_set
+        def stopped() -> bool:
+            return callbacks.is_cancelled or (stop is not None and stop.is_set())
+
         while not stopped():
             page = self.next_page(None if stop is None else _STOP_CHECK_MS)
             if page is None or stopped():
                 continue
-            event = cast("SourcedEvent", page[0])
-            error = complete(handle, event)
-            if error is not None:
-                if stopped():
-                    return
-                if on_error is not None and (fatal := complete(on_error, error, event)):
-                    raise fatal
-            following.settle(self._handle, error)
+            error = callbacks.complete(handler_timeout_ms, handle, list(page))
+            if error is None:
+                following.settle(self._handle, HandlerOutcome.HANDLED)
+                continue
+            if stopped():
+                return
+            verdict = None
+            if on_error is not None:
+                verdict = callbacks.complete(0, on_error, error, page[0])
+            if callbacks.is_cancelled:
+                return
+            if not (verdict is None or isinstance(verdict, HandlerSignal)):
+                raise verdict
+            following.settle(self._handle, *outcome_of(error, verdict))
 
     def leave(self) -> None:
         self._queue.run(following.leave(self._handle))
@@ -61,13 +85,14 @@ def _dispatcher(
     handler: Callable[..., object],
     codec: EventCodec[Any] | None,
     on_removal: Callable[[RemovalNotice], object] | None,
-) -> Callable[[SourcedEvent], object]:
+    takes_batches: bool,
+) -> Callable[[list[SourcedEvent]], object]:
     from inspect import signature
 
     from kimberlite.admin import parse_removal_notice
 
     # Otherwise this mistake would fail, and perhaps park, every event.
-    arguments = ["event"] if codec is None else ["value", "event"]
+    arguments = ["batch"] if takes_batches else ["event"] if codec is None else ["value", "event"]
     try:
         # Some built-in functions have no signature.
         with suppress(ValueError):
@@ -75,13 +100,17 @@ def _dispatcher(
     except TypeError:
         raise TypeError(f"handler must be a function of ({', '.join(arguments)})") from None
 
-    def handle(event: SourcedEvent) -> object:
+    def handle(events: list[SourcedEvent]) -> object:
+        # A removal notice is alone in its page.
+        event = events[0]
         if on_removal is not None and event.type == SystemEventType.REMOVAL:
             return on_removal(parse_removal_notice(event.data.decode()))
         if codec is None:
-            return handler(event)
-        value = codec.decode(event)
-        return None if value is None else handler(value, event)
+            return handler(events if takes_batches else event)
+        pairs = [(value, one) for one in events if (value := codec.decode(one)) is not None]
+        if not pairs:
+            return None
+        return handler(pairs) if takes_batches else handler(*pairs[0])
 
     return handle
 
@@ -128,7 +157,7 @@ class WorkerMethods:
     ) -> None: ...
 
     def consume(
-        self: Any,
+        self,
         group: str,
         handler: Callable[..., object],
         *,
@@ -153,14 +182,85 @@ class WorkerMethods:
             client.consume("billing", bill, prefix="orders", max_attempts=5)
 
         If the handler raises an Exception, the event is retried, and parked after
-        ``max_attempts``. ``on_error(error, event)`` receives each failure, and can end the call by
-        raising. ``on_removal(notice)`` deletes the program's copies of removed events. With
-        asyncio, all of these may be coroutine functions.
+        ``max_attempts``; its subject's later events then wait. Raise ``RetryLater`` for an outage,
+        which does not count, or ``ParkEvent`` to park the event at once. ``on_error(error, event)``
+        receives each failure. It can return or raise one of these two signals, or end the call by
+        raising anything else. ``on_removal(notice)`` deletes the program's copies of removed
+        events. With asyncio, all of these may be coroutine functions.
+
+        After ``handler_timeout_ms``, a coroutine is cancelled, and ``on_error`` receives a
+        TimeoutError; a blocking handler cannot be interrupted. Any other cancellation inside a
+        handler is a failure too, which ``on_error`` receives as the CancelledError of
+        ``concurrent.futures``.
 
         Setting ``stop``, an Event of threading or asyncio, lets the current handler finish, commits
-        the progress and returns. Ctrl-C and cancellation also interrupt the handler, whose event is
-        then delivered again. Closing the client raises ClosedError.
+        the progress and returns. Ctrl-C and cancelling this call also interrupt the handler, whose
+        event is then delivered again. Closing the client raises ClosedError.
         """
+        self._consume(
+            group, handler, False, codec=codec, prefix=prefix, data_classes=data_classes,
+            types=types, subjects=subjects, on_removal=on_removal, on_error=on_error,
+            on_state=on_state, stop=stop, timeout_ms=timeout_ms, **options,
+        )  # fmt: skip
+
+    @overload
+    def consume_batches(
+        self,
+        group: str,
+        handler: Callable[[list[SourcedEvent]], object],
+        *,
+        codec: None = None,
+        **options: Unpack[_ConsumeOptions],
+    ) -> None: ...
+
+    @overload
+    def consume_batches(
+        self,
+        group: str,
+        handler: Callable[[list[tuple[E, SourcedEvent]]], object],
+        *,
+        codec: EventCodec[E],
+        **options: Unpack[_ConsumeOptions],
+    ) -> None: ...
+
+    def consume_batches(
+        self,
+        group: str,
+        handler: Callable[..., object],
+        *,
+        codec: EventCodec[Any] | None = None,
+        **options: Unpack[_ConsumeOptions],
+    ) -> None:
+        """Like ``consume``, with the same options, but calls ``handler(batch)``.
+
+        A batch is a list of up to ``batch_size`` events, by default 100. With a ``codec``, it has
+        a pair ``(value, event)`` for each event that is not ignored, and is never empty. If a batch
+        fails, ``on_error`` receives its first event, and its events are delivered again as batches
+        of one.
+        """
+        if options.get("batch_size", 0) == 0:
+            options["batch_size"] = DEFAULT_BATCH_SIZE
+        self._consume(group, handler, True, codec=codec, **options)
+
+    def _consume(
+        self: Any,
+        group: str,
+        handler: Callable[..., object],
+        takes_batches: bool,
+        /,
+        *,
+        codec: EventCodec[Any] | None,
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        on_removal: Callable[[RemovalNotice], object] | None = None,
+        on_error: Callable[[Exception, SourcedEvent], object] | None = None,
+        on_state: OnState = None,
+        stop: _Stop | None = None,
+        timeout_ms: int | None = None,
+        **options: Unpack[WorkerOptions],
+    ) -> None:
         from kimberlite._generated_worker_options import pack_worker
 
         for name, value, method, kind in (
@@ -171,18 +271,23 @@ class WorkerMethods:
         ):
             if value is not None and not hasattr(value, method):
                 raise TypeError(f"{name} must be {kind}, not {type(value).__name__}")
-        handle = _dispatcher(handler, codec, on_removal)
+        handle = _dispatcher(handler, codec, on_removal, takes_batches)
         wanted = packed_filter(types, subjects, prefix, data_classes)
         packed = pack_worker(options, on_removal is not None)
+        if options.get("batch_size") and not takes_batches:
+            raise InvalidArgumentError("batch_size requires consume_batches")
         opened = self._opener(_Worker, True, on_state)
         joining = following.join(self._handle, group, wanted, packed, timeout_ms, opened)
         if stop is None:
             worker = self._queue.run(joining)
         elif (worker := run_until(self._queue, joining, stop.is_set)) is None:
             return
+        callbacks, limit_ms = Callbacks(), options.get("handler_timeout_ms", 0)
         with worker:
             try:
-                worker.run(handle, on_error, stop)
+                callbacks.supervise(
+                    partial(worker.run, callbacks, handle, limit_ms, on_error, stop)
+                )
             except BaseException as error:
                 # A coroutine that is being destroyed cannot wait.
                 if not isinstance(error, GeneratorExit):

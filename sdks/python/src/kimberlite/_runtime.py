@@ -8,7 +8,7 @@ from types import CoroutineType, GeneratorType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
-from kimberlite._callback_results import reject_generator
+from kimberlite._callback_results import failure_of, signal_in
 from kimberlite._chunks import chunks
 from kimberlite._handles import AnyClient
 from kimberlite._queues import Fetcher, StoppedError, run
@@ -108,18 +108,28 @@ def iterate(
     return iterator
 
 
-def complete(function: Callable[..., object], *arguments: object) -> Exception | None:
-    """Runs a function of the user to its end; returns its exception, if any."""
-    try:
-        result = function(*arguments)
-    except Exception as error:
-        return error
-    if hasattr(result, "__await__"):
-        if isinstance(result, CoroutineType):
-            result.close()
-        raise TypeError("a callback returned an awaitable; use an AsyncClient")
-    reject_generator(result)
-    return None
+class Callbacks:
+    """Runs a worker's callbacks on the calling thread, where nothing can interrupt them."""
+
+    is_cancelled = False
+
+    def supervise(self, work: Callable[[], None]) -> None:
+        """Runs the worker's loop."""
+        work()
+
+    def complete(
+        self, _timeout_ms: int, function: Callable[..., object], *arguments: object
+    ) -> Exception | None:
+        """Runs a function of the user to its end; returns its exception or signal, if any."""
+        try:
+            result = function(*arguments)
+        except BaseException as error:
+            return failure_of(error)
+        if hasattr(result, "__await__"):
+            if isinstance(result, CoroutineType):
+                result.close()
+            raise TypeError("a callback returned an awaitable; use an AsyncClient")
+        return signal_in(result)
 
 
 def run_until(queue: Queue, operation: Operation[T], stopped: Callable[[], bool]) -> T | None:
