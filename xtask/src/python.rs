@@ -97,6 +97,7 @@ pub fn lint(root: &Path) -> Result<(), String> {
             "ruff format --check --config=pyproject.toml . ../../examples/python ../../packaging"
         ),
         words!("mypy"),
+        words!("mypy ../../examples/python/billing.py"),
         // It asks the `python` on the path where nobody names another, and there may be none.
         words!("pyright --pythonpath {interpreter}"),
         // The sources are their own stubs: what they promise must be there at run time.

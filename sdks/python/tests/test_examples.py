@@ -62,6 +62,17 @@ def test_example(name: str, arguments: list[str], expected: str, tmp_path: Path)
     assert expected in run_example(name, *arguments, cwd=tmp_path)
 
 
+def test_billing(tmp_path: Path) -> None:
+    """Each step reads its own write, and no step counts an event twice or out of order."""
+    assert run_example("billing.py", cwd=tmp_path).splitlines() == [
+        "a repeated request: ada owes 5000",
+        "after an outage: ada owes 3000, 0 parked",
+        "a poison event: 1 parked (KeyError), 1 waiting; grace owes 700",
+        "after the replay: ada owes 1100",
+        "after the erasure: ada owes 0, grace owes 700",
+    ]
+
+
 def test_governance() -> None:
     """The erasure needs permission, and keeps the event that a policy protects."""
     assert run_example("governance.py", cwd=KEYS).splitlines() == [
