@@ -132,6 +132,13 @@ fn pytest(root: &Path, python: &mut Command) -> Result<(), String> {
     check(root, python, words!("pytest --verbose --durations=10"))
 }
 
+/// Runs the example of a read model in PostgreSQL through crashes and erasures.
+pub fn postgres(root: &Path) -> Result<(), String> {
+    install_requirements(root, "requirements-dev.txt")?;
+    native::build_all(root)?;
+    check(root, &mut plain(root)?, words!("pytest --verbose tests/check_postgres_model.py"))
+}
+
 /// Runs the tests at full size, then on the oldest and the newest Python.
 pub fn versions(root: &Path) -> Result<(), String> {
     pytest(root, plain(root)?.env("KIMBERLITE_LONG", "1"))?;

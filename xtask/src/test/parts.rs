@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PROMTOOL, RPM, SANITIZERS,
-    SHELLCHECK, VALGRIND, WEBSOCKET,
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, POSTGRES, PROMTOOL, RPM,
+    SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
 };
 use super::{alerts, deny, oidc, proofs, vault, workflows};
 use crate::needs::{
@@ -105,6 +105,8 @@ pub static PARTS: &[Part] = {
         part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
         part(Check, "python-lint", "style, types, reference and coverage", python::lint)
             .needing(&[PYTHON]),
+        part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
+            .needing(&[PYTHON, POSTGRES]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),

@@ -23,6 +23,10 @@ pub fn of_runner(sdk: Sdk) -> Vec<&'static Need> {
 
 pub const JSON: Toolchain =
     &[need("JSON for Modern C++", "nlohmann-json3-dev", || has_header("nlohmann/json.hpp"))];
+pub const POSTGRES: Toolchain = &[need("the PostgreSQL server", "postgresql", || {
+    let versions = crate::files::inside("/usr/lib/postgresql".as_ref(), "").unwrap_or_default();
+    exists("initdb") || versions.iter().any(|version| version.join("bin/initdb").exists())
+})];
 pub const GTEST: Toolchain =
     &[need("GoogleTest", "libgtest-dev libgmock-dev", || has_header("gmock/gmock.h"))];
 pub const CPP_LINTERS: Toolchain =
