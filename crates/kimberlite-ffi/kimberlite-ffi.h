@@ -857,8 +857,9 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_SKIP_EVENT 37
 
 /**
- * Waits until a named reader or worker group has handled its events up to a position, and fails
- * with TIMEOUT otherwise. Parked events count only at the position itself.
+ * Waits until a named reader or worker group has handled its events up to a position, and all
+ * removal notices so far. It fails with TIMEOUT otherwise. Parked events count only at the
+ * position itself.
  */
 #define KMB_INVOKE_WAIT_FOR_READER 38
 

@@ -102,9 +102,9 @@ internal static class Service
 
         var poison = new NewEvent("not JSON", "deposited", "account/1");
         await client.AppendNamedAsync("accounts", poison);
-        await client.EraseSubjectAsync("ticket-1", "account/2", new EraseSubjectOptions());
-        var erasures = await client.QueryAsync<long>("SELECT max(position) FROM _removals");
-        await client.WaitForReaderAsync("statements", erasures[0]);
+        var erasure =
+            await client.EraseSubjectAsync("ticket-1", "account/2", new EraseSubjectOptions());
+        await client.WaitForReaderAsync("statements", erasure.Position);
         stop.Cancel();
         await workers;
         int parked = (await client.GroupStatusAsync("statements")).Parked.Count;

@@ -84,8 +84,7 @@ def submit(client: Client, customer: str, request_id: str, decide: Decide) -> in
 
 
 def erase(client: Client, customer: str, ticket: str) -> int:
-    client.erase_subject(ticket, customer)
-    return client.query("SELECT 1 FROM _removals").position
+    return client.erase_subject(ticket, customer).position
 
 
 def amount_due(client: Client, ledger: Ledger, customer: str, position: int) -> int:

@@ -83,8 +83,7 @@ def demonstrate(client: Client) -> None:
         # cut-end
     client.append("accounts", [NewEvent(b"not JSON", type="deposited", subject="account/1")])
     assert len(rows) == 6
-    client.erase_subject("ticket-1", "account/2")
-    client.wait_for_reader("statements", client.query("SELECT 1 FROM _removals").position)
+    client.wait_for_reader("statements", client.erase_subject("ticket-1", "account/2").position)
 
 
 def main() -> None:

@@ -4,10 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 use kimberlite::blocking::Client;
-use kimberlite::typed::{Aggregate, EventCodec};
+use kimberlite::typed::{Aggregate, CommandOptions, EventCodec};
 use kimberlite::{Consumer, DataClass, Message, NewEvent, SubscribeOptions, testing};
 use serde::{Deserialize, Serialize};
 
@@ -80,26 +79,16 @@ fn demonstrate(client: &Client, rows: &Rows) -> Result<(), Failure> {
     let deposit = |_: &i64| Ok::<_, Failure>(vec![AccountEvent::Deposited { amount: 100 }]);
     for subject in ["account/1", "account/2", "account/3"] {
         account.execute_blocking(client, ("accounts", subject), deposit)?;
-        account
-            .execute_blocking(client, ("accounts", subject), |balance| withdraw(*balance, 30))?;
+        let (id, once) = (("accounts", subject), CommandOptions::default().request_id("atm-17"));
+        let done = account.execute_with_blocking(client, id, &once, |b| withdraw(*b, 30))?;
+        client.wait_for_reader("statements", done.position)?;
     }
     // cut-end
+    assert_eq!(rows.lock().unwrap().len(), 6);
     let poison = NewEvent::new("not JSON").event_type("deposited").subject("account/1");
     client.append_named("accounts", [poison], &Default::default())?;
-    wait_until(|| rows.lock().unwrap().len() == 6)?;
-    wait_until(|| client.group_status("statements").is_ok_and(|s| !s.parked.is_empty()))?;
-    client.erase_subject("ticket-1", "account/2", &Default::default())?;
-    wait_until(|| rows.lock().unwrap().len() == 4)
-}
-
-fn wait_until(condition: impl Fn() -> bool) -> Result<(), Failure> {
-    let start = Instant::now();
-    while !condition() {
-        if start.elapsed() > Duration::from_secs(100) {
-            return Err("the workers made no progress".into());
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    let erasure = client.erase_subject("ticket-1", "account/2", &Default::default())?;
+    client.wait_for_reader("statements", erasure.position)?;
     Ok(())
 }
 

@@ -818,7 +818,8 @@ func (c *Client) SkipEvent(
 }
 
 // WaitForReader waits until a named reader or worker group has handled its events up to a position,
-// and fails with TIMEOUT otherwise. Parked events count only at the position itself.
+// and all removal notices so far. It fails with TIMEOUT otherwise. Parked events count only at the
+// position itself.
 //
 // name: the reader or group, which need not exist yet.
 //

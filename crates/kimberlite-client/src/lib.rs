@@ -21,6 +21,7 @@ mod cancellation;
 mod chunks;
 mod client;
 mod cloud_events;
+mod commit_times;
 mod config;
 mod connect_options;
 mod flow_control;

@@ -617,8 +617,9 @@ pub const KMB_INVOKE_BLOCKING_EVENTS: u32 = 36;
 /// and the audit trail records the decision.
 pub const KMB_INVOKE_SKIP_EVENT: u32 = 37;
 
-/// Waits until a named reader or worker group has handled its events up to a position, and fails
-/// with TIMEOUT otherwise. Parked events count only at the position itself.
+/// Waits until a named reader or worker group has handled its events up to a position, and all
+/// removal notices so far. It fails with TIMEOUT otherwise. Parked events count only at the
+/// position itself.
 pub const KMB_INVOKE_WAIT_FOR_READER: u32 = 38;
 
 /// Saves a query under a name that other queries can use as a table. It stores no data, and runs

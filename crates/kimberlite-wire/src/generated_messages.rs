@@ -4993,6 +4993,8 @@ pub struct WaitForReaderRequest {
     pub position: u64,
     /// The longest wait.
     pub wait_ms: u64,
+    /// The position up to which a reader with removal notices must have handled them; 2^64 - 1 for all so far.
+    pub last_removal: u64,
 }
 
 impl WaitForReaderRequest {
@@ -5001,6 +5003,7 @@ impl WaitForReaderRequest {
         self.name.put(out);
         self.position.put(out);
         self.wait_ms.put(out);
+        self.last_removal.put(out);
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
@@ -5014,6 +5017,7 @@ impl WaitForReaderRequest {
             name: reader.field("name")?,
             position: reader.field("position")?,
             wait_ms: reader.field("wait_ms")?,
+            last_removal: reader.field("last_removal")?,
         })
     }
 }
@@ -5025,6 +5029,8 @@ pub struct WaitForReaderResponse {
     pub exists: bool,
     /// Whether it has passed those events, and none at the position itself is parked.
     pub has_passed: bool,
+    /// The value with which to continue the wait.
+    pub last_removal: u64,
 }
 
 impl WaitForReaderResponse {
@@ -5032,6 +5038,7 @@ impl WaitForReaderResponse {
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.exists.put(out);
         self.has_passed.put(out);
+        self.last_removal.put(out);
     }
 
     /// Reads a body. Every field must be there; bytes
@@ -5044,6 +5051,7 @@ impl WaitForReaderResponse {
         Ok(WaitForReaderResponse {
             exists: reader.required("exists")?,
             has_passed: reader.required("has_passed")?,
+            last_removal: reader.required("last_removal")?,
         })
     }
 }

@@ -298,8 +298,9 @@ impl Client {
         self.as_core().skip_event(name, stream, offset.into().0, &self.options).await
     }
 
-    /// Waits until a named reader or worker group has handled its events up to a position, and
-    /// fails with TIMEOUT otherwise. Parked events count only at the position itself.
+    /// Waits until a named reader or worker group has handled its events up to a position, and all
+    /// removal notices so far. It fails with TIMEOUT otherwise. Parked events count only at the
+    /// position itself.
     ///
     /// `name`: The reader or group, which need not exist yet.
     ///

@@ -230,8 +230,9 @@ fn cloud_events_both_ways() {
     ok(&home, "import s in -f cloudevents --create non-phi");
     ok(&home, "append s 7");
     let out = parsed(&ok(&home, "export s -f cloudevents"));
+    let time = ok(&home, "query -f csv SELECT(max(timestamp_ns))FROM(s)");
     let mut plain = json!({
-        "specversion": "1.0", "id": "3", "source": "/tenants/1/streams/s",
+        "specversion": "1.0", "id": format!("3-{}", time.lines().last().unwrap()), "source": "/tenants/1/streams/s",
         "type": "kimberlite.event", "data": 7,
     });
     assert_eq!(out, [full, second, parsed(&cloud_event(3)).remove(0), plain.clone()]);

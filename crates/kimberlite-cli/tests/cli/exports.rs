@@ -169,3 +169,20 @@ fn exports_resume_across_erasure() {
         failed(&ran, 6, &["not in this stream"]);
     }
 }
+
+/// A file whose generated ids have no commit times is continued in the same form.
+#[test]
+fn cloud_events_with_the_earlier_ids_are_resumed() {
+    let home = Home::new();
+    ok(&home, "append s 7 8 --create non-phi");
+    let line = |offset: u64| {
+        let source = r#""source":"/tenants/1/streams/s","type":"kimberlite.event""#;
+        format!(
+            "{{\"specversion\":\"1.0\",\"id\":\"{offset}\",{source},\"data\":{}}}\n",
+            offset + 7
+        )
+    };
+    home.write("out", line(0));
+    ok(&home, "export s out -f cloudevents --resume");
+    assert_eq!(home.read("out"), (line(0) + &line(1)).as_bytes());
+}

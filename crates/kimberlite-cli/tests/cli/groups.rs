@@ -51,6 +51,15 @@ fn parked_events_are_replayed_and_discarded() {
     assert_eq!(run("discard billing --yes").out, "discarded: 1\n");
     assert_eq!(run("rewind billing --to 0 --yes").code, 0);
     assert_eq!(handle_until_parked(3, Some("KeyError")), b"abc");
+    let first = rows(&home, "blocking billing").remove(0);
+    assert_eq!(
+        json!([first["stream"], first["offset"], first["state"]]),
+        json!(["orders", 0, "parked"])
+    );
+    failed(&run("skip billing --stream orders --offset 7 --yes"), 3, &["does not block"]);
+    failed(&run("skip billing --stream orders --offset 0"), 2, &["--yes"]);
+    assert_eq!(run("skip billing --stream orders --offset 0 --yes").out, "skipped: 1\n");
+    assert_eq!(rows(&home, "blocking billing").len(), 2);
 }
 
 /// A rewind needs confirmation, and makes a reader show its events again.

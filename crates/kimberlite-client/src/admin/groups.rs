@@ -103,17 +103,20 @@ pub(super) async fn wait_for_reader(
     call: &CallOptions,
 ) -> Result<WaitResult, Error> {
     let timeout_ms = client.backend.timeout_ms(call)?;
-    let (end_ms, mut exists) = (now_ms() + timeout_ms, true);
+    let (end_ms, mut exists, mut last_removal) = (now_ms() + timeout_ms, true, u64::MAX);
     while let left_ms @ 1.. = end_ms.saturating_sub(now_ms()) {
         // The first response says whether the reader exists, so it must precede the deadline.
         let wait_ms = LONGEST_WAIT_MS.min(timeout_ms / 2);
-        let request = WaitForReaderRequest { name: name.to_string(), position, wait_ms };
+        let request =
+            WaitForReaderRequest { name: name.to_string(), position, wait_ms, last_removal };
         let call = CallOptions { timeout_ms: Some(left_ms), ..*call };
         match client.request(Request::WaitForReader(request), &call).await {
             Ok(Response::WaitForReader(body)) if body.has_passed => {
                 return Ok(WaitResult { position });
             }
-            Ok(Response::WaitForReader(body)) => exists = body.exists,
+            Ok(Response::WaitForReader(body)) => {
+                (exists, last_removal) = (body.exists, body.last_removal)
+            }
             Ok(other) => return Err(unexpected_response(&other)),
             Err(error) if error.code == ErrorCode::Timeout => {}
             Err(error) => return Err(error),

@@ -263,6 +263,8 @@ impl Command<'_> {
     }
 
     async fn load(&self, mut progress: Progress) -> Result<(Page, Progress), Error> {
+        // Even a snapshot that is no longer valid shows that the subject had this event.
+        let known_offset = (progress.event_count > 0).then_some(progress.last_offset);
         if !progress.has(AGGREGATE_STARTED) {
             let resumed = self.resume(progress).await?;
             progress = resumed.unwrap_or(progress.restarted());
@@ -278,7 +280,8 @@ impl Command<'_> {
             Err(e)
                 if is_first
                     && self.scope.subject.is_some()
-                    && e.reason() == ErrorReason::EventsExpired =>
+                    && e.reason() == ErrorReason::EventsExpired
+                    && known_offset.is_none_or(|offset| offset >= e.value) =>
             {
                 has_expired = true;
                 let page = self.read(progress, range.skip_expired(true)).await?;

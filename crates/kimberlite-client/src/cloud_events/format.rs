@@ -12,12 +12,11 @@ use super::members::{
     members_of, object, quoted, text, texts,
 };
 use super::syntax::{escaped, is_string, to_reference};
-use crate::read::page::Event;
 
 /// The type of an event that has none, because CloudEvents require one.
 const DEFAULT_TYPE: &str = "kimberlite.event";
 
-/// [`Event::to_cloud_event`] without a commit time. Its generated ids repeat in a stream that was
+/// [`crate::Event::to_cloud_event`] without a commit time. Its generated ids repeat in a stream that was
 /// recreated or restored, so prefer that method.
 pub fn to_cloud_event(
     data: &[u8],
@@ -25,35 +24,20 @@ pub fn to_cloud_event(
     offset: u64,
     source: &str,
 ) -> Result<String, Error> {
-    Event { offset, timestamp_ns: 0, data }.to_cloud_event(attributes, source)
+    format(data, attributes, (offset, 0), source)
 }
 
-impl Event<'_> {
-    /// The event as a CloudEvent, in one line of JSON. `source` identifies its stream, and is
-    /// written unless the metadata has a source. An event without an id gets its offset and commit
-    /// time, followed by a hash of `source` if it has its own. INVALID_ARGUMENT if `source` is empty
-    /// or the metadata is not a JSON object.
-    pub fn to_cloud_event(
-        &self,
-        attributes: &Attributes<'_>,
-        source: &str,
-    ) -> Result<String, Error> {
-        let Event { offset, timestamp_ns, data } = *self;
-        let place =
-            if timestamp_ns == 0 { offset.to_string() } else { format!("{offset}-{timestamp_ns}") };
-        format(data, attributes, place, source)
-    }
-}
-
-fn format(
+pub(crate) fn format(
     data: &[u8],
     attributes: &Attributes<'_>,
-    place: String,
+    (offset, timestamp_ns): (u64, u64),
     source: &str,
 ) -> Result<String, Error> {
     if source.is_empty() {
         return Err(Error::invalid("source is empty; name the stream by a URI, such as /visits"));
     }
+    let place =
+        if timestamp_ns == 0 { offset.to_string() } else { format!("{offset}-{timestamp_ns}") };
     let stored = attributes.metadata.unwrap_or("{}");
     let metadata = members_of(stored)
         .ok_or_else(|| Error::invalid("the event's metadata is not a JSON object"))?;

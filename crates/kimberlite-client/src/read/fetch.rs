@@ -10,8 +10,8 @@ use super::options::ReadOptions;
 use super::page::{Page, PageBuilder};
 use super::run_assembler::RunAssembler;
 use crate::backend::Backend;
+use crate::commit_times::find_commit;
 use crate::config::CallOptions;
-use crate::subscription::history::find_commit;
 use crate::types::{StreamId, unexpected_response};
 
 /// How often one read continues after an expiry.

@@ -6,6 +6,7 @@
 pub(crate) mod block_assembler;
 pub(crate) mod blocks;
 mod buffer_pool;
+mod cloud_event;
 pub(crate) mod fetch;
 pub(crate) mod options;
 pub(crate) mod page;

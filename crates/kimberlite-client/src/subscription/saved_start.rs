@@ -10,11 +10,12 @@ use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{Error, ErrorCode, SubscriptionState};
 
 use super::feed::RunFeed;
-use super::history::{find_commit, remaining};
+use super::history::remaining;
 use super::options::SubscribeOptions;
 use super::receiver::SubscriptionReceiver;
 use super::shared::PageSource;
 use crate::backend::Backend;
+use crate::commit_times::find_commit;
 use crate::config::CallOptions;
 use crate::wait::timeout::within;
 

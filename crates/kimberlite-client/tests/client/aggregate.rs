@@ -115,6 +115,54 @@ fn foreign_metadata_neither_hides_nor_invents_a_gap() {
     assert_eq!(account.read(Progress::default()), Err(ErrorCode::Removed));
 }
 
+/// Metadata that a program copies to another stream or subject reports no erasure, even where
+/// other events were erased. A number from an earlier release counts only there.
+#[test]
+fn copied_metadata_invents_no_gap() {
+    for has_erasure in [false, true] {
+        let [_, account] = accounts();
+        Account { client: account.client.clone(), subject: Some("other") }.execute("xyz");
+        let page = account.client.read(account.id(), 2, 1, 0, &NONE).unwrap();
+        if has_erasure {
+            account.erase(0);
+        }
+        for (json, is_gap) in [
+            (page.attributes(0).unwrap().metadata.unwrap(), false),
+            (r#"{"subjectsequence":7}"#, has_erasure),
+        ] {
+            let batch =
+                EventBatch::from_events([NewEvent::new("z").subject("a").metadata(json)]).unwrap();
+            account.client.append(account.id(), ExpectedOffset::Any, batch, &NONE).unwrap();
+            assert_eq!(
+                account.read(Progress::default()).err(),
+                is_gap.then_some(ErrorCode::Removed)
+            );
+        }
+    }
+}
+
+/// A client's offsets from a deleted stream do not apply to its successor until it starts over.
+#[test]
+fn saved_offsets_stay_with_their_stream() {
+    let [account, _] = accounts();
+    let (client, old) = (&account.client, account.execute("ab"));
+    client.erase("r", &EraseOptions::default().stream(account.id()), &NONE).unwrap();
+    client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();
+    let id = client.create_stream("s", DataClass::NonPhi, &NONE).unwrap();
+    let events = EventBatch::from_events(["c", "d", "e"].map(NewEvent::new)).unwrap();
+    client.append(id, ExpectedOffset::Any, events, &NONE).unwrap();
+    let read =
+        |options| client.read_named("s", &options, &NONE).map(|p| p.count()).map_err(|e| e.code);
+    let subscribed = client.subscribe_with(SubscribeOptions::stream_named("s", 2u64), &NONE);
+    assert_eq!(subscribed.unwrap_err().code, ErrorCode::StreamNotFound);
+    for _ in ["first", "retry"] {
+        assert_eq!(read(ReadOptions::from_offset(2u64)), Err(ErrorCode::StreamNotFound));
+    }
+    assert_eq!([0u64, 2].map(|offset| read(ReadOptions::from_offset(offset))), [Ok(3), Ok(1)]);
+    let saved = ReadOptions::from_offset(2u64).last_timestamp_ns(old.last_timestamp_ns);
+    assert_eq!(read(saved), Err(ErrorCode::OffsetOutOfRange));
+}
+
 /// A conflict reads only the new events, and an erasure restarts. Both count as attempts.
 #[test]
 fn conflicts_are_retried_until_no_attempt_remains() {
@@ -148,9 +196,11 @@ fn a_snapshot_does_not_survive_expiry_or_its_stream() {
         let policy = SetPolicyOptions::default().expire_after(Duration::from_millis(1));
         account.client.set_policy(&policy.stream(account.id()), &NONE).unwrap();
         wait_until("the events have expired", || {
-            account.client.expire(&ExpireOptions::default(), &NONE).unwrap();
-            account.read(Progress::default()).is_err()
+            account.client.expire(&ExpireOptions::default(), &NONE).unwrap().expired > 0
         });
+        // Without a snapshot, a subject whose events are all gone looks like a new one.
+        let fresh = account.subject.map(|_| "!".to_string()).ok_or(ErrorCode::Removed);
+        assert_eq!(account.read(Progress::default()), fresh);
         assert_eq!(account.read(saved(snapshot, STRICT)), Err(ErrorCode::Removed));
         assert_eq!(account.read(saved(snapshot, LENIENT)).unwrap(), "!");
         account.client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();

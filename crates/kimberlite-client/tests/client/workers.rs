@@ -34,7 +34,9 @@ pub fn subject_of(offset: u64) -> String {
 pub fn database(events: u64) -> (Client, StreamId) {
     let client = Client::connect(Config::new(["memory:?allow_removal"])).unwrap();
     let id = stream(&client, "accounts");
-    append(&client, id, 0..events);
+    if events > 0 {
+        append(&client, id, 0..events);
+    }
     (client, id)
 }
 

@@ -161,6 +161,9 @@ fn workers_must_agree_and_are_limited() {
     let mut log = TestLog::new();
     let typed = GroupHeartbeatRequest { filter: EventFilter::default().event_type("x"), ..of(2) };
     assert!(log.beat(of(1)).unwrap().same_filter);
+    // The leader learns the filter from the first heartbeat after the group's creation.
+    assert_eq!(log.beat(typed.clone()).unwrap_err().code, ErrorCode::Overloaded);
+    log.beat(of(1)).unwrap();
     assert_eq!(log.beat(typed.clone()).unwrap_err().code, ErrorCode::InvalidArgument);
     log.group().members().end_lease(1);
     assert!(!log.beat(typed.clone()).unwrap().same_filter);

@@ -25,7 +25,7 @@ struct Progress {
     streams: EventFilter,
     /// One place for a named reader.
     places: Vec<Place>,
-    /// Whether an event at the position is parked, or a notice up to it is unhandled.
+    /// Whether an event at the position is parked, or a notice is unhandled.
     is_held: bool,
 }
 
@@ -44,11 +44,14 @@ struct ReaderWait<'a> {
 pub(crate) async fn wait_for_reader(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
-    request: WaitForReaderRequest,
+    mut request: WaitForReaderRequest,
     mut deadline: Deadline,
 ) -> OperationResult {
     check_name("the reader's name", &request.name)?;
     check_position("position", request.position.saturating_add(1), reads.applied.position())?;
+    // An erasure's receipt has the position of its search, which precedes its notices.
+    let newest = reads.applied.catalogue().removals.last_of(caller.tenant_id()).any;
+    request.last_removal = request.last_removal.min(newest);
     let (reads, waiter) = (&reads, WaiterId::default());
     let mut wait = ReaderWait { reads, caller: &caller, request: &request, waiter, examined: None };
     let has_passed = loop {
@@ -60,7 +63,11 @@ pub(crate) async fn wait_for_reader(
             break true;
         }
     };
-    let body = WaitForReaderResponse { exists: wait.examined.is_some(), has_passed };
+    let body = WaitForReaderResponse {
+        exists: wait.examined.is_some(),
+        has_passed,
+        last_removal: request.last_removal,
+    };
     Ok(TaggedResponse::new(Response::WaitForReader(body)))
 }
 
@@ -80,16 +87,16 @@ impl ReaderWait<'_> {
 
     fn progress(&self) -> Result<Option<Progress>, Error> {
         let (catalogue, tenant_id) = (self.reads.applied.catalogue(), self.caller.tenant_id());
-        let WaitForReaderRequest { name, position, .. } = self.request;
+        let WaitForReaderRequest { name, position, last_removal, .. } = self.request;
         Ok(catalogue.live(tenant_id)?.readers.get(name).map(|reader| {
             let has_position = |queue: &SubjectQueue| {
                 let later = queue.waiting.partition_point(|event| event.position < *position);
                 let events = [Some(&queue.first.event), queue.waiting.get(later)];
                 events.into_iter().flatten().any(|event| event.position == *position)
             };
-            let last_notice = catalogue.removals.last_of(tenant_id).any.min(*position);
             let is_held = reader.group.iter().flat_map(|g| g.parked.0.values()).any(has_position)
-                || (reader.record.removal_notices && reader.place().position.max(1) <= last_notice);
+                || (reader.record.removal_notices
+                    && reader.place().position.max(1) <= *last_removal);
             Progress {
                 streams: reader.record.streams.clone(),
                 places: reader.current_places(),

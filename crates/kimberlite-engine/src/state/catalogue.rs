@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use kimberlite_wire::{DataClass, Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode, Place};
 
 use super::former_streams::FormerStream;
 use super::group_changes::GroupChanges;
@@ -325,6 +325,16 @@ impl Catalogue {
     pub(crate) fn readers(&self) -> impl Iterator<Item = (u64, &String, &NamedReader)> {
         let tenants = self.tenants.keys().filter_map(|id| Some((*id, self.tenant(*id)?)));
         tenants.flat_map(|(id, t)| t.readers.iter().map(move |(name, reader)| (id, name, reader)))
+    }
+
+    pub(crate) fn is_erased(&self, event: Place) -> bool {
+        let stream = self.stream(event.stream_id);
+        stream.is_some_and(|stream| stream.was_erased(event.offset..event.offset.saturating_add(1)))
+    }
+
+    /// Whether an event has expired, or its stream was deleted.
+    pub(crate) fn has_expired(&self, event: Place) -> bool {
+        self.stream(event.stream_id).is_none_or(|stream| event.offset < stream.first_offset())
     }
 
     /// Sets or deletes a named reader; `false` if its tenant does not exist.

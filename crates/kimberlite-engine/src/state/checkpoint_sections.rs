@@ -5,7 +5,6 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 use super::catalogue::Catalogue;
 use super::deletions;
-use super::former_streams;
 use super::tenant_quotas;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
@@ -29,7 +28,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 13, encode: deletions::encode, decode: deletions::decode },
     Section { tag: 14, encode: tenant_quotas::encode, decode: tenant_quotas::decode },
     Section { tag: 15, encode: encode_group_extensions, decode: decode_group_extensions },
-    Section { tag: 16, encode: former_streams::encode, decode: former_streams::decode },
+    Section { tag: 16, encode: deletions::encode_former, decode: deletions::decode_former },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use kimberlite_proof::Deletion;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
-use kimberlite_wire::{DataClass, Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode, limit};
 
-use super::catalogue::{Catalogue, DeletionSummary};
+use super::catalogue::{Catalogue, DeletionSummary, Tenant};
+use super::erasure_notes::ErasedWrites;
+use super::former_streams::FormerStream;
 use super::offset_set::OffsetSet;
-use super::retention::PolicyScope;
+use super::retention::{Policy, PolicyScope};
 use super::stream::Stream;
+use super::stream_names::fold;
 use crate::sync::Ordering;
 
 impl Catalogue {
@@ -83,6 +86,23 @@ impl Catalogue {
     }
 }
 
+impl Tenant {
+    pub(crate) fn former_stream(&self, name: &str) -> Option<&FormerStream> {
+        (!self.former_streams.is_empty()).then(|| self.former_streams.get(&fold(name)))?
+    }
+
+    fn remember(&mut self, deleted: &Stream, policy: Policy, erased: Option<ErasedWrites>) {
+        let name = fold(&deleted.identity.name);
+        let start = deleted.head().0.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
+        let earlier = self.former_streams.remove(&name).filter(|_| start == 0);
+        let mut former = FormerStream { policy, ..earlier.unwrap_or_default() };
+        former.erased.extend(erased.filter(|erased| erased.ids_end > start));
+        if policy != Policy::default() || !former.erased.is_empty() {
+            self.former_streams.insert(name, former);
+        }
+    }
+}
+
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
     if !catalogue.uses_deletion {
         return;
@@ -112,6 +132,28 @@ pub(super) fn decode(
         for policy in Arc::make_mut(&mut tenant.retention).policies.values_mut() {
             policy.delete_empty = bool::take(reader)?;
         }
+    }
+    Ok(())
+}
+
+pub(super) fn encode_former(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for tenant_id in catalogue.tenant_ids() {
+        for (name, former) in catalogue.tenant(tenant_id).iter().flat_map(|t| &t.former_streams) {
+            tenant_id.put(out);
+            name.put(out);
+            former.put(out);
+        }
+    }
+}
+
+pub(super) fn decode_former(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let tenant = catalogue.live_mut(u64::take(reader)?);
+        let tenant = tenant.ok_or(DecodeError::new("has a deleted stream of an unknown tenant"))?;
+        tenant.former_streams.insert(Field::take(reader)?, Field::take(reader)?);
     }
     Ok(())
 }

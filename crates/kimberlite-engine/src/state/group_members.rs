@@ -6,8 +6,6 @@ use std::time::{Duration, Instant};
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{EventAttempts, EventFilter, Place};
 
-use super::worker_group::Partition;
-
 pub(super) const LEASE: Duration = Duration::from_millis(READER_LEASE_MS);
 
 #[derive(Debug)]
@@ -81,8 +79,9 @@ impl GroupMembers {
         *passed = (epoch, if passed.0 == epoch { passed.1.max(place) } else { place });
     }
 
-    pub(crate) fn place(&self, number: u32, partition: &Partition) -> Place {
-        let passed = self.passed.get(&number).filter(|(epoch, _)| *epoch == partition.epoch);
-        passed.map_or(partition.place, |(_, place)| partition.place.max(*place))
+    /// The place of a partition whose logged epoch and place are these.
+    pub(super) fn place(&self, partition: u32, epoch: u64, logged: Place) -> Place {
+        let passed = self.passed.get(&partition).filter(|passed| passed.0 == epoch);
+        passed.map_or(logged, |passed| logged.max(passed.1))
     }
 }

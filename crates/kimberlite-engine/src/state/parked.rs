@@ -8,8 +8,6 @@ use std::sync::Arc;
 
 use kimberlite_wire::{ParkedEntry, Place};
 
-use super::catalogue::Catalogue;
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SubjectQueue {
     pub(crate) first: ParkedEntry,
@@ -83,17 +81,5 @@ impl ParkedEvents {
             }
             self.pop_while(*id, replay, &is_gone);
         }
-    }
-}
-
-impl Catalogue {
-    pub(crate) fn is_erased(&self, event: Place) -> bool {
-        let stream = self.stream(event.stream_id);
-        stream.is_some_and(|stream| stream.was_erased(event.offset..event.offset.saturating_add(1)))
-    }
-
-    /// Whether an event has expired, or its stream was deleted.
-    pub(crate) fn has_expired(&self, event: Place) -> bool {
-        self.stream(event.stream_id).is_none_or(|stream| event.offset < stream.first_offset())
     }
 }

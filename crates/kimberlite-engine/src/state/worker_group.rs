@@ -70,7 +70,10 @@ impl WorkerGroup {
     /// The place of each partition, including the progress that only memory has.
     pub(crate) fn current_places(&self) -> Vec<Place> {
         let members = self.members();
-        (0..).zip(&self.partitions).map(|(number, state)| members.place(number, state)).collect()
+        (0..)
+            .zip(&self.partitions)
+            .map(|(number, state)| members.place(number, state.epoch, state.place))
+            .collect()
     }
 
     /// The workers with unexpired leases, in ascending order.

@@ -243,7 +243,7 @@ fn invalid_requests_are_rejected() {
     for (request, detail) in [
         (claim("g", false), "is a worker group"),
         (claim("r", false), "receives removal notices"),
-        (beat(|b| b.name = "n".into()), "receives removal notices"),
+        (beat(|b| (b.name, b.partition_count) = ("n".into(), 0)), "receives removal notices"),
         (beat(|b| b.name = "r".into()), "is a named reader"),
         (beat(|b| b.worker = 0), "is 0"),
         (beat(|b| b.partition_count = 2), "partitions, not 2"),

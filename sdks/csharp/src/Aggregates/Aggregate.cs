@@ -106,6 +106,11 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default)
         {
             _ = client ?? throw new InvalidArgumentException("client is null");
+            if (options?.RequestId?.Length == 0)
+            {
+                // The library would take it for none, and store a repeat again.
+                throw new InvalidArgumentException("RequestId is empty");
+            }
             KmbAggregate progress = Start(id, saved);
             TState state = saved == null ? default! : copy!(saved.State);
             var append = new AppendOptions

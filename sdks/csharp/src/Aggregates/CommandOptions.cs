@@ -4,7 +4,7 @@ namespace Kimberlite.Client
     public sealed class CommandOptions
     {
         /// <summary>Makes the command safe to repeat: if the stream or subject has events of a
-        /// command with this id, nothing is decided or appended. An empty id is none.</summary>
+        /// command with this id, nothing is decided or appended. It must not be empty.</summary>
         public string? RequestId { get; set; }
 
         /// <summary>The text of a JSON object, which each event receives as its metadata.</summary>

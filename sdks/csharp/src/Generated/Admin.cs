@@ -529,8 +529,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Waits until a named reader or worker group has handled its events up to a
-        /// position, and fails with TIMEOUT otherwise. Parked events count only at the position
-        /// itself.</summary>
+        /// position, and all removal notices so far. It fails with TIMEOUT otherwise. Parked events
+        /// count only at the position itself.</summary>
         /// <param name="name">The reader or group, which need not exist yet.</param>
         /// <param name="position">The position of a write.</param>
         /// <param name="cancellationToken">Cancels the call.</param>

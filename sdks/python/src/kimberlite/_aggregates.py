@@ -197,6 +197,9 @@ class _Command(Generic[S, E]):
         request_id: str | None,
         timeout_ms: int | None,
     ) -> None:
+        if request_id == "":
+            # The library would take it for none, and store a repeat again.
+            raise InvalidArgumentError("request_id is empty")
         if subject is not None and not isinstance(subject, str):
             raise InvalidArgumentError("subject must be a non-empty string, or None for the stream")
         fields = [0, 0, 0, 0, 0]

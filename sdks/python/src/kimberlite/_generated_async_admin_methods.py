@@ -741,7 +741,8 @@ class AsyncAdminMethods:
         timeout_ms: int | None = None,
     ) -> WaitResult:
         """Waits until a named reader or worker group has handled its events up to a position, and
-        fails with TIMEOUT otherwise. Parked events count only at the position itself.
+        all removal notices so far. It fails with TIMEOUT otherwise. Parked events count only at the
+        position itself.
 
         :param name:
             The reader or group, which need not exist yet.

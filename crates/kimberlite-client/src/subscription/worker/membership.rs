@@ -204,7 +204,7 @@ impl Membership {
         request: &mut GroupHeartbeatRequest,
         mut call: CallOptions,
     ) -> Result<(), Error> {
-        let mut is_failing = false;
+        let (mut is_failing, join_by_ms) = (false, now_ms() + self.backend.timeout_ms(&call)?);
         loop {
             match self.heartbeat(request, &call).await {
                 result if request.leave => return result,
@@ -213,6 +213,10 @@ impl Membership {
                     self.wake_all();
                     self.wait(&|s| if s.ended.is_some() { 0 } else { s.scheduler.heartbeat_ms() })
                         .await?;
+                }
+                // The server cannot compare filters until the group's workers have sent theirs.
+                Err(e) if e.code == ErrorCode::Overloaded && now_ms() < join_by_ms => {
+                    sleep(RETRY_PAUSE).await?;
                 }
                 Err(error) if request.group_id == 0 || is_final(&error) => return Err(error),
                 Err(cause) => {

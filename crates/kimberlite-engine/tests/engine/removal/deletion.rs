@@ -222,3 +222,22 @@ fn checkpoints_forget_deleted_streams() {
     });
     assert!(many < few + 512, "{few} and {many} bytes");
 }
+
+/// A stream's policy and erased ids pass to each later stream with its name, across restarts.
+#[test]
+fn a_recreated_stream_keeps_its_policy_and_erased_ids() {
+    use super::stale_writes::{message, write};
+    let site = Site::new(1);
+    let first = site.stream("chart");
+    site.policy(SetPolicyRequest { stream_id: first, ..expiring("", 2) });
+    write(&site, &[first], &[message("a")], None).unwrap();
+    site.erase(of_subject("a")).unwrap();
+    site.delete_stream(first).unwrap();
+    site.delete_stream(site.stream("Chart")).unwrap();
+    for site in reopened(&site) {
+        let [chart, other] = ["CHART", "other"].map(|name| site.stream(name));
+        assert_eq!(site.text("SELECT group_concat(stream) FROM _policies"), "CHART");
+        assert_eq!(write(&site, &[chart], &[message("a")], None), Err(ErrorCode::EventIdConflict));
+        assert_eq!(write(&site, &[chart, other], &["b", "a"].map(message), None), Ok(vec![0, 0]));
+    }
+}

@@ -98,7 +98,10 @@ fn retries_and_conditions() {
             Err(ErrorCode::OffsetMismatch)
         );
         assert_eq!(append_if(&site, stream, "new", unseen("expired", 0)), Err(ErrorCode::Removed));
-        assert_eq!(append_if(&site, stream, "erased", unseen("erased", 2)), Ok(2));
+        assert_eq!(
+            append_if(&site, stream, "erased", unseen("erased", 2)),
+            Err(ErrorCode::EventIdConflict)
+        );
         assert_eq!(append_if(&site, stream, "expired", vec![]), Ok(4));
     }
 }

@@ -18,6 +18,15 @@ pub fn write(
     events: &[NewEvent],
     condition: Option<SubjectCondition>,
 ) -> Result<Vec<u64>, ErrorCode> {
+    try_write(site, streams, events, condition).map_err(|error| error.code)
+}
+
+fn try_write(
+    site: &Client,
+    streams: &[u64],
+    events: &[NewEvent],
+    condition: Option<SubjectCondition>,
+) -> Result<Vec<u64>, Error> {
     let batch = EventBatch::from_events(events).unwrap();
     let count = batch.count() / streams.len() as u32;
     let append = |&stream_id| StreamAppend { stream_id, expected_offset: ANY, count };
@@ -31,23 +40,24 @@ pub fn write(
         ..Default::default()
     };
     let response = block_on(site.start(Request::AppendIf(request), batch.payload().clone()));
-    let Response::AppendIf(done) = response.map_err(|error| error.code)?.body else { panic!() };
+    let Response::AppendIf(done) = response?.body else { panic!() };
     Ok(done.first_offsets)
 }
 
-/// A retry of a wholly or partly erased write gets its original result. Any other use of an erased
-/// id is a conflict.
+/// Any use of an erased id is a conflict, because a retry cannot be told from a correction.
 #[test]
 fn idempotent_retries_write_nothing() {
     let site = Site::new(1);
     let (s, t) = (site.stream("s"), site.packed_stream("t"));
     let send = |site: &Site| {
-        assert_eq!(write(site, &[s], &[message("a")], None), Ok(vec![0]));
-        assert_eq!(write(site, &[t], &["a", "b", "c"].map(message), None), Ok(vec![0]));
-        assert_eq!(write(site, &[s, t], &["c", "d"].map(message), None), Ok(vec![1, 3]));
+        [
+            write(site, &[s], &[message("a")], None),
+            write(site, &[t], &["a", "b", "c"].map(message), None),
+            write(site, &[s, t], &["c", "d"].map(message), None),
+        ]
     };
     let check = |site: &Site| {
-        send(site);
+        assert_eq!(send(site).map(Result::unwrap_err), [EventIdConflict; 3]);
         let altered = [message("a"), event("b", "other").event_id("id-of-b"), message("c")];
         for events in [&altered[..], &["new", "a"].map(message), &["c", "b", "a"].map(message)] {
             assert_eq!(write(site, &[t], events, None), Err(EventIdConflict));
@@ -55,7 +65,7 @@ fn idempotent_retries_write_nothing() {
         assert_eq!([site.texts("s"), site.texts("t")], ["--", "-<b>-<d>"]);
     };
     let before = site.on(site.disk.duplicate());
-    send(&site);
+    assert_eq!(send(&site).map(Result::unwrap), [vec![0], vec![0], vec![1, 3]]);
     let after = site.on(site.disk.duplicate());
     for subject in ["a", "c"] {
         site.erase(of_subject(subject)).unwrap();
@@ -64,7 +74,9 @@ fn idempotent_retries_write_nothing() {
     let grants = kimberlite_engine::Grants::parse(&["append:s"]).unwrap();
     let ingest =
         Client { caller: site.caller.restricted_to(Some(grants)).into(), ..root(&site.engine) };
-    assert_eq!(write(&ingest, &[s], &[message("a")], None), Ok(vec![0]));
+    let correction = event("z", "corrected").event_id("id-of-a");
+    let error = try_write(&ingest, &[s], &[correction], None).unwrap_err();
+    assert_eq!((error.reason(), error.value), (ErrorReason::ErasedEventId, 0));
     reapply(&site, &before, true);
     assert_eq!(write(&before, &[s], &[message("a")], None), Err(EventIdConflict));
     assert_eq!(write(&before, &[t], &[message("b")], None), Ok(vec![0]));

@@ -175,7 +175,7 @@ fn the_format_of_notes_does_not_change() {
             "case,generation 1 of b"
         );
         let free = admin.id_of("free").unwrap();
-        assert_eq!(write(&admin, &[free], &[message("a")], None), Ok(vec![0]));
+        assert_eq!(write(&admin, &[free], &[message("a")], None), Err(ErrorCode::EventIdConflict));
     }
 }
 

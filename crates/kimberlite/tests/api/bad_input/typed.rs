@@ -2,7 +2,7 @@
 
 use kimberlite::core::aggregate::{Progress, Scope, step};
 use kimberlite::core::{self, block_on};
-use kimberlite::typed::{Aggregate, EventCodec};
+use kimberlite::typed::{Aggregate, CommandOptions, EventCodec};
 use kimberlite::{Consumer, Error, ErrorCode, Event, SubscribeOptions, blocking};
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +20,8 @@ pub fn of_client(table: &mut Table, client: &core::Client, stream: core::StreamI
         ("non-empty", "", plain(), ready),
         ("options", "a", plain().idempotent(), ready),
         ("AGGREGATE_DECIDE", "a", plain(), 0),
-        ("metadata", "a", plain(), ready),
+        ("sets the subject", "a", plain(), ready),
+        ("request_id", "a", plain().request_id(""), ready),
     ] {
         let scope = Scope { stream, subject: Some(subject), append: &append };
         let progress = Progress { flags, ..Progress::default() };
@@ -61,6 +62,18 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
     row("Aggregate::execute", "Measured", executed.map(drop));
     let executed = count().execute_blocking(blocking, source, decide);
     row("Aggregate::execute_blocking", "Measured", executed.map(drop));
+    let nameless = CommandOptions::default().request_id("");
+    let executed = block_on(count().execute_with(&client, source, &nameless, decide));
+    row("Aggregate::execute_with", "request_id", executed.map(drop));
+    let executed = count().execute_with_blocking(blocking, source, &nameless, decide);
+    row("Aggregate::execute_with_blocking", "request_id", executed.map(drop));
+    let executed = count().execute_with_blocking(blocking, source, &nameless, decide);
+    row("CommandOptions::request_id", "request_id", executed.map(drop));
+    let (list, valid) = (CommandOptions::default().metadata("[]"), |_: &u32| {
+        Ok::<_, Error>(vec![Reading::Measured { value: 1.0 }])
+    });
+    let executed = count().execute_with_blocking(blocking, source, &list, valid);
+    row("CommandOptions::metadata", "metadata", executed.map(drop));
 
     let plain = Consumer::new(SubscribeOptions::group(""));
     let typed = Consumer::typed(SubscribeOptions::all_streams(0), codec());
@@ -69,6 +82,8 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
         ("Consumer::typed", block_on(client.consume(&typed, async |_| Err(())))),
         ("Client::consume", block_on(client.consume(&plain, async |_| Err(())))),
         ("blocking::Client::consume", blocking.consume(&typed, |_| Err(()))),
+        ("Client::consume_batches", block_on(client.consume_batches(&plain, async |_| Err(())))),
+        ("blocking::Client::consume_batches", blocking.consume_batches(&plain, |_| Err(()))),
     ] {
         table.refused(function, "no name", ErrorCode::InvalidArgument, &["name"], || result);
     }

@@ -207,8 +207,10 @@ impl Scheduler {
         }
         let needs_announcement =
             self.is_suspect(item.event) || (has_crashed && self.policy.has_limit());
-        if !needs_announcement || self.announcement.is_some_and(|a| a.item == item && a.is_stored())
-        {
+        if !needs_announcement {
+            return (self.changes[2] < self.retraction).then_some(Offer::Later);
+        }
+        if self.announcement.is_some_and(|a| a.item == item && a.is_stored()) {
             return None;
         }
         // If the event is not delivered after all, this entry retracts the announcement.

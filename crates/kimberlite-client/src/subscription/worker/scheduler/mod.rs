@@ -115,8 +115,12 @@ pub(super) struct Scheduler {
     pub(super) prefers_replay: bool,
     /// A batch has failed, so the events before this place are delivered one by one.
     alone_until: Place,
-    /// How many more events up to `crash_position` are announced.
+    /// How many more events up to `crash_position` are announced. Each counts for the milliseconds
+    /// that its handler takes.
     suspects: u32,
+    /// The change that ends the last announcement. Until it is logged, a crash would count against
+    /// that event.
+    retraction: u64,
     turn_ends_ms: u64,
     lease_ends_ms: u64,
     heartbeat_ms: u64,

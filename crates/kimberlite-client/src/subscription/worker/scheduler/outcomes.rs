@@ -5,6 +5,8 @@ use kimberlite_wire::{EventOutcome, HandlerOutcome, Place};
 use super::jobs::{Item, Job, JobKind, MAX_SUSPECTS, after};
 use super::{COMMIT_MS, Failure, NoticeSearch, Phase, Scheduler};
 
+/// The fewest events that are announced after a crash, in addition to a batch.
+const MIN_SUSPECTS: u64 = 16;
 const HANDLER_TIMEOUT: &str = "HandlerTimeout";
 /// The time that an SDK has to interrupt a handler after its deadline.
 const GRACE_MS: u64 = 1_000;
@@ -25,8 +27,12 @@ impl Scheduler {
             self.searches.push_back(search);
         }
         if self.announcement.take().is_some() || job.overruns > 0 {
-            self.suspects = self.suspects.saturating_sub(1);
+            // A slow handler has had few events since its last commit, but at least one batch.
+            let most = u64::from(MAX_SUSPECTS) / (self.policy.batch_size() as u64 + MIN_SUSPECTS);
+            let handler_ms = now_ms - job.delivered_ms.unwrap_or(now_ms);
+            self.suspects = self.suspects.saturating_sub(handler_ms.min(most).max(1) as u32);
             self.note_change(0);
+            self.retraction = self.changes[0];
         }
         let is_late = self.deadline_ms(&job, 0).is_some_and(|deadline_ms| now_ms >= deadline_ms);
         if outcome == HandlerOutcome::Failed && is_late {

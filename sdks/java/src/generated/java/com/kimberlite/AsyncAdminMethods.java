@@ -615,8 +615,9 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
-     * Waits until a named reader or worker group has handled its events up to a position, and fails
-     * with TIMEOUT otherwise. Parked events count only at the position itself.
+     * Waits until a named reader or worker group has handled its events up to a position, and all
+     * removal notices so far. It fails with TIMEOUT otherwise. Parked events count only at the
+     * position itself.
      *
      * @param name The reader or group, which need not exist yet.
      * @param position The position of a write.
