@@ -184,5 +184,5 @@ fn cloud_events_with_the_earlier_ids_are_resumed() {
     };
     home.write("out", line(0));
     ok(&home, "export s out -f cloudevents --resume");
-    assert_eq!(home.read("out"), (line(0) + &line(1)).as_bytes());
+    assert_eq!(home.file("out"), (line(0) + &line(1)).as_bytes());
 }
