@@ -264,13 +264,19 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
 
 fn go(tree: &Tree<'_>) -> Result<(), String> {
     let (suite, package) = (&tree.suites.go, tree.folder.join("sdks/go"));
-    let mut excluded = suite.excluded.clone();
+    let (mut excluded, mut duplicates) = (Vec::new(), examples(tree, "go", ".go")?.duplicates);
+    for test in &suite.excluded {
+        match test.strip_prefix("TestExamples/") {
+            Some(example) => duplicates.push(example.to_string()),
+            None => excluded.push(test.clone()),
+        }
+    }
     for name in &suite.helpers {
         let text = files::read(&package.join(format!("{name}_test.go")))?;
         let functions = text.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
         excluded.extend(functions.map(|(function, _)| function.to_string()));
     }
-    let (excluded, duplicates) = (excluded.join("|"), examples(tree, "go", ".go")?.duplicates);
+    let excluded = excluded.join("|");
     let skipped = format!("-skip=^({excluded})$|^TestExamples$/^({})$", duplicates.join("|"));
     let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
     tests.args(suite.files.iter().chain(&suite.helpers).map(|name| format!("{name}_test.go")));

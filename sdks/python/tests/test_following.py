@@ -41,7 +41,7 @@ def test_a_filtered_page_keeps_its_offsets(client: Client, mixed: StreamId) -> N
         assert [(e.offset, e.data) for e in page] == [(1, b"1"), (3, b"3"), (4, b"4")]
         assert (page.offsets, page.first_offset, page.end_offset) == ((1, 3, 4), 1, 6)
         assert (page[1].offset, page[1].stream, page[1].type) == (3, "events", "yes")
-    assert '"id":"3"' in to_cloud_event(read[1], "/")
+    assert f'"id":"3-{read[1].timestamp_ns}"' in to_cloud_event(read[1], "/")
 
 
 def test_columns_keep_the_offsets(client: Client, mixed: StreamId) -> None:

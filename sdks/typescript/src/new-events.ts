@@ -156,6 +156,18 @@ function jsonOf(metadata: object, index: number): string {
   if (typeof json !== 'string') {
     throw wrongValue(index, '.metadata.toJSON()', 'an object', json);
   }
+  if (/null|\{\}/.test(json)) {
+    JSON.stringify(metadata, (key, value: unknown) => {
+      const isLost =
+        value instanceof Map ||
+        value instanceof Set ||
+        (typeof value === 'number' && !Number.isFinite(value));
+      if (isLost) {
+        throw wrongValue(index, `.metadata field "${key}"`, 'a value that JSON can hold', value);
+      }
+      return value;
+    });
+  }
   return json;
 }
 

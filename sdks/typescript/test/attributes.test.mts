@@ -228,6 +228,8 @@ withStream('the error for a bad attribute names it', async (client, stream) => {
     [{ metadata: '{}' }, TYPE, /\.metadata must be .*metadataJson/],
     [{ metadata: new Map([['a', 1]]) }, TYPE, /\.metadata must be .* not Map/],
     [{ metadata: { a: 1n } }, TYPE, /\.metadata cannot be written/],
+    [{ metadata: { a: { b: NaN } } }, TYPE, /\.metadata field "b" must be/],
+    [{ metadata: { a: new Set([1]) } }, TYPE, /\.metadata field "a" must be/],
     [{ metadata: { toJSON: () => undefined } }, TYPE, /\.metadata\.toJSON/],
     [{ metadata: {}, metadataJson: '{' }, INVALID, /differ/],
   ];

@@ -85,6 +85,10 @@ impl ExportEncoder {
         Ok(last.saturating_add(skipped.unwrap_or(0)))
     }
 
+    pub(crate) fn has_earlier_ids(&self) -> bool {
+        self.cloud_events.omits_times
+    }
+
     /// Starts over with the ids that earlier releases generated. `false` if that changes nothing.
     pub(crate) fn use_earlier_ids(&mut self) -> bool {
         let changes = self.format == ExportFormat::CloudEvents && !self.cloud_events.omits_times;

@@ -49,7 +49,7 @@ fn bounds_and_counts() {
             );
         }
         let cloud = home.ok(&["read", stream, "--type", "odd", "-l", "2", "-f", "cloudevents"]);
-        assert_eq!(json_lines(&cloud)[1]["id"], "3");
+        assert!(json_lines(&cloud)[1]["id"].as_str().unwrap().starts_with("3-"));
     }
 }
 

@@ -119,10 +119,19 @@ pub(super) async fn wait_for_reader(
             }
             Ok(other) => return Err(unexpected_response(&other)),
             Err(error) if error.code == ErrorCode::Timeout => {}
+            // The operation was added without a new protocol version.
+            Err(error) if error.detail.contains("does not support operation") => {
+                let detail = "this server is too old for wait_for_reader; upgrade the server";
+                return Err(Error::new(ErrorCode::VersionMismatch, detail));
+            }
             Err(error) => return Err(error),
         }
     }
-    let cause = if exists { "see blocking_events" } else { "no reader or group has that name" };
+    let cause = if exists {
+        "see group_status and blocking_events"
+    } else {
+        "no reader or group has that name"
+    };
     let detail =
         format!("{name:?} has not handled position {position} within {timeout_ms} ms; {cause}");
     Err(Error::new(ErrorCode::Timeout, detail).without_effect())

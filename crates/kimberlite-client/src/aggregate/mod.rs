@@ -353,6 +353,30 @@ impl Command<'_> {
         Err(if has_expired { error.with_reason(ErrorReason::EventsExpired) } else { error })
     }
 
+    /// Whether a subject's command has skipped removed events. The last event usually tells.
+    async fn has_gap(&self, progress: Progress) -> Result<bool, Error> {
+        if !progress.has(AGGREGATE_SKIP_REMOVED) || progress.event_count == 0 {
+            return Ok(false);
+        }
+        let (mut from, mut earlier) = (progress.last_offset, progress.event_count - 1);
+        let mut is_shortcut = earlier > 0;
+        while from < progress.resume_offset {
+            let page = self.read(progress, ReadOptions::from_offset(from)).await?;
+            match self.reject_removals(&page, earlier, false).await {
+                Err(error) if error.code == ErrorCode::Removed => return Ok(true),
+                checked => checked?,
+            }
+            let is_unnumbered =
+                std::mem::take(&mut is_shortcut) && history(&page, earlier) == History::Unnumbered;
+            (from, earlier) = match is_unnumbered {
+                true => (0, 0),
+                false if page.resume_offset() >= page.stream_end_offset() => break,
+                false => (page.resume_offset(), earlier.saturating_add(page.count() as u64)),
+            };
+        }
+        Ok(false)
+    }
+
     async fn append(
         &self,
         stop: &Stop,
@@ -366,7 +390,10 @@ impl Command<'_> {
             events = with_ids(&events, &request_id)?;
         }
         if let Some(subject) = self.scope.subject {
-            events = numbered(&events, (self.scope.stream, subject), progress.event_count)?;
+            // A number that matched the remaining events would hide the gap from other commands.
+            let has_gap = unless_stopped(stop, self.has_gap(progress)).await?;
+            let earlier = progress.event_count.saturating_add(has_gap.into());
+            events = numbered(&events, (self.scope.stream, subject), earlier)?;
             append.conditions.push(SubjectCondition::new(subject, progress.resume_offset));
         } else {
             append.expected_offset = Some(progress.resume_offset);

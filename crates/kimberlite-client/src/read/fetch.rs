@@ -31,7 +31,8 @@ pub(crate) async fn fetch_page(
     }
     let name = backend.unresolved_name();
     let has_saved_offset = read.before_offset.unwrap_or(read.from_offset) != 0;
-    let known = name.and_then(|name| backend.read_streams().get(name));
+    let is_partial = read.backwards || read.filter.is_some();
+    let known = name.and_then(|name| backend.read_streams().get(name, is_partial));
     if let Some(known) = known.filter(|_| has_saved_offset && read.last_timestamp_ns == 0) {
         backend.pin(known);
     }
@@ -40,8 +41,8 @@ pub(crate) async fn fetch_page(
     if read.last_timestamp_ns != 0 {
         find_commit(&backend.without_stream(), stream.0, read.last_timestamp_ns, call).await?;
     }
-    if let Some(name) = name.filter(|_| known != Some(stream.0)) {
-        backend.read_streams().set(name, stream.0);
+    if let Some(name) = name {
+        backend.read_streams().set(name, is_partial, stream.0);
     }
     Ok(page)
 }

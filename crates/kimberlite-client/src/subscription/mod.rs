@@ -106,8 +106,9 @@ impl Subscription {
         let mut receiver = SubscriptionReceiver::new(source, feed, guard, opening);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
         let stream_name = options.stream_name.clone();
+        let is_partial = options.filter.is_some() || options.from_now;
         saved_start::check(backend, options, call, started_ms).await?;
-        stream_name.inspect(|name| backend.read_streams().set(name, stream.0));
+        stream_name.inspect(|name| backend.read_streams().set(name, is_partial, stream.0));
         let receiver: Box<dyn PageSource> = Box::new(receiver);
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone(), lease));
         Ok(Subscription {

@@ -46,7 +46,12 @@ pub(super) async fn resolve(
     if let Some(name) = name {
         let is_unchecked =
             options.from.offset != 0 && !options.from_now && options.last_timestamp_ns == 0;
-        if is_unchecked && backend.read_streams().get(name).is_some_and(|known| known != stream.0) {
+        if is_unchecked
+            && backend
+                .read_streams()
+                .get(name, options.filter.is_some())
+                .is_some_and(|known| known != stream.0)
+        {
             let detail = format!("the stream {name:?} was replaced; read it again from its start");
             return Err(Error::new(ErrorCode::StreamNotFound, detail));
         }

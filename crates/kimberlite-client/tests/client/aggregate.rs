@@ -115,6 +115,24 @@ fn foreign_metadata_neither_hides_nor_invents_a_gap() {
     assert_eq!(account.read(Progress::default()), Err(ErrorCode::Removed));
 }
 
+/// A command that skips removed events does not hide them from one that does not.
+#[test]
+fn skipping_a_gap_does_not_hide_it() {
+    for has_plain_event in [false, true] {
+        let [_, account] = accounts();
+        account.execute("ab");
+        if has_plain_event {
+            let plain = EventBatch::from_events([NewEvent::new("x").subject("a")]).unwrap();
+            account.client.append(account.id(), ExpectedOffset::Any, plain, &NONE).unwrap();
+        }
+        account.erase(0);
+        for letters in ["c", "d"] {
+            account.execute(letters);
+            assert_eq!(account.read(Progress::default()), Err(ErrorCode::Removed));
+        }
+    }
+}
+
 /// Metadata that a program copies to another stream or subject reports no erasure, even where
 /// other events were erased. A number from an earlier release counts only there.
 #[test]
@@ -146,6 +164,7 @@ fn copied_metadata_invents_no_gap() {
 fn saved_offsets_stay_with_their_stream() {
     let [account, _] = accounts();
     let (client, old) = (&account.client, account.execute("ab"));
+    assert_eq!(account.read(Progress::default()).unwrap(), "!ab");
     client.erase("r", &EraseOptions::default().stream(account.id()), &NONE).unwrap();
     client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();
     let id = client.create_stream("s", DataClass::NonPhi, &NONE).unwrap();
@@ -155,6 +174,7 @@ fn saved_offsets_stay_with_their_stream() {
         |options| client.read_named("s", &options, &NONE).map(|p| p.count()).map_err(|e| e.code);
     let subscribed = client.subscribe_with(SubscribeOptions::stream_named("s", 2u64), &NONE);
     assert_eq!(subscribed.unwrap_err().code, ErrorCode::StreamNotFound);
+    assert_eq!(read(ReadOptions::default().filter(Default::default())), Ok(3));
     for _ in ["first", "retry"] {
         assert_eq!(read(ReadOptions::from_offset(2u64)), Err(ErrorCode::StreamNotFound));
     }

@@ -16,11 +16,12 @@ use std::time::Duration;
 use fastrand::Rng;
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    Config, EraseOptions, ErrorCode, EventFilter, GroupStatus, StreamId, SubscribeOptions,
+    Config, EraseOptions, ErrorCode, EventFilter, GroupStatus, Role, StreamId, SubscribeOptions,
 };
+use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::{seeds, send_signal, test_size, wait_for, wait_until};
 
-use crate::common::cluster::Cluster;
+use crate::common::cluster::{Cluster, OFFICER};
 use crate::common::*;
 use crate::workers::{GROUP, SUBJECTS, append};
 
@@ -144,7 +145,11 @@ struct Run {
 
 impl Run {
     fn start(seed: u64) -> Run {
-        let cluster = Cluster::start();
+        let mut cluster = Cluster::prepare();
+        let officer = TokenConfig::new(OFFICER, Role::Admin, Tenants::All, OFFICER).unwrap();
+        cluster.configs.iter_mut().for_each(|config| config.tokens.push(officer.clone()));
+        cluster.allows_removal = true;
+        cluster.start_all();
         let (client, journal) = (cluster.client(0), cluster.folder.path().join("journal"));
         File::create(&journal).unwrap();
         let (stream, random) = (stream(&client, "accounts"), Rng::with_seed(seed));
@@ -271,10 +276,10 @@ impl Run {
                 let closed = stream(&self.client, "account-closed");
                 append(&self.client, closed, 0..SUBJECTS);
                 let reference = format!("stream-{}", closed.0);
-                self.client
-                    .erase(&reference, &EraseOptions::default().stream(closed), &NONE)
-                    .unwrap();
-                self.client.delete_stream(closed, &Default::default(), &NONE).unwrap();
+                let addresses = self.cluster.configs.iter().map(|config| &config.listen[0]);
+                let officer = Client::connect(Config::new(addresses).token(OFFICER)).unwrap();
+                officer.erase(&reference, &EraseOptions::default().stream(closed), &NONE).unwrap();
+                officer.delete_stream(closed, &Default::default(), &NONE).unwrap();
             }
         }
     }

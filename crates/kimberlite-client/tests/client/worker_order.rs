@@ -107,15 +107,16 @@ fn a_deleted_stream_leaves_nothing_to_miss() {
 #[test]
 fn a_full_queue_blocks_its_partition() {
     let (client, id) = database(0);
-    let events = (0..limit::WAITING_EVENTS + 2).map(|_| NewEvent::new("").subject("busy"));
-    let events =
-        EventBatch::from_events(events.chain([NewEvent::new("").subject("other")])).unwrap();
-    client.append(id, ExpectedOffset::Any, events, &NONE).unwrap();
+    for _ in 0..2 {
+        let half = (0..=limit::WAITING_EVENTS / 2).map(|_| NewEvent::new("").subject("busy"));
+        let events = EventBatch::from_events(half);
+        client.append(id, ExpectedOffset::Any, events.unwrap(), &NONE).unwrap();
+    }
     let worker = join(&client, group().partitions(1).max_attempts(1));
     next(&worker);
     worker.settle(Some("Failure")).unwrap();
     wait_until_blocked(&client, &worker, (0, "parked", 1, limit::WAITING_EVENTS));
-    assert_eq!(client.group_status(GROUP, &NONE).unwrap().lag_events, limit::WAITING_EVENTS + 2);
+    assert_eq!(client.group_status(GROUP, &NONE).unwrap().lag_events, limit::WAITING_EVENTS + 1);
     client.skip_event(GROUP, id, 0, &NONE).unwrap();
     for offset in 1..600 {
         assert_eq!(next(&worker).first_offset(), offset);
@@ -153,7 +154,7 @@ fn attempts_outlast_their_worker() {
 /// A handler that never ends loses its event to the parked list, and its partitions to others.
 #[test]
 fn a_stuck_handler_holds_up_only_its_subject() {
-    let (client, _) = database(SUBJECTS + 2);
+    let (client, id) = database(SUBJECTS + 2);
     let options = || group().partitions(1).max_attempts(1).handler_timeout_ms(1);
     let stuck = join(&client, options());
     next(&stuck);
@@ -161,7 +162,15 @@ fn a_stuck_handler_holds_up_only_its_subject() {
     for offset in (1..SUBJECTS).chain([SUBJECTS + 1]) {
         assert_eq!(handle(&other, None), offset);
     }
+    // Its successor could finish first.
+    assert_eq!(
+        client.skip_event(GROUP, id, 0, &NONE).unwrap_err().code,
+        ErrorCode::InvalidArgument
+    );
+    assert_eq!(client.replay_parked(GROUP, &Default::default(), &NONE).unwrap().events, 0);
+    wait_until_blocked(&client, &other, (0, "running", 1, 1));
     stuck.settle(None).unwrap();
+    wait_until_blocked(&client, &other, (0, "parked", 1, 1));
     let event = client.blocking_events(GROUP, &NONE).unwrap().events.remove(0);
     assert_eq!((event.offset, &*event.state, &*event.error_type), (0, "parked", "HandlerTimeout"));
 }
@@ -200,7 +209,7 @@ fn a_rolling_deploy_and_its_rollback_lose_no_event() {
     assert_eq!([take(&new), take(&new)], [2, 3]);
 }
 
-/// A worker without notices stands by for good once another one asks for them.
+/// A worker without notices stands by once another one asks for them, and cannot take over again.
 #[test]
 fn a_rolling_deploy_adds_notices() {
     let (client, id) = database(0);
@@ -208,7 +217,8 @@ fn a_rolling_deploy_adds_notices() {
     append(&client, id, 0..1);
     assert_eq!(handle(&new, None), 0);
     assert_eq!(client.group_status(GROUP, &NONE).unwrap().workers, 2);
-    old.leave(&NONE).unwrap();
+    new.leave(&NONE).unwrap();
+    assert_eq!(old.next(None).unwrap_err().code, ErrorCode::InvalidArgument);
 }
 
 /// A request stays open until workers have discarded what they prefetched.
@@ -267,6 +277,35 @@ fn a_wait_covers_the_events_at_its_position() {
     });
     wait_until_blocked(&client, &worker, (0, "parked", 1, 1));
     assert_eq!([0, 2].map(|at| wait(at, &timeout).unwrap_err()), [ErrorCode::Timeout; 2]);
+}
+
+/// Events that expire unhandled are not reported as handled, even after their stream is deleted.
+#[test]
+fn a_wait_does_not_pass_expired_events() {
+    let (client, id) = database(0);
+    join(&client, group()).leave(&NONE).unwrap();
+    let position = client.append(id, ExpectedOffset::Any, events(0..1), &NONE).unwrap().position;
+    let timeout = kimberlite_client::CallOptions::timeout_ms(200);
+    let wait = || client.wait_for_reader(GROUP, position, &timeout).unwrap_err().code;
+    expire_all(&client, id);
+    assert_eq!(wait(), ErrorCode::Timeout);
+    client.delete_stream(id, &Default::default(), &NONE).unwrap();
+    assert_eq!(wait(), ErrorCode::Timeout);
+}
+
+/// Once a stream's events wait, even a worker without `ordered_streams` keeps their order.
+#[test]
+fn a_queue_of_a_stream_binds_every_worker() {
+    let (client, id) = database(0);
+    let add = |range| client.append(id, ExpectedOffset::Any, events(range), &NONE).unwrap();
+    add(0..2);
+    let worker = join(&client, group().max_attempts(1).ordered_streams(true));
+    next(&worker);
+    worker.settle(Some("Failure")).unwrap();
+    wait_until_blocked(&client, &worker, (0, "parked", 1, 1));
+    worker.leave(&NONE).unwrap();
+    add(2..3);
+    wait_until_blocked(&client, &join(&client, group()), (0, "parked", 1, 2));
 }
 
 /// Commits of five groups of four workers add less than twice what an event takes in the log.

@@ -197,8 +197,8 @@ fn id_conflict(MatchedEvent { stream_id, offset, index }: MatchedEvent) -> Error
 
 fn erased_id_conflict(stream_id: u64, index: usize) -> Error {
     let rest = format!(
-        "had the id of event {index}, so nothing was stored; drop a redelivery, and give a \
-         correction a new id"
+        "had the id of event {index}, so nothing was stored; leave that event out if it is \
+         a redelivery, or give it a new id if it is a correction"
     );
     Error::conflict(ErrorCode::EventIdConflict, "an erased event", stream_id, &rest)
         .with_reason(ErrorReason::ErasedEventId)

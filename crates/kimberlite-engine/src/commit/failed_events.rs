@@ -25,6 +25,14 @@ pub(super) fn check_selection(request: &ResolveParkedRequest) -> Result<(), Erro
     }
 }
 
+/// The subject's next event could finish first.
+fn still_running(Place { stream_id, offset, .. }: Place) -> Error {
+    Error::invalid(format!(
+        "a handler that timed out still has offset {offset} of stream {stream_id}; wait until it \
+         returns, or stop its worker"
+    ))
+}
+
 impl CommitGroup<'_> {
     pub(super) fn resolve_parked(
         &mut self,
@@ -50,6 +58,12 @@ impl CommitGroup<'_> {
             // A replay cannot deliver an expired event, so only a discard ends it.
             if !is_selected(event) || (!discard && has_expired(event)) {
                 continue;
+            }
+            if queue.first.replay == 0 && group.members().is_stalled_at(event) {
+                if offsets.is_empty() {
+                    continue;
+                }
+                return Err(still_running(event));
             }
             events.push(event);
             if *discard {

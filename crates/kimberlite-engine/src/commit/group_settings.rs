@@ -94,10 +94,12 @@ impl CommitGroup<'_> {
                 _ => has_older_filter || drops_notices || group.members().is_superseded(*worker),
             };
         if is_older {
-            let has_scope = record.clone().widen_scope(name, caller.grants()).is_ok();
-            if has_others || drops_notices || !has_scope {
+            if has_others {
                 return Ok((before, group, false));
             }
+            // A worker that cannot take over must not leave the group idle without an error.
+            before.check_notices(name, request.removal_notices)?;
+            record.widen_scope(name, caller.grants())?;
             group.rollout.resume = group.rollout.resume.or(Some(before.place));
             // Their progress was ignored meanwhile, so they must restart from what is stored.
             self.rewind_group(&before, &mut group, Place::before(u64::MAX));

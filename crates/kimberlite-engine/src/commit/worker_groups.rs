@@ -2,13 +2,16 @@
 
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
-    Error, GroupHeartbeatResponse, GroupState, ParkedQueue, Place, Response, WorkerReport, limit,
+    Error, ErrorCode, GroupHeartbeatResponse, GroupState, ParkedQueue, Place, Response,
+    WorkerReport, limit,
 };
 
 use super::owed_notices;
 use super::partitions::{self, Moment};
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
+use crate::grants::Action;
+use crate::permissions;
 use crate::queue::Heartbeat;
 use crate::state::{OwedNotices, ReaderRecord, SubjectQueue, WorkerGroup, check_position};
 use crate::sync::lock;
@@ -49,6 +52,14 @@ impl CommitGroup<'_> {
         let (mut record, mut group, is_current) = self.join(caller, request, report.is_some())?;
         if is_current {
             record.widen_scope(&request.name, caller.grants())?;
+        }
+        if report.is_none() && !request.leave && group.parked.waiting() > 0 {
+            let detail = format!(
+                "events of worker group {:?} wait behind a parked one, and this worker's SDK is \
+                 too old to keep their order; upgrade it",
+                request.name
+            );
+            return Err(Error::new(ErrorCode::VersionMismatch, detail));
         }
         self.check_progress(beat, group.partitions.len())?;
         let moment = self.moment(caller.tenant_id());
@@ -139,18 +150,24 @@ impl CommitGroup<'_> {
             notices_from = owed_notices::due(owed, last_removal, done_ns, moment.now_ns);
         }
         let catalogue = &self.catalogue;
-        let is_retained = |e: &Place| !catalogue.is_erased(*e) && !catalogue.has_expired(*e);
+        // A queue can have events from before the filter and the grants were narrowed.
+        let is_granted = |stream| permissions::allows(caller.grants(), Action::Read, stream);
+        let is_readable = |event: &Place| {
+            !catalogue.is_erased(*event)
+                && !catalogue.has_expired(*event)
+                && catalogue.stream(event.stream_id).is_some_and(|stream| is_granted(stream))
+        };
         let replaying = queues_of(group, worker).filter(|(_, q)| q.first.replay != 0).count();
         let (each, mut room) =
             (QUEUED_PER_HEARTBEAT.div_ceil(replaying.max(1)), QUEUED_PER_HEARTBEAT);
         let queues = queues_of(group, worker).map(|(id, queue)| {
             let count = if queue.first.replay == 0 { 0 } else { each.min(room) };
-            let next = Vec::from_iter(queue.events().take(count).take_while(is_retained));
+            let next = Vec::from_iter(queue.events().take(count).take_while(is_readable));
             room -= next.len();
             ParkedQueue {
                 id: *id,
                 partition: queue.first.partition,
-                sample: queue.events().rfind(is_retained).unwrap_or_default(),
+                sample: queue.events().rfind(is_readable).unwrap_or_default(),
                 replay: if catalogue.has_expired(queue.first.event) {
                     0
                 } else {

@@ -149,8 +149,14 @@ fn blocking_events(
     group: &mut WorkerGroup,
 ) -> Vec<BlockingEntry> {
     let (mut failed, mut all) = (group.blocking(), Vec::new());
+    let firsts = group.parked.0.values().map(|queue| queue.first.event);
+    let running = Vec::from_iter(firsts.filter(|event| group.members().is_stalled_at(*event)));
     for queue in group.parked.edit().values_mut() {
-        let mut state = if queue.first.replay == 0 { "parked" } else { "replaying" };
+        let mut state = match queue.first.replay {
+            0 if running.contains(&queue.first.event) => "running",
+            0 => "parked",
+            _ => "replaying",
+        };
         if catalogue.has_expired(queue.first.event) {
             (state, queue.first.replay, queue.first.error_type) = ("expired", 0, EXPIRED.into());
         }

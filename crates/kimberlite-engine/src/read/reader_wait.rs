@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use kimberlite_wire::attributes::check_name;
@@ -13,10 +14,11 @@ use kimberlite_wire::{
 use super::named_readers::LISTED_BYTES;
 use super::read_path::ReadPath;
 use super::reader_lag::LagMoment;
+use super::stream_finder::StreamFinder;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{SubjectQueue, check_position};
+use crate::state::{Stream, SubjectQueue, check_position};
 use crate::waiters::WaiterId;
 
 /// Everything about a reader that decides whether it has passed a position.
@@ -112,14 +114,36 @@ impl ReaderWait<'_> {
         if place.position > position {
             return Ok(true);
         }
-        let changes = self.reads.applied.catalogue().live(self.caller.tenant_id())?.changes.clone();
+        let tenant_id = self.caller.tenant_id();
+        let changes = self.reads.applied.catalogue().live(tenant_id)?.changes.clone();
         let reads = self.reads.clone();
         let moment = LagMoment { reads, position, now_ns: 0, examined_bytes: LISTED_BYTES };
-        let lag = self.reads.on_pool(self.caller, move |work| {
+        let has_passed = self.reads.on_pool(self.caller, move |work| {
+            let (reads, changed) = (&moment.reads, changes.since(place.position, &streams));
+            // Events that have expired are no lag, but may not have been handled either.
+            for stream in &changed {
+                let index = reads.loader.index();
+                if stream.offset_at(index, place)?
+                    < stream.first_offset().min(stream.end_at(index, position)?)
+                {
+                    return Ok(false);
+                }
+            }
+            let is_followed = |stream: &Stream| {
+                stream.identity.created_at <= position
+                    && streams.passes_stream(&stream.identity.name, stream.identity.data_class)
+            };
+            if place.position.max(1) <= changes.last_deleted.load(Ordering::SeqCst) {
+                let finder = StreamFinder::new(&reads.applied, &reads.loader, tenant_id);
+                match finder.check_retained(place, &is_followed) {
+                    Err(error) if error.code == ErrorCode::Removed => return Ok(false),
+                    checked => checked?,
+                }
+            }
             let info = ReaderInfo { place, ..ReaderInfo::default() };
-            moment.with_lag(info, &changes.since(place.position, &streams), &places, work)
+            Ok(moment.with_lag(info, &changed, &places, work)?.lag_events == 0)
         });
-        Ok(lag.await?.lag_events == 0)
+        has_passed.await
     }
 }
 

@@ -51,6 +51,7 @@ pub(crate) struct Catalogue {
 
 /// The state of a tenant's number that was used.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly all tenants are live")]
 pub(crate) enum TenantState {
     Live(Tenant),
     /// Deleted at this position. The number is never used again. The audit stream stays, so that

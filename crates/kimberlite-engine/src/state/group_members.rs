@@ -69,6 +69,13 @@ impl GroupMembers {
         self.workers.values_mut().for_each(|member| member.is_superseded = true);
     }
 
+    /// Whether a handler that has exceeded its deadline still has an event.
+    pub(crate) fn is_stalled_at(&self, event: Place) -> bool {
+        let stalled =
+            self.workers.values().filter(|m| m.is_stalled && Instant::now() < m.lease_end);
+        stalled.flat_map(|member| &member.attempts).any(|failed| failed.event == event)
+    }
+
     pub(super) fn reported_attempts(&self) -> impl Iterator<Item = (u64, &EventAttempts)> {
         self.workers.iter().flat_map(|(id, member)| member.attempts.iter().map(|one| (*id, one)))
     }

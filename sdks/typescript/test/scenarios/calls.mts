@@ -7,17 +7,17 @@ import {
   type Moment,
   NamedReader,
   type NewEvent,
-  ParkEvent,
   type ParsedEvent,
   type RangeOptions,
   type RemovalNotice,
-  RetryLater,
   type StreamEvent,
   type Subscription,
   type WriteOptions,
   fromCloudEvents,
   toCloudEvent,
 } from '@kimberlite/client';
+// The browser's package has no workers, and so lacks their signals.
+import * as sdk from '@kimberlite/client';
 import { Aggregate, EventCodec } from '@kimberlite/client/typed';
 import { callAdmin } from './generated-admin.mjs';
 import { appendOptions, readOptions, subscribeOptions } from './generated-options.mjs';
@@ -215,7 +215,7 @@ async function query(client: Client, a: Arguments): Promise<unknown> {
 async function consume(client: Client, a: Arguments): Promise<unknown> {
   const [stop, failing] = [new AbortController(), a.numbers('fail_offsets')];
   const [batches, removed]: [ConsumedEvent[][], number[][]] = [[], []];
-  const Failure = { retry_later: RetryLater, park: ParkEvent }[a.text('signal')] ?? Error;
+  const Failure = { retry_later: sdk.RetryLater, park: sdk.ParkEvent }[a.text('signal')] ?? Error;
   let left = a.number('wanted');
   const handle = (events: ConsumedEvent[]): void => {
     if (--left === 0) stop.abort();

@@ -42,14 +42,19 @@ impl World {
         timestamp_ns
     }
 
-    /// A repeated batch adds nothing, even if it was erased.
+    /// A repeated batch adds nothing. If any of it was erased, it is rejected.
     pub(super) fn redeliver(&mut self) {
         let stream = self.model.streams[self.random.usize(..3)].clone();
         let batches = stream.events.chunk_by(|a, b| a.batch == b.batch);
         let retained = Vec::from_iter(batches.filter(|batch| batch[0].batch >= stream.first));
         let Some(batch) = self.random.choice(retained) else { return };
         self.under_faults(|node, _| {
-            assert_eq!(node.append(stream.id, batch)?.0, batch[0].batch);
+            let expected =
+                (!batch.iter().any(|event| event.erased_by.is_some())).then_some(batch[0].batch);
+            match node.append(stream.id, batch) {
+                Err(e) if e.reason() == ErrorReason::ErasedEventId => assert_eq!(expected, None),
+                result => assert_eq!(Some(result?.0), expected),
+            }
             Ok(())
         });
     }

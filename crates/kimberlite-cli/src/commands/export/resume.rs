@@ -108,9 +108,10 @@ impl Selection<'_> {
             // Earlier releases did not mark a late start, which the first retained event reveals.
             let first = self.latest_start();
             let page = if first > self.from { self.read(first).await? } else { None };
-            // Only files with the earlier ids need this.
             let mut fresh = ExportEncoder::new(encoder.format, encoder.source.clone(), false);
-            fresh.use_earlier_ids();
+            if encoder.has_earlier_ids() {
+                fresh.use_earlier_ids();
+            }
             let known = fresh.encode(page.as_ref())?;
             *offset = encoder.resume(file, path, self.from..=*offset, (first, &known))?;
         }

@@ -250,11 +250,11 @@ impl Membership {
             other => return Err(unexpected_response(&other)),
         };
         let group_state = answer.tags.get(tag::GROUP_STATE);
-        if group_state.is_none() && request.outcomes.iter().any(|outcome| outcome.replay == 0) {
+        if group_state.is_none() && request.group_id == 0 {
             let group = &*self.group;
             tracing::warn!(
                 group,
-                "later events overtake a parked one until every server is upgraded"
+                "events with a subject are not parked until every server is upgraded"
             );
         }
         if request.group_id == 0 && !response.same_filter {

@@ -41,16 +41,17 @@ pub(super) struct SubjectQueues {
     has_replays: bool,
 }
 
-impl SubjectQueues {
-    fn key_of<'a>(&self, subject: Option<&'a str>, event: Place) -> Option<Cow<'a, [u8]>> {
-        // The first byte is not valid in UTF-8.
-        let of_stream = || [&[0xff][..], &event.stream_id.to_le_bytes()].concat().into();
-        subject.map(|s| s.as_bytes().into()).or_else(|| self.orders_streams.then(of_stream))
-    }
+/// The subject, or else the stream.
+fn key_of(subject: Option<&str>, event: Place) -> Cow<'_, [u8]> {
+    // The first byte is not valid in UTF-8.
+    let of_stream = || [&[0xff][..], &event.stream_id.to_le_bytes()].concat().into();
+    subject.map_or_else(of_stream, |subject| subject.as_bytes().into())
+}
 
+impl SubjectQueues {
     /// The queue in which an event must wait.
     pub(super) fn find(&self, subject: Option<&str>, event: Place) -> Option<Place> {
-        let key = (!self.by_key.is_empty()).then(|| self.key_of(subject, event))??;
+        let key = (!self.by_key.is_empty()).then(|| key_of(subject, event))?;
         self.by_key.get(&*key).map(|(_, newest)| *newest)
     }
 
@@ -68,8 +69,11 @@ impl SubjectQueues {
     }
 
     pub(super) fn identify(&mut self, id: Place, subject: Option<&str>) {
-        let key = self.key_of(subject, id).map_or(Key::Absent, |key| Key::Known(key.into()));
         if let Some(queue) = self.queues.get_mut(&id) {
+            // If events already wait in it, another worker has ordered the stream.
+            let is_ordered =
+                subject.is_some() || self.orders_streams || queue.key != Key::Unknown(id);
+            let key = if is_ordered { Key::Known(key_of(subject, id).into()) } else { Key::Absent };
             (queue.key, queue.retry_ms) = (key, 0);
         }
         self.index();
@@ -126,12 +130,12 @@ impl SubjectQueues {
         self.queues.entry(id).and_modify(|queue| queue.retry_ms = retry_ms);
     }
 
-    /// Notes that a replay has handled an event.
-    pub(super) fn finish(&mut self, id: Place, event: Place) {
-        self.queues.entry(id).and_modify(|queue| {
-            queue.next.retain(|next| *next > event);
-            (queue.was_parked, queue.retry_ms) = (false, 0);
-        });
+    /// Notes that a replay has handled an event. Returns whether it knows the next one.
+    pub(super) fn finish(&mut self, id: Place, event: Place) -> bool {
+        let Some(queue) = self.queues.get_mut(&id) else { return false };
+        queue.next.retain(|next| *next > event);
+        (queue.was_parked, queue.retry_ms) = (false, 0);
+        !queue.next.is_empty()
     }
 
     /// Notes that a replay has parked its event again.
@@ -163,7 +167,7 @@ impl SubjectQueues {
             {
                 match (self.queues[&id].next.contains(&outcome.event), outcome.attempts) {
                     (false, _) => {}
-                    (true, 0) => self.finish(id, outcome.event),
+                    (true, 0) => _ = self.finish(id, outcome.event),
                     (true, _) => self.stop(id),
                 }
             }

@@ -15,6 +15,7 @@ pub struct Cluster {
     pub servers: Vec<Option<Server>>,
     pub configs: Vec<ServerConfig>,
     pub folder: TempDir,
+    pub allows_removal: bool,
 }
 
 impl Cluster {
@@ -26,7 +27,12 @@ impl Cluster {
             reserve_address().unwrap(),
             reserve_address().unwrap(),
         ];
-        let mut cluster = Cluster { servers: vec![None, None, None], configs: Vec::new(), folder };
+        let mut cluster = Cluster {
+            servers: vec![None, None, None],
+            configs: Vec::new(),
+            folder,
+            allows_removal: false,
+        };
         let links = ClusterConfig { members: members.clone(), ..cluster.identity("member") };
         for (number, address) in members.into_iter().enumerate() {
             cluster.configs.push(ServerConfig {
@@ -68,6 +74,7 @@ impl Cluster {
                     let mut settings = ServerSettings::from(config.clone());
                     let officers = config.tokens.iter().filter(|token| token.name == OFFICER);
                     settings.removal_tokens = officers.cloned().collect();
+                    settings.removal.enabled = self.allows_removal;
                     scope.spawn(move || *server = Some(Server::start_with(settings).unwrap()));
                 }
             }

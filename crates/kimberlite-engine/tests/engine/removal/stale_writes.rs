@@ -96,9 +96,9 @@ fn erased_ids_leave_the_window() {
     events.chunks(10_000).for_each(|events| site.write(stream, events));
     site.erase(at_offsets(stream, &[])).unwrap();
     for site in reopened(&site) {
-        assert_eq!(write(&site, &[stream], &events[..1], None), Ok(vec![0]));
+        assert_eq!(write(&site, &[stream], &events[..1], None), Err(ErrorCode::EventIdConflict));
         site.visit(stream, "b");
-        assert_eq!(write(&site, &[stream], &events[1..2], None), Ok(vec![1]));
+        assert_eq!(write(&site, &[stream], &events[1..2], None), Err(ErrorCode::EventIdConflict));
         assert_eq!(write(&site, &[stream], &events[..1], None), Ok(vec![window + 1]));
     }
 }

@@ -29,6 +29,9 @@ pub fn of_wire(table: &mut Table) {
     table.refused("Attribute::of_set", "every bit", INVALID, &["0xffffffff"], || {
         Attribute::of_set(u32::MAX).map(drop)
     });
+    table.holds("HandlerOutcome::from_number", "an unknown one", || {
+        kimberlite_wire::HandlerOutcome::from_number(4).is_none()
+    });
     table.holds("Attribute::from_number", "an unknown one", || Attribute::from_number(0).is_none());
     let parse = "attributes::AttributeSection::parse";
     table.refused(parse, "a huge length", ErrorCode::Protocol, &["attributes"], || {
@@ -52,6 +55,10 @@ pub fn of_client(table: &mut Table) {
     });
     table.refused("to_cloud_event", "no source", INVALID, &["source"], || {
         to_cloud_event(b"", &Attributes::default(), 0, "")
+    });
+    table.refused("Event::to_cloud_event", "no source", INVALID, &["source"], || {
+        let event = kimberlite::Event { offset: 0, timestamp_ns: 1, data: b"" };
+        event.to_cloud_event(&Attributes::default(), "")
     });
     table.refused("to_cloud_event", "a list as metadata", INVALID, &["metadata"], || {
         to_cloud_event(b"", &Attributes::from_stored(|_| b"[]"), 0, "/")

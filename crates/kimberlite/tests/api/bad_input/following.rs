@@ -134,6 +134,17 @@ fn append_options(t: &mut Table) {
     let core = blocking::Client::connect("memory:").expect("connects").to_core();
     let (client, s, stop) = (core.to_async(), StreamId(2), Stop::default());
     let (new, batch) = (AppendOptions::default, || EventBatch::from_events(["x"]).expect("fits"));
+    t.refused("AppendOptions::request_id", "a transaction", INVALID, &["request_id"], || {
+        core.transact_with(Transaction::new().append(s, ["x"]), &new().request_id("r"), &NONE)
+    });
+    let lost = kimberlite::ReadOptions::default().last_timestamp_ns(7);
+    t.refused(
+        "ReadOptions::last_timestamp_ns",
+        "no commit",
+        ErrorCode::OffsetOutOfRange,
+        &["is 7"],
+        || core.read_with(s, &lost, &NONE),
+    );
     t.refused("AppendOptions::read_position", "a transaction", INVALID, &["read_position"], || {
         core.transact_with(Transaction::new().append(s, ["x"]), &new().read_position(1), &NONE)
     });
@@ -216,6 +227,17 @@ pub fn of_client(t: &mut Table) {
     t.refused("Subscription::leave", "no worker", INVALID, &["not a worker"], || {
         block_on(reader.leave(&NONE))
     });
+    let park = kimberlite::core::HandlerOutcome::Park;
+    t.refused("Subscription::settle_with", "no worker", INVALID, &["not a worker"], || {
+        reader.settle_with(park, "")
+    });
+    t.refused(
+        "blocking::Subscription::settle_with",
+        "no worker",
+        INVALID,
+        &["not a worker"],
+        || follower.settle_with(park, ""),
+    );
     t.refused("blocking::Subscription::settle", "no worker", INVALID, &["not a worker"], || {
         follower.settle(None)
     });
@@ -300,6 +322,19 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
         ("max_attempts", SubscribeOptions::all_streams(0).max_attempts(1), INVALID, "a worker"),
         ("backoff_ms", SubscribeOptions::group("g").backoff_ms(u64::MAX), INVALID, "backoff_ms"),
         ("max_backoff_ms", SubscribeOptions::group("g").max_backoff_ms(!0), INVALID, "at most"),
+        ("batch_size", SubscribeOptions::group("g").batch_size(!0), INVALID, "batch_size"),
+        (
+            "handler_timeout_ms",
+            SubscribeOptions::group("g").handler_timeout_ms(!0),
+            INVALID,
+            "at most",
+        ),
+        (
+            "ordered_streams",
+            SubscribeOptions::all_streams(0).ordered_streams(true),
+            INVALID,
+            "a worker",
+        ),
         ("reader", SubscribeOptions::reader("", 0), INVALID, "name"),
         ("stream_named", SubscribeOptions::stream_named("", 0_u64), INVALID, "name is empty"),
         ("from_now", SubscribeOptions::all_streams(1).from_now(true), INVALID, "another start"),

@@ -161,6 +161,14 @@ fn messages(table: &mut Table) {
         DescribeGroupResponse: [1; 7], "reader";
         ResolveParkedRequest: [1; 7], "name";
         ResolveParkedResponse: [1; 7], "events";
+        WaitForReaderRequest: [1; 7], "name";
+        WaitForReaderResponse: [1; 7], "last_removal";
+        BlockingEntry: [1; 7], "event";
+        EventAttempts: [1; 7], "epoch";
+        WaitingEvent: [1; 7], "epoch";
+        ParkedQueue: [1; 7], "id";
+        GroupState: [1; 7], "queues";
+        WorkerReport: [1; 7], "attempts";
         RewindReaderRequest: [1; 7], "name";
         RewindReaderResponse: [1; 7], "position";
         PartitionLease: [1; 7], "epoch";
@@ -279,7 +287,7 @@ fn messages(table: &mut Table) {
             // A truth value comes first.
             Operation::Verify | Operation::CreateTenant => &[1, 1],
             Operation::PlaceHold | Operation::ReleaseHold | Operation::DeleteStream => &[1, 1],
-            Operation::DescribePermissions => &[1; 5],
+            Operation::DescribePermissions | Operation::WaitForReader => &[1; 5],
             // Their fields are single bytes, which cannot be truncated.
             Operation::CheckReader | Operation::ConfirmClock | Operation::ReportBackup => continue,
             _ => &[255],

@@ -8,7 +8,7 @@ use kimberlite_wire::{
     Place, WaitingEvent, WorkerReport,
 };
 
-use super::jobs::{Item, MAX_SUSPECTS, WORKER_LOST};
+use super::jobs::{Item, Job, MAX_SUSPECTS, WORKER_LOST};
 use super::{COMMIT_MS, Failure, NoticeSearch, Partition, Phase, Scheduler};
 
 const RENEWAL_MS: u64 = READER_LEASE_MS / 4;
@@ -82,6 +82,10 @@ impl Scheduler {
                     .first()
                     .map(|item| (item.event, EventAttempts { is_notice, ..entry(*item) })),
             );
+        }
+        // The server must not let anything overtake a parked event whose handler still runs.
+        if let Some(Job { event, .. }) = self.job.as_ref().filter(|job| job.overruns > 0) {
+            all.entry(*event).or_insert(EventAttempts { event: *event, ..Default::default() });
         }
         for (&event, Failure { partition, attempts, error_type, is_notice, .. }) in &self.failures {
             if let Some(owned) = self.partitions.iter().find(|owned| owned.number == *partition) {

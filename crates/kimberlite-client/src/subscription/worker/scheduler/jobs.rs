@@ -67,6 +67,8 @@ pub(super) struct Job {
     pub(super) delivered_ms: Option<u64>,
     /// How often the handler has exceeded its deadline.
     pub(super) overruns: u32,
+    /// Whether later events would have to wait for the first one if it were parked.
+    pub(super) is_ordered: bool,
 }
 
 impl Job {
@@ -94,9 +96,17 @@ impl Announcement {
 
 impl Scheduler {
     fn start(&mut self, kind: JobKind, event: Place, items: Vec<Item>, max_items: usize) -> Offer {
-        let (last_removal, delivered_ms) = (self.last_removal, None);
-        self.job =
-            Some(Job { kind, event, items, max_items, last_removal, delivered_ms, overruns: 0 });
+        let (last_removal, delivered_ms, is_ordered) = (self.last_removal, None, false);
+        self.job = Some(Job {
+            kind,
+            event,
+            items,
+            max_items,
+            last_removal,
+            delivered_ms,
+            overruns: 0,
+            is_ordered,
+        });
         Offer::Taken
     }
 
@@ -128,8 +138,13 @@ impl Scheduler {
             return self.enqueue(item, queue, now_ms);
         }
         let max_items = if is_alone { 1 } else { self.policy.batch_size() };
-        self.admit(JobKind::Events, item)
-            .unwrap_or_else(|| self.start(JobKind::Events, event, vec![item], max_items))
+        let offer = self.admit(JobKind::Events, item);
+        let offer =
+            offer.unwrap_or_else(|| self.start(JobKind::Events, event, vec![item], max_items));
+        if let Some(job) = &mut self.job {
+            job.is_ordered = subject.is_some() || self.queues.orders_streams;
+        }
+        offer
     }
 
     /// Puts an event behind the parked one of its subject, or else pauses its partition.

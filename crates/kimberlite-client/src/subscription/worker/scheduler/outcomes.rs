@@ -67,8 +67,10 @@ impl Scheduler {
                 self.searches.iter_mut().take(1).for_each(|search| search.from = end);
             }
             JobKind::Replay { queue, replay, .. } => {
-                self.queues.finish(queue, job.event);
-                job.items.iter().for_each(|item| self.report(*item, replay, 0, String::new()));
+                let due_ms =
+                    if self.queues.finish(queue, job.event) { now_ms + COMMIT_MS } else { 0 };
+                job.items.iter().for_each(|item| self.report(*item, replay, (0, String::new())));
+                self.note_change(due_ms);
             }
             JobKind::Events | JobKind::Notice => {
                 self.advance(end);
@@ -99,7 +101,7 @@ impl Scheduler {
         }
         let is_final =
             outcome == HandlerOutcome::Park || (counts && self.is_exhausted(job.kind, first.event));
-        if is_final && !job.is_notice() {
+        if is_final && self.may_park(job) {
             self.park(job.kind, first);
         }
     }
@@ -133,23 +135,28 @@ impl Scheduler {
             || (attempts > 0 && matches!(kind, JobKind::Replay { was_parked: true, .. }))
     }
 
+    /// An older server cannot make a subject's later events wait, so retries continue instead.
+    fn may_park(&self, job: &Job) -> bool {
+        !job.is_notice() && (self.has_group_state || !job.is_ordered)
+    }
+
     pub(super) fn park(&mut self, kind: JobKind, item: Item) {
         let failure = self.failures.entry(item.event).or_default();
         let (attempts, error_type) = (failure.attempts.max(1), failure.error_type.clone());
         if let JobKind::Replay { queue, replay, .. } = kind {
             self.failures.remove(&item.event);
             self.queues.stop(queue);
-            self.report(item, replay, attempts, error_type);
+            self.report(item, replay, (attempts, error_type));
         } else {
             self.set_phase(item.partition, Phase::Parking { event: item.event });
-            self.report(item, 0, attempts, error_type);
+            self.report(item, 0, (attempts, error_type));
         }
+        self.note_change(0);
     }
 
-    fn report(&mut self, item: Item, replay: u64, attempts: u32, error_type: String) {
+    fn report(&mut self, item: Item, replay: u64, (attempts, error_type): (u32, String)) {
         let Item { partition, epoch, event } = item;
         self.outcomes.push(EventOutcome { partition, epoch, event, replay, attempts, error_type });
-        self.note_change(0);
     }
 
     /// When a delivered job has exceeded its deadline for the first time, the second and so on.
@@ -180,7 +187,7 @@ impl Scheduler {
         {
             self.announcement = None;
             self.count_failure(&job, item, true, HANDLER_TIMEOUT, now_ms);
-            if self.is_exhausted(job.kind, item.event) {
+            if self.is_exhausted(job.kind, item.event) && self.may_park(&job) {
                 self.park(job.kind, item);
                 job.items.clear();
             }
