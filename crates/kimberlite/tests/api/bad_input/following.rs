@@ -137,13 +137,16 @@ fn append_options(t: &mut Table) {
     t.refused("AppendOptions::request_id", "a transaction", INVALID, &["request_id"], || {
         core.transact_with(Transaction::new().append(s, ["x"]), &new().request_id("r"), &NONE)
     });
+    let other = blocking::Client::connect("memory:").expect("connects").to_core();
+    let empty =
+        other.create_stream("empty", kimberlite::DataClass::NonPhi, &NONE).expect("creates");
     let lost = kimberlite::ReadOptions::default().last_timestamp_ns(7);
     t.refused(
         "ReadOptions::last_timestamp_ns",
         "no commit",
         ErrorCode::OffsetOutOfRange,
         &["is 7"],
-        || core.read_with(s, &lost, &NONE),
+        || other.read_with(empty, &lost, &NONE),
     );
     t.refused("AppendOptions::read_position", "a transaction", INVALID, &["read_position"], || {
         core.transact_with(Transaction::new().append(s, ["x"]), &new().read_position(1), &NONE)
