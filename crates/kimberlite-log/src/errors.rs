@@ -14,6 +14,8 @@ pub(crate) enum WriteError {
     DiskFull(Error),
     /// The same, and there is not even space to overwrite existing data.
     CannotOverwrite(Error),
+    /// No file can be opened for now; nothing was changed, and the reserve would not help.
+    NoDescriptors(Error),
     /// The disk has failed; the log takes no more writes until it is opened again.
     Fatal(Error),
 }
@@ -23,6 +25,12 @@ impl WriteError {
     pub(crate) fn new(what: impl Display, error: &io::Error) -> WriteError {
         if is_disk_full(error) {
             WriteError::DiskFull(disk_full(what, error))
+        } else if lacks_descriptors(error) {
+            let detail = format!(
+                "cannot {what}: {error}; none of this group was written, acknowledged data is \
+                 safe, and appends resume once the process can open files again"
+            );
+            WriteError::NoDescriptors(Error::new(ErrorCode::Storage, detail))
         } else {
             WriteError::Fatal(storage(what, error))
         }
@@ -30,7 +38,10 @@ impl WriteError {
 
     pub(crate) fn into_error(self) -> Error {
         match self {
-            WriteError::DiskFull(e) | WriteError::CannotOverwrite(e) | WriteError::Fatal(e) => e,
+            WriteError::DiskFull(e)
+            | WriteError::CannotOverwrite(e)
+            | WriteError::NoDescriptors(e)
+            | WriteError::Fatal(e) => e,
         }
     }
 }
@@ -39,6 +50,13 @@ impl WriteError {
 pub(crate) fn is_disk_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
+}
+
+/// EMFILE and ENFILE, which have the same numbers on Linux and macOS, or ERROR_TOO_MANY_OPEN_FILES.
+pub(crate) const TOO_MANY_OPEN_FILES: &[i32] = if cfg!(windows) { &[4] } else { &[24, 23] };
+
+fn lacks_descriptors(error: &io::Error) -> bool {
+    error.raw_os_error().is_some_and(|code| TOO_MANY_OPEN_FILES.contains(&code))
 }
 
 /// STORAGE: what was tried and what the system said. The error of an encrypted disk keeps its code.

@@ -289,11 +289,11 @@ impl LogWriter {
             return Err(e.clone());
         }
         match self.write_shutdown_frame() {
-            Err(WriteError::DiskFull(error) | WriteError::CannotOverwrite(error)) => {
-                tracing::warn!(%error, "closing the log without its shutdown frame");
+            Err(WriteError::Fatal(e)) => Err(e),
+            Err(error) => {
+                tracing::warn!(error = %error.into_error(), "closing the log without its shutdown frame");
                 Ok(())
             }
-            Err(WriteError::Fatal(e)) => Err(e),
             Ok(()) => Ok(()),
         }
     }
@@ -638,11 +638,11 @@ impl LogWriter {
         Ok(())
     }
 
-    /// The caller's error for a write that failed. Unless the disk is only full, the log fails.
+    /// The caller's error for a write that failed. Unless a later attempt may succeed, the log fails.
     pub(crate) fn refuse(&mut self, error: WriteError) -> Error {
         match error {
             WriteError::Fatal(e) => self.fail(e),
-            disk_full => disk_full.into_error(),
+            temporary => temporary.into_error(),
         }
     }
 

@@ -311,7 +311,7 @@ impl MemberLog {
                 writer.write_layout(&drafts, run[0].term, &layout, &mut locations)
             });
             if let Err(error) = written {
-                if !matches!(error, WriteError::Fatal(_)) {
+                if matches!(error, WriteError::DiskFull(_) | WriteError::CannotOverwrite(_)) {
                     // The cluster has decided on these entries, so the next attempt needs the space.
                     writer.allocator.release_reserve();
                     self.is_full = true;

@@ -297,7 +297,7 @@ impl<'a> Recovery<'a> {
             Err(WriteError::DiskFull(error) | WriteError::CannotOverwrite(error)) => {
                 tracing::warn!(%error, "the disk is full: the end of the log is repaired later");
             }
-            Err(WriteError::Fatal(error)) => return Err(error),
+            Err(error) => return Err(error.into_error()),
         }
         let (spare, reserve) = (self.spare(), self.reserve());
         Ok((active, PreparedFiles { next, spare, reserve, repairs }))

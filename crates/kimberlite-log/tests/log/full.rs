@@ -101,6 +101,36 @@ fn goes_on(disk: &FaultyDisk, mut log: Opened, mut acknowledged: Vec<EntryConten
     check_recovered(&log, &acknowledged, &[], about);
 }
 
+/// Descriptors run out at each operation that needs one. As on a full disk, refused entries leave
+/// no trace, and writing continues afterwards.
+#[test]
+fn a_shortage_of_descriptors_is_not_final() {
+    for (opens, keeps_power) in (0..24).flat_map(|opens| [(opens, true), (opens, false)]) {
+        let (about, disk) = (format!("after {opens} opens"), FaultyDisk::new(opens));
+        let mut log = open_log(Arc::new(disk.clone()), OPTIONS).unwrap();
+        let mut acknowledged = Vec::new();
+        disk.limit_opens(Some(opens));
+        let (error, group) = loop {
+            let first = 1 + acknowledged.len() as u64;
+            assert!(first < 1_000, "{about}: no write fails");
+            let group = [append(first, 5_000), append(first + 1, 5_000)];
+            match log.writer.commit(&group) {
+                Ok(_) => acknowledged.extend(group.iter().map(EntryContent::from)),
+                Err(error) => break (error, group),
+            }
+        };
+        assert!(error.detail.contains("can open files again"), "{about}: {error}");
+        assert!(refused(&log, &mut acknowledged, &group).is_empty(), "{about}");
+        disk.limit_opens(None);
+        if keeps_power {
+            goes_on(&disk, log, acknowledged, &about);
+        } else {
+            let log = open_log(Arc::new(disk.power_cycle(UnsyncedWrites::Random)), OPTIONS);
+            check_recovered(&log.expect(&about), &acknowledged, &[], &about);
+        }
+    }
+}
+
 /// The disk is full at each operation in turn. The same call succeeds when it is repeated, and
 /// refused entries leave no trace, whether or not the power fails in between.
 #[test]
@@ -249,6 +279,7 @@ also_encrypted!(
     a_full_disk_that_copies_is_not_final,
     a_disk_may_be_full_at_any_operation,
     a_full_disk_is_not_final,
+    a_shortage_of_descriptors_is_not_final,
     the_reserve_is_for_control_entries,
     a_log_is_created_once_there_is_space,
 );

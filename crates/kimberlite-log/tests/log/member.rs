@@ -34,6 +34,23 @@ fn count_files(disk: &FaultyDisk, prefix: &str) -> usize {
     disk.list().unwrap().iter().filter(|name| name.starts_with(prefix)).count()
 }
 
+/// The cluster repeats an append until the member can open files again.
+#[test]
+fn a_member_outlasts_a_shortage_of_descriptors() {
+    for opens in 0..12 {
+        let disk = FaultyDisk::new(opens);
+        let mut log = create(Arc::new(disk.clone()));
+        disk.limit_opens(Some(opens));
+        let index = (1..100).find(|index| log.append(&[entry(*index, *index)]).is_err()).unwrap();
+        assert_eq!((log.failure(), log.last_index()), (None, index - 1));
+        disk.limit_opens(None);
+        log.append(&[entry(index, index)]).unwrap();
+        drop(log);
+        let restarted = open(Arc::new(disk.power_cycle(UnsyncedWrites::Lose))).unwrap().0;
+        assert_eq!(restarted.last_index(), index);
+    }
+}
+
 /// A single node's log becomes a member's as it is, and another member that gets its entries as
 /// bytes stores the same bytes in the same segments.
 #[test]
@@ -272,6 +289,7 @@ fn a_deleted_active_segment_gets_usable_advice() {
 also_encrypted!(
     a_single_node_becomes_the_first_member,
     a_start_applies_committed_entries,
+    a_member_outlasts_a_shortage_of_descriptors,
     a_footer_waits_for_the_next_segment,
     damage_never_brings_an_older_vote_back,
     wrong_folders_are_refused,

@@ -76,6 +76,8 @@ struct DiskState {
     operations: u64,
     faults: HashMap<u64, DiskFault>,
     reads_fail: bool,
+    /// How many more operations may open a file or the folder.
+    opens_left: Option<u64>,
     crashed: bool,
     boot: u64,
     locked: bool,
@@ -131,6 +133,7 @@ impl FaultyDisk {
             operations: 0,
             faults: HashMap::new(),
             reads_fail: false,
+            opens_left: None,
             crashed: false,
             boot: 0,
             locked: false,
@@ -171,6 +174,11 @@ impl FaultyDisk {
     /// Makes all reads fail, or work again.
     pub fn fail_reads(&self, fail: bool) {
         self.state().reads_fail = fail;
+    }
+
+    /// Runs out of file descriptors after this many more operations that need one; `None` ends that.
+    pub fn limit_opens(&self, count: Option<u64>) {
+        self.state().opens_left = count;
     }
 
     /// Limits the total length of all files; `None` removes the limit.
@@ -288,7 +296,15 @@ impl DiskState {
         fault
     }
 
-    /// The same for an operation that is either done completely or not at all.
+    fn take_descriptor(&mut self) -> io::Result<()> {
+        if self.opens_left == Some(0) {
+            return Err(io::Error::from_raw_os_error(crate::errors::TOO_MANY_OPEN_FILES[0]));
+        }
+        self.opens_left = self.opens_left.map(|left| left - 1);
+        Ok(())
+    }
+
+    /// [`DiskState::begin`] for an operation that is either done completely or not at all.
     fn begin_atomic(&mut self) -> io::Result<()> {
         match self.begin() {
             Some(DiskFault::Error | DiskFault::Crash) => Err(io::Error::other("a simulated error")),
@@ -468,17 +484,20 @@ impl Disk for FaultyDisk {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
+        self.running()?.take_descriptor()?;
         Ok(self.running()?.names.keys().cloned().collect())
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let state = self.running()?;
+        let mut state = self.running()?;
+        state.take_descriptor()?;
         let file = *state.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Arc::new(FaultyFile { state: Arc::clone(&self.state), boot: self.boot, file }))
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.running()?;
+        state.take_descriptor()?;
         state.begin_atomic()?;
         let file = state.next_file;
         state.next_file += 1;
@@ -512,6 +531,7 @@ impl Disk for FaultyDisk {
 
     fn sync_names(&self) -> io::Result<()> {
         let mut state = self.running()?;
+        state.take_descriptor()?;
         match state.begin() {
             None => {}
             Some(DiskFault::Lie) => {

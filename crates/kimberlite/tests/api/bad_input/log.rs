@@ -115,6 +115,7 @@ fn log() {
         ("FaultyDisk::fail_at", simulated),
         ("FaultyDisk::fail_reads", simulated),
         ("FaultyDisk::flip", simulated),
+        ("FaultyDisk::limit_opens", simulated),
         ("FaultyDisk::misdirect_reads", simulated),
         ("FaultyDisk::new", simulated),
         ("FaultyDisk::power_cycle", simulated),
