@@ -50,17 +50,18 @@ pub(super) fn numbered(
     }
     let (data, mut metadata) = (Vec::from_iter(events.iter()), Vec::new());
     for (index, data) in data.iter().enumerate() {
-        let mut members = match given.get(index).filter(|json| !json.is_empty()) {
+        let members = match given.get(index).filter(|json| !json.is_empty()) {
             Some(json) => std::str::from_utf8(json).ok().and_then(members_of),
             None => Some(Default::default()),
         }
         .ok_or_else(|| Error::invalid("metadata must be a JSON object"))?;
-        members.retain(|name, _| name != SEQUENCE_FIELD && name != CHECK_FIELD);
         let sequence = earlier.saturating_add(index as u64).to_string();
         let check = check_value(stream, subject, data).to_string();
         // A copy of 0 cannot suggest a gap.
         let own = [(SEQUENCE_FIELD, &*sequence), (CHECK_FIELD, &*check)].into_iter();
-        metadata.push(object(own.take(if sequence == "0" { 1 } else { 2 }).chain(texts(&members))));
+        let others =
+            texts(&members).filter(|(name, _)| *name != SEQUENCE_FIELD && *name != CHECK_FIELD);
+        metadata.push(object(own.take(if sequence == "0" { 1 } else { 2 }).chain(others)));
     }
     let metadata = Vec::from_iter(metadata.iter().map(String::as_bytes));
     let subjects = vec![subject.as_bytes(); data.len()];

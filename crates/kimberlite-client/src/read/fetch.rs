@@ -17,7 +17,31 @@ use crate::types::{StreamId, unexpected_response};
 /// How often one read continues after an expiry.
 const MAX_SKIPS: usize = 8;
 
-pub(crate) async fn fetch_page(
+pub(crate) fn fetch_page<'a>(
+    backend: &'a Backend,
+    stream: StreamId,
+    read: &'a ReadOptions,
+    call: &'a CallOptions,
+) -> impl Future<Output = Result<Page, Error>> {
+    #[cfg(target_family = "wasm")]
+    return fetch_boxed(backend, stream, read, call);
+    #[cfg(not(target_family = "wasm"))]
+    fetch(backend, stream, read, call)
+}
+
+/// Each crate that awaits a future compiles its own copy, which a browser would have to download.
+#[cfg(target_family = "wasm")]
+#[inline(never)]
+fn fetch_boxed<'a>(
+    backend: &'a Backend,
+    stream: StreamId,
+    read: &'a ReadOptions,
+    call: &'a CallOptions,
+) -> std::pin::Pin<Box<dyn Future<Output = Result<Page, Error>> + Send + 'a>> {
+    Box::pin(fetch(backend, stream, read, call))
+}
+
+async fn fetch(
     backend: &Backend,
     stream: StreamId,
     read: &ReadOptions,
