@@ -11,8 +11,7 @@ use super::partitions::after;
 use super::sequencer::CommitGroup;
 use crate::audit::records;
 use crate::caller::Caller;
-use crate::grants::Action;
-use crate::permissions;
+use crate::permissions::may_read_event;
 use crate::state::{ReaderRecord, WorkerGroup, reader_not_found};
 
 pub(super) fn check_selection(request: &ResolveParkedRequest) -> Result<(), Error> {
@@ -46,10 +45,9 @@ impl CommitGroup<'_> {
         let mut group = found.group.ok_or_else(|| not_a_group(name))?;
         let (catalogue, position) = (&self.catalogue, self.decided_position() + 1);
         let is_selected = |event: Place| {
-            let is_readable = |stream| permissions::allows(caller.grants(), Action::Read, stream);
             [0, event.stream_id].contains(stream_id)
                 && (offsets.is_empty() || offsets.contains(&event.offset))
-                && catalogue.stream(event.stream_id).is_none_or(|stream| is_readable(stream))
+                && may_read_event(catalogue, caller, event)
         };
         let has_expired = |event| catalogue.has_expired(event) && !catalogue.is_erased(event);
         let mut events = Vec::new();

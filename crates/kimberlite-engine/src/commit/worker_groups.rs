@@ -10,8 +10,7 @@ use super::owed_notices;
 use super::partitions::{self, Moment};
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
-use crate::grants::Action;
-use crate::permissions;
+use crate::permissions::may_read_event;
 use crate::queue::Heartbeat;
 use crate::state::{OwedNotices, ReaderRecord, SubjectQueue, WorkerGroup, check_position};
 use crate::sync::lock;
@@ -151,11 +150,10 @@ impl CommitGroup<'_> {
         }
         let catalogue = &self.catalogue;
         // A queue can have events from before the filter and the grants were narrowed.
-        let is_granted = |stream| permissions::allows(caller.grants(), Action::Read, stream);
         let is_readable = |event: &Place| {
             !catalogue.is_erased(*event)
                 && !catalogue.has_expired(*event)
-                && catalogue.stream(event.stream_id).is_some_and(|stream| is_granted(stream))
+                && may_read_event(catalogue, caller, *event)
         };
         let replaying = queues_of(group, worker).filter(|(_, q)| q.first.replay != 0).count();
         let (each, mut room) =

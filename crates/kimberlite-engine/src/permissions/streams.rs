@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_wire::{DataClass, Error, ErrorCode, Grant, Operation, Role};
+use kimberlite_wire::{DataClass, Error, ErrorCode, Grant, Operation, Place, Role};
 
 use crate::caller::Caller;
 use crate::grants::{Action, Grants};
@@ -36,6 +36,13 @@ pub(crate) fn allows(grants: Option<&Grants>, action: Action, stream: &Stream) -
         true => grants.read_audit(),
         false => grants.allow(action, &stream.identity.name, stream.identity.data_class),
     })
+}
+
+/// Whether the caller's grants cover the stream of a worker group's event. A deleted stream has
+/// nothing left to protect.
+pub(crate) fn may_read_event(catalogue: &Catalogue, caller: &Caller, event: Place) -> bool {
+    let stream = catalogue.stream(event.stream_id);
+    stream.is_none_or(|stream| allows(caller.grants(), Action::Read, stream))
 }
 
 /// Resolves a stream id of the caller's tenant for an action.

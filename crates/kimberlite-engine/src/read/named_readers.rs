@@ -13,7 +13,7 @@ use super::read_path::ReadPath;
 use super::reader_lag::LagMoment;
 use crate::caller::Caller;
 use crate::grants::Action;
-use crate::permissions;
+use crate::permissions::{self, may_read_event};
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Catalogue, NamedReader, WorkerGroup, reader_not_found};
@@ -128,16 +128,11 @@ pub(crate) async fn describe_group(
     Ok(response)
 }
 
-fn is_readable(catalogue: &Catalogue, caller: &Caller, event: Place) -> bool {
-    let stream = catalogue.stream(event.stream_id);
-    stream.is_none_or(|stream| permissions::allows(caller.grants(), Action::Read, stream))
-}
-
 /// A copy of a reader's group, without the queues that the caller may not see.
 fn visible_group(catalogue: &Catalogue, caller: &Caller, reader: &NamedReader) -> WorkerGroup {
     let mut group = reader.group.clone().unwrap_or_default();
     if caller.grants().is_some() {
-        group.parked.edit().retain(|_, queue| is_readable(catalogue, caller, queue.first.event));
+        group.parked.edit().retain(|_, queue| may_read_event(catalogue, caller, queue.first.event));
     }
     group
 }
@@ -168,7 +163,7 @@ fn blocking_events(
         let (state, waiting) = (state.to_string(), queue.waiting.len() as u64);
         all.push(BlockingEntry { partition, event, state, attempts, error_type, waiting });
     }
-    failed.retain(|event, _| is_readable(catalogue, caller, *event));
+    failed.retain(|event, _| may_read_event(catalogue, caller, *event));
     for EventAttempts { partition, event, attempts, error_type, is_notice, .. } in
         failed.into_values()
     {

@@ -11,7 +11,7 @@ use crate::errors;
 use crate::pool::Pipe;
 use crate::state::{Stream, parse_block};
 
-/// The least that reading a block counts for.
+/// Each block uses at least this much of `examined_bytes`, which limits the number of small reads.
 const MIN_BLOCK_BYTES: usize = 4 << 10;
 
 /// What lags are measured against.

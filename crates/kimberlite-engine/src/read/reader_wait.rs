@@ -74,7 +74,7 @@ pub(crate) async fn wait_for_reader(
 }
 
 impl ReaderWait<'_> {
-    /// Waits for a progress that has not been examined.
+    /// Waits until the reader's progress differs from what this call has last examined.
     async fn changed(&mut self) -> Result<Progress, Error> {
         poll_fn(|context| {
             self.reads.applied.reader_waiters.register(&mut self.waiter, context.waker());

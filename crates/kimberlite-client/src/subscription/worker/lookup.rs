@@ -1,4 +1,4 @@
-//! Reads single events outside a worker's feed, and examines events and notices.
+//! Reads a worker's parked events by offset, and matches removal notices to the events it handled.
 
 use std::sync::Arc;
 

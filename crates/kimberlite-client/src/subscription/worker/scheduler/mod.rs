@@ -194,7 +194,8 @@ impl Scheduler {
         later.min().unwrap_or(u64::MAX)
     }
 
-    /// When a partition may return to the feed. It must know which subjects are parked.
+    /// When a waiting partition may return to the feed: not before the worker has looked up the
+    /// subjects of the partition's parked events.
     fn due_ms(&self, owned: &Partition) -> u64 {
         match owned.phase {
             Phase::Waiting { until_ms } if !self.queues.has_unknown(owned.number) => until_ms,
