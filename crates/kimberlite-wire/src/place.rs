@@ -9,6 +9,13 @@ impl Place {
     pub const fn before(position: u64) -> Place {
         Place { position, stream_id: 0, offset: 0 }
     }
+
+    /// The place that follows the event at this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn after_event(self) -> Place {
+        Place { offset: self.offset.saturating_add(1), ..self }
+    }
 }
 
 impl From<u64> for Place {

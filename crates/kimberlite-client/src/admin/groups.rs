@@ -119,12 +119,6 @@ pub(super) async fn wait_for_reader(
             }
             Ok(other) => return Err(unexpected_response(&other)),
             Err(error) if error.code == ErrorCode::Timeout => {}
-            // Servers without `wait_for_reader` have the same protocol version, so only their error
-            // identifies them.
-            Err(error) if error.detail.contains("does not support operation") => {
-                let detail = "this server is too old for wait_for_reader; upgrade the server";
-                return Err(Error::new(ErrorCode::VersionMismatch, detail));
-            }
             Err(error) => return Err(error),
         }
     }

@@ -394,3 +394,11 @@ fn malformed_attributes_are_refused() {
         assert!(refused.code == ErrorCode::Protocol && refused.detail.contains("column"));
     }
 }
+
+/// A server from before `wait_for_reader` is recognized by its version, and gets no request.
+#[test]
+fn an_older_server_cannot_wait_for_a_reader() {
+    let error = client_of(|_| error(0)).wait_for_reader("billing", 1, &NONE).unwrap_err();
+    assert_eq!(error.code, ErrorCode::VersionMismatch, "{error}");
+    assert!(error.detail.contains("wait_for_reader"), "{error}");
+}

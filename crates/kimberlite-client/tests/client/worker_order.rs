@@ -124,6 +124,27 @@ fn a_full_queue_blocks_its_partition() {
     }
 }
 
+/// A replay commits many events at a time, instead of adding an entry to the log for each.
+#[test]
+fn a_replay_commits_in_batches() {
+    let (client, id) = database(0);
+    let events = EventBatch::from_events((0..101).map(|_| NewEvent::new("").subject("busy")));
+    client.append(id, ExpectedOffset::Any, events.unwrap(), &NONE).unwrap();
+    let worker = join(&client, group().partitions(1).max_attempts(1));
+    next(&worker);
+    worker.settle(Some("Failure")).unwrap();
+    wait_until_blocked(&client, &worker, (0, "parked", 1, 100));
+    let position = || client.read(id, 0, 1, 0, &NONE).unwrap().position();
+    let before = position();
+    client.replay_parked(GROUP, &Default::default(), &NONE).unwrap();
+    for offset in 0..=100 {
+        assert_eq!(next(&worker).first_offset(), offset);
+        worker.settle(None).unwrap();
+    }
+    wait_until("the end of the queue", || blocking(&client).is_empty());
+    assert!(position() - before < 50, "{} entries", position() - before);
+}
+
 /// The status names an event that is retried forever, and skipping it frees its partition.
 #[test]
 fn a_blocking_event_is_named_and_skipped() {

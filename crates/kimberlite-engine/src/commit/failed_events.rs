@@ -7,7 +7,6 @@ use kimberlite_wire::{
 };
 
 use super::group_settings::not_a_group;
-use super::partitions::after;
 use super::sequencer::CommitGroup;
 use crate::audit::records;
 use crate::caller::Caller;
@@ -74,7 +73,7 @@ impl CommitGroup<'_> {
         for failed in group.blocking().values().filter(|_| skips_blocking && *discard) {
             let partition = &mut group.partitions[failed.partition as usize];
             if !failed.is_notice && is_selected(failed.event) && partition.place <= failed.event {
-                (partition.place, partition.epoch) = (after(failed.event), position);
+                (partition.place, partition.epoch) = (failed.event.after_event(), position);
                 events.push(failed.event);
             }
         }

@@ -22,10 +22,6 @@ pub(super) struct Moment {
     pub(super) last_change: u64,
 }
 
-pub(super) fn after(event: Place) -> Place {
-    Place { offset: event.offset.saturating_add(1), ..event }
-}
-
 /// Stores a worker's commits, waiting events and outcomes, whose partition numbers are valid.
 /// Returns whether a partition has advanced.
 pub(super) fn store_progress(group: &mut WorkerGroup, beat: &Heartbeat, moment: Moment) -> bool {
@@ -47,7 +43,7 @@ pub(super) fn store_progress(group: &mut WorkerGroup, beat: &Heartbeat, moment: 
             room -= u64::from(is_queued);
             let state = &mut group.partitions[partition as usize];
             match is_queued {
-                true => state.place = state.place.max(after(event)),
+                true => state.place = state.place.max(event.after_event()),
                 // The worker has continued past the event, and must restart at it.
                 false => (state.place, state.epoch) = (state.place.min(event), moment.position),
             }
@@ -64,7 +60,7 @@ pub(super) fn store_progress(group: &mut WorkerGroup, beat: &Heartbeat, moment: 
             rejected.push((at, event));
         } else {
             group.parked.start(event, parked(outcome, outcome.attempts, moment));
-            group.partitions[at].place = group.partitions[at].place.max(after(event));
+            group.partitions[at].place = group.partitions[at].place.max(event.after_event());
         }
     }
     for (at, event) in rejected {

@@ -46,6 +46,22 @@ impl Worker {
         call!(self.client, GroupHeartbeat, request).unwrap()
     }
 
+    /// A heartbeat of a current SDK. Returns the worker's queues.
+    fn report(&self, request: GroupHeartbeatRequest, waiting: &[u64]) -> Vec<ParkedQueue> {
+        let (Client { engine, caller, .. }, queue) = (&self.client, self.first);
+        let waiting = waiting.iter().map(|&offset| WaitingEvent {
+            partition: 0,
+            epoch: self.epoch,
+            queue,
+            event: Place { offset, ..queue },
+        });
+        let mut request = Tagged::from(Request::GroupHeartbeat(request));
+        request.tags.set(tag::WORKER_REPORT, WorkerReport::default());
+        request.tags.set(tag::WAITING_EVENTS, waiting.collect());
+        let response = block_on(engine.execute(caller, request, Default::default(), None, false));
+        response.unwrap().tags.get(tag::GROUP_STATE).unwrap().queues
+    }
+
     fn resolve(&self, offsets: &[u64], discard: bool) -> u64 {
         let (stream_id, offsets) = (self.first.stream_id, offsets.to_vec());
         let request = ResolveParkedRequest { name: "g".into(), stream_id, offsets, discard };
@@ -287,6 +303,31 @@ fn narrower_grants_cannot_skip_events() {
         assert_eq!(code(join(filter)), ErrorCode::PermissionDenied);
     }
     join(EventFilter::default().stream_prefix("t")).unwrap();
+}
+
+/// A worker that knows no queues would handle a subject's next event before the waiting ones.
+#[test]
+fn an_older_worker_is_rejected_while_events_wait() {
+    let worker = Worker::new(on_new_disk(), 2);
+    worker.beat(0, &[(0, 0, 1)]);
+    worker.report(idle(), &[1]);
+    assert_eq!(code(call!(worker.client, GroupHeartbeat, idle())), ErrorCode::VersionMismatch);
+    call!(worker.client, GroupHeartbeat, GroupHeartbeatRequest { leave: true, ..idle() }).unwrap();
+}
+
+/// A queue names no event of a stream for which the worker has lost its grant.
+#[test]
+fn queues_follow_the_grants() {
+    let mut worker = Worker::new(on_new_disk(), 2);
+    worker.beat(0, &[(0, 0, 1)]);
+    worker.report(idle(), &[1]);
+    worker.resolve(&[], false);
+    assert_eq!(worker.report(idle(), &[])[0].next.len(), 2);
+    let grants = Grants::parse(&["read:t*"]).unwrap();
+    worker.client.caller = Arc::new(worker.client.caller.restricted_to(Some(grants)));
+    let filter = EventFilter::default().stream_prefix("t");
+    let queues = worker.report(GroupHeartbeatRequest { filter, ..idle() }, &[]);
+    assert_eq!((queues[0].next.len(), queues[0].sample), (0, Place::default()));
 }
 
 /// An event stops counting as lag once its own partition has passed it.

@@ -17,10 +17,6 @@ const MAX_UNSTORED_WAITING: usize = 4_096;
 /// How long a partition pauses if the group has no room for a waiting event.
 const FULL_PAUSE_MS: u64 = 1_000;
 
-pub(super) fn after(event: Place) -> Place {
-    Place { offset: event.offset.saturating_add(1), ..event }
-}
-
 /// What the scheduler does with an event that a feed has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Offer {
@@ -160,7 +156,7 @@ impl Scheduler {
             return Offer::Later;
         } else {
             self.waiting.push(WaitingEvent { partition, epoch, queue, event });
-            self.advance(after(event));
+            self.advance(event.after_event());
             self.note_change(now_ms + COMMIT_MS);
             self.may_commit = true;
         }

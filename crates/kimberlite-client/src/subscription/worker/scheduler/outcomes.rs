@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{EventOutcome, HandlerOutcome, Place};
 
-use super::jobs::{Item, Job, JobKind, MAX_SUSPECTS, after};
+use super::jobs::{Item, Job, JobKind, MAX_SUSPECTS};
 use super::{COMMIT_MS, Failure, NoticeSearch, Phase, Scheduler};
 
 /// The fewest events that are announced after a crash, in addition to a batch.
@@ -41,7 +41,7 @@ impl Scheduler {
             error_type = HANDLER_TIMEOUT;
         }
         let is_batch = job.kind == JobKind::Events && job.items.len() > 1;
-        let end = after(job.items.last().map_or(job.event, |last| last.event));
+        let end = job.items.last().map_or(job.event, |last| last.event).after_event();
         job.items.retain(|item| self.owns(item.partition, item.epoch));
         self.prefers_replay = !matches!(job.kind, JobKind::Replay { .. });
         if outcome == HandlerOutcome::Handled {

@@ -264,3 +264,22 @@ fn an_overdue_event_is_rechecked() {
         assert_eq!(tags.report.overdue == event_of(0), settled_ms > 2);
     }
 }
+
+/// A server without queues would let a subject's later events overtake a parked one, so only an
+/// event without a subject is parked there.
+#[test]
+fn an_older_server_gets_no_parked_event_with_a_subject() {
+    for subject in [None, Some("patient/1")] {
+        let mut model = Model { now_ms: 1, ..Model::new(1, 1, 1) };
+        model.heartbeat();
+        model.heartbeat();
+        let scheduler = &mut model.scheduler;
+        scheduler.plan_feed(1, false);
+        scheduler.offer_event(model.log[0].unwrap(), subject, event_of(0), 1);
+        scheduler.mark_delivered(1);
+        scheduler.settle(HandlerOutcome::Park, "Invalid", 1);
+        let mut request = GroupHeartbeatRequest::default();
+        scheduler.fill_heartbeat(&mut request, 2);
+        assert_eq!(request.outcomes.len(), usize::from(subject.is_none()));
+    }
+}
