@@ -1597,6 +1597,21 @@ scenarios:
       - drop_view: {name: v, expected_dropped: false}
       - list_views: {expected_views: []}
 
+  - name: field_indexes
+    doc: An index on a JSON field is created once, finds the same rows, and can be dropped.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: ['{"mrn": "a"}', '{"mrn": "b"}', '{}'], save_position: p}
+    steps:
+      - create_index: {streams: s, path: mrn, expected_changed: true, expected_position_at_least: $p+1}
+      - create_index: {streams: S, path: mrn, expected_changed: false}
+      - query: {sql: "SELECT streams, ready FROM _indexes", expected_values: [[s, 1]]}
+      - query: {sql: "SELECT id FROM s WHERE data ->> 'mrn' = 'b'", expected_values: [[1]]}
+      - create_index: {streams: missing, path: mrn, expected_error: STREAM_NOT_FOUND}
+      - create_index: {streams: s, path: "", expected_error: INVALID_ARGUMENT}
+      - drop_index: {streams: s, path: mrn, expected_changed: true}
+      - drop_index: {streams: s, path: mrn, expected_changed: false}
+
   - name: storage_quotas
     doc: A quota rejects the appends that would exceed it, until it is raised or removed.
     setup:

@@ -19,6 +19,8 @@ mod peers;
 mod plot;
 mod report;
 mod server;
+#[cfg(target_os = "linux")]
+mod session;
 mod single;
 mod sqlite;
 mod stats;
@@ -82,7 +84,7 @@ struct Arguments {
     /// How many days `years` simulates, instead of seven years.
     #[arg(long, value_parser = clap::value_parser!(u64).range(14..=36_500))]
     days: Option<u64>,
-    /// Multiplies the daily work of `years`.
+    /// Multiplies the daily work of `years`, and the data of `aged`.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
     scale: u64,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames

@@ -880,6 +880,17 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_LIST_VIEWS 72
 
 /**
+ * Indexes a JSON field, so that queries find its values without a scan. Existing events are
+ * indexed in the background; the table `_indexes` shows when that is done.
+ */
+#define KMB_INVOKE_CREATE_INDEX 75
+
+/**
+ * Drops the index on a JSON field, if it exists.
+ */
+#define KMB_INVOKE_DROP_INDEX 76
+
+/**
  * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
  * Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
  */
@@ -1113,6 +1124,11 @@ struct ArrowArrayStream {
  * Saved views per tenant.
  */
 #define KMB_LIMIT_VIEWS_PER_TENANT 1024
+
+/**
+ * Indexes on JSON fields per tenant.
+ */
+#define KMB_LIMIT_INDEXES_PER_TENANT 64
 
 /**
  * A view's query and column declarations, together.

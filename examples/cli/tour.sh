@@ -162,3 +162,9 @@ kimberlite views propose visit_rows --stream visits           # prints a command
 kimberlite views propose visit_rows --stream visits --save
 kimberlite query 'SELECT patient, reason FROM visit_rows'
 # cut-end
+
+# cut-begin indexes
+kimberlite indexes create visits patient
+kimberlite indexes                                            # shows whether each is ready
+kimberlite indexes drop visits patient
+# cut-end

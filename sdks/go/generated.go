@@ -410,6 +410,8 @@ const (
 	LimitRetentionRules = 65536
 	// Saved views per tenant.
 	LimitViewsPerTenant = 1024
+	// Indexes on JSON fields per tenant.
+	LimitIndexesPerTenant = 64
 	// A view's query and column declarations, together.
 	LimitViewBytes = 32768
 	// The longest retention period: 200 years.

@@ -908,6 +908,49 @@ func (c *Client) ListViews(
 	return readViewList(r), nil
 }
 
+// CreateIndex indexes a JSON field, so that queries find its values without a scan. Existing events
+// are indexed in the background; the table `_indexes` shows when that is done.
+//
+// streams: a stream's name, or a prefix followed by `*`.
+//
+// path: the field, as in `mrn` or `$.patient.mrn`.
+func (c *Client) CreateIndex(
+	ctx context.Context,
+	streams string,
+	path string,
+) (IndexChange, error) {
+	var args record
+	args.putText("streams", streams)
+	args.putText("path", path)
+	traced := TracedCall{Operation: "create_index"}
+	r, err := c.invoke(ctx, traced, 75, args, true)
+	if err != nil {
+		return IndexChange{}, err
+	}
+	return readIndexChange(r), nil
+}
+
+// DropIndex drops the index on a JSON field, if it exists.
+//
+// streams: the name or prefix with which it was created.
+//
+// path: the field.
+func (c *Client) DropIndex(
+	ctx context.Context,
+	streams string,
+	path string,
+) (IndexChange, error) {
+	var args record
+	args.putText("streams", streams)
+	args.putText("path", path)
+	traced := TracedCall{Operation: "drop_index"}
+	r, err := c.invoke(ctx, traced, 76, args, true)
+	if err != nil {
+		return IndexChange{}, err
+	}
+	return readIndexChange(r), nil
+}
+
 // SetQuota limits the stored size of a tenant's retained events; requires the admin role on all
 // tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
 //
@@ -1755,6 +1798,22 @@ type RewindResult struct {
 }
 
 func readRewindResult(r record) (result RewindResult) {
+	result.Position = Position(r.number())
+	return result
+}
+
+// IndexChange is the result of creating or dropping an index.
+type IndexChange struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Whether this call created or dropped the index.
+	Changed bool
+	// The position that the result reflects.
+	Position Position
+}
+
+func readIndexChange(r record) (result IndexChange) {
+	result.Changed = r.number() != 0
 	result.Position = Position(r.number())
 	return result
 }

@@ -27,6 +27,8 @@ const LIMIT: Duration = Duration::from_secs(40 * 60);
 pub enum Experiment {
     /// An event-sourced service's commands and catch-up, versus PostgreSQL.
     Everyday,
+    /// The same commands on 10 million events in over 1,000 segments, after a restart.
+    Aged,
     /// Device, server and embedded database at the usual pieces of work.
     Base,
     /// Latencies against load, in an open loop.
@@ -49,7 +51,7 @@ pub enum Experiment {
     Removal,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
-    /// Finding events by type and subject among 10 million.
+    /// Finding events by type, subject and JSON field among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.
     Sdks,
@@ -80,7 +82,8 @@ impl Experiment {
 pub struct Options {
     /// What to measure; everything by default.
     experiments: Vec<Experiment>,
-    /// How many rounds to run; tables show their median. The default is 3, or 5 for `everyday`.
+    /// How many rounds to run; tables show their median. The default is 3, or 5 for `everyday`
+    /// and `aged`.
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
@@ -112,7 +115,7 @@ pub struct Options {
     /// How many days `years` simulates. Its years and retention periods shrink in proportion.
     #[arg(long)]
     days: Option<u64>,
-    /// Multiplies the daily work of `years`.
+    /// Multiplies the daily work of `years`, and the data of `aged`.
     #[arg(long)]
     scale: Option<u64>,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
@@ -138,6 +141,7 @@ impl Options {
         let is_measured = |sdk: &Sdk| match experiment {
             "sdks" => *sdk == Sdk::Rust || or_all(&self.sdk).contains(sdk),
             "everyday" => programs::SERVICES.contains(sdk) && or_all(&self.sdk).contains(sdk),
+            "aged" => *sdk == Sdk::Rust,
             _ => false,
         };
         Sdk::value_variants().iter().copied().filter(is_measured).collect()
@@ -224,7 +228,7 @@ fn measure(
     let built = target(root).join(cross::profile_folder(profile));
     let built = absolute(options.programs.as_ref().unwrap_or(&built))?;
     let (out, sdks, is_everyday) =
-        (folder.join("out"), options.sdks(experiment), experiment == "everyday");
+        (folder.join("out"), options.sdks(experiment), ["everyday", "aged"].contains(&experiment));
     if is_everyday && sdks.is_empty() {
         return Err("--sdk must include rust, python or typescript".into());
     }
@@ -238,7 +242,7 @@ fn measure(
     }
     let sizes = [("days", options.days), ("scale", options.scale)].into_iter();
     let sizes = sizes.filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
-    let sizes: Vec<String> = sizes.filter(|_| experiment == "years").collect();
+    let sizes: Vec<String> = sizes.filter(|_| ["years", "aged"].contains(&experiment)).collect();
     arguments.extend(sizes.iter().map(|flag| format!(" {flag}")));
     let rounds = options.rounds.map_or(if is_everyday { 5 } else { 3 }, NonZeroUsize::get);
     let (made_by, rounds) = (made_by(root, &arguments), rounds.to_string());

@@ -9,7 +9,7 @@ use kimberlite_client::{At, CallOptions, Config, EventBatch, EventFilter, NewEve
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_log::{FsDisk, LogOptions, segment_file};
 
-use super::logs::drop_cache;
+use super::logs::{drop_cache, file_bytes};
 use crate::context::{BenchContext, remove};
 use crate::cpu::{CpuTimer, cpu_time};
 use crate::report::Report;
@@ -128,14 +128,11 @@ fn compress(
     engine.compress_now(Duration::ZERO, &mut |_, _| true)?;
     let (seconds, original) = ((cpu() - before).as_secs_f64(), ends.iter().sum::<u64>());
     engine.close();
-    let size = |names: &mut dyn Iterator<Item = String>| {
-        names.map(|name| Ok(data[1].join(name).metadata()?.len())).sum::<std::io::Result<u64>>()
-    };
-    let segments = || 1..=ends.len() as u64;
-    let stored = size(&mut segments().map(segment_file))?;
-    let footers = size(&mut segments().map(|number| format!("footer-0-{number:020}")))?;
+    let active = ends.len() as u64 + 1;
+    let stored = file_bytes(&data[1], "segment-")? - file_bytes(&data[1], &segment_file(active))?;
+    let index = file_bytes(&data[1], "footer-")? + file_bytes(&data[1], "index-")?;
     let (name, events) = (layout.name, (layout.aggregates * EVENTS_PER_AGGREGATE) as f64);
-    for (what, bytes) in [("uncompressed", original), ("compressed", stored), ("index", footers)] {
+    for (what, bytes) in [("uncompressed", original), ("compressed", stored), ("index", index)] {
         table.add(format!("{name}: {what}"), bytes as f64 / events, "bytes per event");
     }
     table.add(format!("{name}: compressing"), original as f64 / 1e6 / seconds, "MB per CPU second");

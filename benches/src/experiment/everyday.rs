@@ -1,6 +1,7 @@
 //! An event-sourced service's commands and catch-up, versus PostgreSQL through each language's
 //! usual driver. `service` describes the programs that do the work.
 
+pub mod aged;
 pub mod bare;
 pub mod client;
 mod dataset;

@@ -1,4 +1,5 @@
-//! Finding events by type and subject among 10 million that were written before the server started.
+//! Finding events by type, subject and JSON field among 10 million that were written before the
+//! server started.
 
 use std::path::Path;
 use std::time::Instant;
@@ -21,10 +22,11 @@ const RARE_TYPE_IN: u64 = 500_000;
 const SAMPLES: u64 = 15;
 
 /// Name, what follows WHERE, and the number of rows. `$time` is the time of the middle event.
-const STATEMENTS: [(&str, &str, usize); 8] = [
+const STATEMENTS: [(&str, &str, usize); 9] = [
     ("subject, first row", "subject = ? LIMIT 1", 1),
     ("subject, newest row", "subject = ? ORDER BY id DESC LIMIT 1", 1),
     ("subject, all 10 rows", "subject = ?", 10),
+    ("indexed field, all 10 rows", "data ->> 'mrn' = ?", 10),
     ("unknown subject", "subject = ? || 'x'", 0),
     ("three subjects, first row", "subject IN (?, ?, ?) LIMIT 1", 1),
     ("subject since a time, first row", "subject = ? AND timestamp_ns >= $time LIMIT 1", 1),
@@ -68,11 +70,11 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         queries.client.close(5000)?;
         server.stop()?;
     }
-    let share =
-        100.0 * file_bytes(&data, "footer-")? as f64 / file_bytes(&data, "segment-")? as f64;
+    let index_bytes = file_bytes(&data, "footer-")? + file_bytes(&data, "index-")?;
+    let share = 100.0 * index_bytes as f64 / file_bytes(&data, "segment-")? as f64;
     remove(&context.path("server"))?;
     let mut report = Report::default();
-    report.text(&format!("{events} events; the footers take {share:.1} % of the segments' bytes."));
+    report.text(&format!("{events} events; the index takes {share:.1} % of the segments' bytes."));
     report.table(&table);
     Ok(report)
 }
@@ -87,9 +89,12 @@ fn fill(client: &blocking::Client, events: u64) -> Result<Middle, Failure> {
     let event = |number: u64| {
         let is_rare = number % RARE_TYPE_IN == RARE_TYPE_IN - 1;
         let kind = if is_rare { "visit.merged" } else { TYPES[number as usize % TYPES.len()] };
-        let event = NewEvent::new([b'x'; 100]).event_type(kind).time_ns(number as i64);
-        event.subject(subject(number, events))
+        let subject = subject(number, events);
+        let padding = "x".repeat(80 - subject.len());
+        let event = NewEvent::new(format!(r#"{{"mrn":"{subject}","note":"{padding}"}}"#));
+        event.event_type(kind).time_ns(number as i64).subject(subject)
     };
+    client.create_index("visits", "mrn", &options)?;
     let mut position = 0;
     for first in (0..events).step_by(BATCH as usize) {
         let batch = EventBatch::from_events((first..first + BATCH).map(event))?;

@@ -38,6 +38,8 @@ use crate::report::Report;
 pub enum Experiment {
     /// An event-sourced service's commands and catch-up, versus PostgreSQL.
     Everyday,
+    /// The same commands on 10 million events in over 1,000 segments, after a restart.
+    Aged,
     /// The usual work on the hardware, the server and the embedded database, compared with other
     /// databases.
     Base,
@@ -93,8 +95,11 @@ impl Experiment {
         match self {
             #[cfg(target_os = "linux")]
             Experiment::Everyday => everyday::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Aged => everyday::aged::run(context),
             #[cfg(not(target_os = "linux"))]
             Experiment::Everyday
+            | Experiment::Aged
             | Experiment::SqlJoins
             | Experiment::Compression
             | Experiment::Years => Err("measuring CPU time requires Linux".into()),

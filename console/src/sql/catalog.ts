@@ -31,6 +31,7 @@ const REQUIRED_RIGHTS: Record<keyof typeof TABLES, keyof Rights['may']> = {
   _erasures: 'audit',
   _events: 'read',
   _holds: 'audit',
+  _indexes: 'audit',
   _policies: 'audit',
   _removals: 'query',
   _streams: 'query',

@@ -6,8 +6,8 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    holds, import, key, pages, policies, prove, query, quotas, read, readers, removals, repair,
-    restore, sign, streams, tail, transact, verify, views,
+    holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
+    repair, restore, sign, streams, tail, transact, verify, views,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -48,6 +48,7 @@ pub(crate) enum Command {
     Readers(readers::Args),
     Query(query::Args),
     Views(views::Args),
+    Indexes(indexes::Args),
     Streams(streams::Args),
     Verify(verify::Args),
     Sign(sign::Args),

@@ -34,8 +34,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    holds, import, key, pages, policies, prove, query, quotas, read, readers, removals, repair,
-    restore, sign, streams, tail, transact, verify, views,
+    holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
+    repair, restore, sign, streams, tail, transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -99,6 +99,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
             shell::run(&args.connection, args.style(), runtime, signals)
         }
         Command::Query(args) => runtime.block_on(query::run(&args, signals)),
+        Command::Indexes(args) => runtime.block_on(indexes::run(&args, signals)),
         Command::Views(args) => runtime.block_on(views::run(&args, signals)),
         Command::Streams(args) => runtime.block_on(streams::run(&args, signals)),
         Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),

@@ -13,7 +13,7 @@ use kimberlite_proof::Signer;
 use kimberlite_wire::{Error, ErrorCode, Origin, Request, Role};
 
 use crate::audit::{AdminAct, Attempt};
-use crate::blocks::{BlockLoader, Damage, LogRole};
+use crate::blocks::{BlockLoader, Damage, HELD_BYTES, LogRole};
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::clock::CommitClock;
 use crate::commit::{Committer, Decider, WritePath, checks};
@@ -27,6 +27,7 @@ use crate::queue::WriteOperation;
 use crate::read::{BackupProgress, LogReads, ReadPath};
 use crate::removal::RemovalPath;
 use crate::response::{BoxFuture, TaggedResponse, ready};
+use crate::sql::DeclaredIndexes;
 use crate::state::{AppliedState, EngineStateMachine};
 use crate::stats::{CommitStats, Load, WorkerGroupStats};
 use crate::sync::thread::{JoinHandle, current};
@@ -35,10 +36,6 @@ use crate::wait::block_on;
 
 /// The bounds of a segment's size: a block's position in it is stored in 32 bits.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
-
-/// The size limit of the tail cache, as a multiple of `index_cache_bytes`.
-const TAIL_CACHE_FACTOR: u64 = 16;
-const MAX_TAIL_CACHE_BYTES: u64 = 256 << 20;
 
 /// An open database. Clones are the same engine; dropping the last one closes it. The payload of a
 /// response does not keep it open.
@@ -139,6 +136,7 @@ impl Engine {
             (false, false) => LogRole::Owner,
         };
         let loader = BlockLoader::new(log.clone(), role, &applied, options.index_cache_bytes);
+        loader.index().set_field_source(Arc::new(DeclaredIndexes(Arc::downgrade(&applied))));
         let cached_loader = loader.with_cache(&applied);
         let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
@@ -151,8 +149,8 @@ impl Engine {
         });
         let removals = Arc::new(RemovalPath::new(&ledgers, log, clock.clone(), options));
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock, &removals));
-        let tail_bytes = options.index_cache_bytes.saturating_mul(TAIL_CACHE_FACTOR);
-        lock(&reads.applied.tails).max_bytes = tail_bytes.min(MAX_TAIL_CACHE_BYTES) as usize;
+        lock(&reads.applied.tails).max_bytes =
+            usize::try_from(options.index_cache_bytes).unwrap_or(usize::MAX);
         let commit_thread = Mutex::new(None);
         let inner = EngineInner {
             log_id,
@@ -300,10 +298,23 @@ impl Engine {
         *lock(&self.inner.ledgers.keys) = keys.into();
     }
 
-    /// Keeps up to this much of the newest small blocks in memory; none by default. Reads use them,
-    /// but verification, proofs, queries and the scrub always read the files.
+    /// Keeps up to this much of the newest and the repeatedly read small blocks in memory; none by
+    /// default. Reads use them, but verification, proofs, queries and the scrub always read the
+    /// files.
     pub fn set_block_cache_bytes(&self, max_bytes: u64) {
         self.inner.reads.applied.block_cache.resize(max_bytes);
+    }
+
+    /// Limits how many segments and index files stay open. The default is an eighth of the
+    /// process's limit, and at most 512.
+    pub fn set_max_open_files(&self, max_files: usize) {
+        self.inner.reads.loader.set_max_open_files(max_files);
+    }
+
+    /// The memory of the events that wait for slow readers and subscribers, and its limit, in
+    /// bytes.
+    pub fn unsent_bytes(&self) -> (usize, usize) {
+        (HELD_BYTES - self.inner.reads.loader.held.available_permits(), HELD_BYTES)
     }
 
     /// The keys that verify its signatures.

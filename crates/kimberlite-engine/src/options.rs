@@ -76,8 +76,8 @@ pub struct EngineOptions {
     pub audit_window_ms: u64,
     /// How much memory the recently used parts of the index may take, in bytes. The locations of
     /// the blocks in the newest segments are in memory besides that. The layouts of large blocks
-    /// are cached in as much again, and the event ids and subjects of conditional appends in 16
-    /// times as much, up to 256 MiB.
+    /// are cached in as much again, and so are the newest event ids and subjects of streams with
+    /// conditional appends.
     pub index_cache_bytes: u64,
     /// How many streams a tenant may have besides its audit stream. Each takes about 1 KB of memory
     /// for as long as the tenant exists.

@@ -632,6 +632,13 @@ pub const KMB_INVOKE_DROP_VIEW: u32 = 71;
 /// Lists the views whose streams the caller may read.
 pub const KMB_INVOKE_LIST_VIEWS: u32 = 72;
 
+/// Indexes a JSON field, so that queries find its values without a scan. Existing events are
+/// indexed in the background; the table `_indexes` shows when that is done.
+pub const KMB_INVOKE_CREATE_INDEX: u32 = 75;
+
+/// Drops the index on a JSON field, if it exists.
+pub const KMB_INVOKE_DROP_INDEX: u32 = 76;
+
 /// Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
 /// Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
 pub const KMB_INVOKE_SET_QUOTA: u32 = 73;
@@ -776,6 +783,9 @@ pub const KMB_LIMIT_RETENTION_RULES: u64 = 65536;
 
 /// Saved views per tenant.
 pub const KMB_LIMIT_VIEWS_PER_TENANT: u64 = 1024;
+
+/// Indexes on JSON fields per tenant.
+pub const KMB_LIMIT_INDEXES_PER_TENANT: u64 = 64;
 
 /// A view's query and column declarations, together.
 pub const KMB_LIMIT_VIEW_BYTES: u64 = 32768;

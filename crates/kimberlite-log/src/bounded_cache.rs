@@ -81,11 +81,6 @@ impl<K: Copy + Eq + Hash, V> BoundedCache<K, V> {
         while self.queue_bytes[0] + self.queue_bytes[1] > self.max_bytes && self.age().is_some() {}
     }
 
-    /// Whether at least a quarter is free.
-    pub(crate) fn has_room(&self) -> bool {
-        self.queue_bytes[0] + self.queue_bytes[1] < self.max_bytes / 4 * 3
-    }
-
     /// Evicts or protects the oldest entry of the larger queue.
     fn age(&mut self) -> Option<()> {
         let queue = usize::from(self.queue_bytes[1] > self.queue_bytes[0]);

@@ -120,3 +120,9 @@ pub(crate) fn lock_failed(folder: &str, error: &io::Error) -> Error {
     }
     failed
 }
+
+/// Whether a failed read says nothing about the file.
+pub(crate) fn is_temporary(error: &io::Error) -> bool {
+    use io::ErrorKind::{OutOfMemory, WouldBlock};
+    lacks_descriptors(error) || matches!(error.kind(), OutOfMemory | WouldBlock)
+}

@@ -50,9 +50,10 @@
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `conversion.unfinished`: the copy of a file that is being converted to the current key.
 //! - `state-<index>`: the checkpoint at an entry.
-//! - `footer-<level>-<number>`: the index of a segment, or of sixteen footers of the level below.
+//! - `footer-0-<number>`: the contents of a segment. Earlier releases also wrote higher levels.
+//! - `index-<first>-<last>`: the sorted run that indexes these segments.
 //!
-//! Checkpoints and footers are made from the segments, and made again if they are missing or
+//! Checkpoints, footers and runs are made from the segments, and made again if they are missing or
 //! damaged.
 
 mod block_scan;
@@ -97,12 +98,17 @@ pub use committed::CommittedEntries;
 pub use compaction::compactor::{CompactionStatus, CompactionStep, Compactor};
 pub use compaction::removals::{Removal, Removals, StreamRemovals};
 pub use damage::{REPAIR_ADVICE, SegmentDamage};
+#[cfg(feature = "test-disk")]
+#[doc(hidden)]
+pub use disk::cold::{ColdDisk, DiskCost};
 #[cfg(any(test, feature = "test-disk"))]
 pub use disk::faulty::{DiskFault, FaultyDisk, UnsyncedWrites};
 pub use disk::file_system::FsDisk;
 #[cfg(unix)]
 pub use disk::lock_registry::held_locks;
 pub use disk::memory::MemoryDisk;
+#[doc(hidden)]
+pub use disk::waits::{WaitHook, set_wait_hook, wait_for_disk, without_waiting};
 pub use disk::{Disk, DiskFile, DiskLock, Preallocation};
 pub use encryption::converter::PendingConversion;
 pub use encryption::disk::{EncryptedDisk, open_directory};
@@ -122,6 +128,8 @@ pub use format::sequencer::SequencerPosition;
 pub use format::vote::Vote;
 pub use format::word_key::unquoted_layers;
 pub use index::attribute_filter::{AttributeFilter, Candidates};
+#[doc(hidden)]
+pub use index::fields::{FieldSource, IndexedField};
 pub use index::recent_search::RecentSearch;
 pub use index::state_machine::{Database, StateMachine};
 pub use index::{BlockPage, LogIndex};

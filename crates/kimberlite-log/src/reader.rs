@@ -8,6 +8,7 @@ use kimberlite_wire::Error;
 
 use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
+use crate::disk::waits::read_together;
 use crate::entries::Entries;
 use crate::errors::{corruption, storage};
 use crate::format::block_location::BlockLocation;
@@ -19,6 +20,8 @@ use crate::watch::LogWatch;
 
 /// A disk with more damage needs no list.
 const MAX_PLACES: usize = 1_000;
+/// Blocks with a smaller gap between them are prefetched by one call.
+const MAX_PREFETCHED_GAP_BYTES: u64 = 4 << 10;
 
 /// Reads bytes of segments, from any thread. Clones share their open files. A reader keeps working
 /// after the writer has failed or was closed; the caller must read only what was committed.
@@ -96,12 +99,34 @@ impl LogReader {
         Entries::new(&self.index.segments, indexes)
     }
 
-    /// Starts reading part of an open segment in the background. It does no other I/O, so that
-    /// simulations stay deterministic whether or not it is called.
+    /// Limits the number of segments and index files that stay open.
+    pub fn set_max_open_files(&self, max_files: usize) {
+        self.files.set_max_files(max_files);
+    }
+
+    /// Starts reading part of an open segment in the background.
     pub fn prefetch(&self, segment: u64, position: u32, len: u32) {
         if let Some(file) = self.files.segment_if_open(segment) {
             file.prefetch(position.into()..u64::from(position) + u64::from(len));
         }
+    }
+
+    /// Runs work that reads these blocks. If one of them is not cached, it starts the reads of all
+    /// and runs the work again, which then waits for the disk once instead of once for each block.
+    pub fn read_together<T>(&self, blocks: &[BlockLocation], work: impl FnMut() -> T) -> T {
+        let end_of = |block: &BlockLocation| u64::from(block.start) + block.len() as u64;
+        let is_close = |a: &BlockLocation, b: &BlockLocation| {
+            let gap = u64::from(b.start).checked_sub(end_of(a));
+            a.segment == b.segment && gap.is_some_and(|gap| gap <= MAX_PREFETCHED_GAP_BYTES)
+        };
+        read_together(work, || {
+            for close in blocks.chunk_by(is_close) {
+                // The work reports a file that cannot be opened.
+                if let Ok(file) = self.files.segment(close[0].segment.into()) {
+                    file.prefetch(close[0].start.into()..end_of(&close[close.len() - 1]));
+                }
+            }
+        })
     }
 
     /// Fills the buffer from a position in a segment. Fails with STORAGE if the disk fails, and

@@ -321,6 +321,16 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             let result = client.list_views(&call_options(a))?;
             Ok(result.to_json())
         }
+        "create_index" => {
+            let result =
+                client.create_index(a["streams"].text(), a["path"].text(), &call_options(a))?;
+            Ok(result.to_json())
+        }
+        "drop_index" => {
+            let result =
+                client.drop_index(a["streams"].text(), a["path"].text(), &call_options(a))?;
+            Ok(result.to_json())
+        }
         "set_quota" => {
             let result = client.set_quota(
                 a["tenant"].number(),
@@ -722,6 +732,12 @@ impl ToJson for kimberlite_client::ParkedResult {
 impl ToJson for kimberlite_client::RewindResult {
     fn to_json(&self) -> Json {
         Json::from([self.position.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::IndexChange {
+    fn to_json(&self) -> Json {
+        Json::from([self.changed.to_json(), self.position.to_json()])
     }
 }
 

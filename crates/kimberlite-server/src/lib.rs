@@ -65,8 +65,8 @@ pub use auth::explain::{TokenExplanation, explain_token};
 pub use config::{
     AdminConfig, AuditConfig, CacheConfig, ClusterConfig, CompressionConfig, CompressionMode,
     ConfigText, ConsoleConfig, EncryptionConfig, LimitsConfig, LogConfig, LogFormat, OidcConfig,
-    Purpose, QueryConfig, RemovalConfig, ServerConfig, ServerSettings, SigningConfig,
-    StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
+    Purpose, QueryConfig, RemovalConfig, ResourcesConfig, ServerConfig, ServerSettings,
+    SigningConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -16,7 +16,7 @@ use crate::admin::health::HealthChecks;
 use crate::admin::http;
 use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
-use crate::config::{Problems, ServerConfig, ServerSettings, addresses};
+use crate::config::{Problems, ResourcesConfig, ServerConfig, ServerSettings, addresses};
 use crate::config_audit::ConfigAudit;
 use crate::console::Console;
 use crate::net::listen;
@@ -77,9 +77,12 @@ impl Server {
         let sockets = listen::bind(&endpoints)?;
         let admin_sockets = listen::bind(&admin_endpoints)?;
         log_notes(&config);
-        let options = options_with_keys(&config)?;
+        let sized = config.sized();
+        let ResourcesConfig { memory_bytes, open_files } = sized.resources;
+        tracing::info!(memory_bytes, open_files, "the budgets for memory and files");
+        let options = options_with_keys(&sized)?;
         let (engine, cluster, member_thread) = match config.cluster.load_tls()? {
-            None => (open_alone(&config, options)?, None, None),
+            None => (open_alone(&sized, options)?, None, None),
             Some((tls, files)) => {
                 credentials.link_files = files;
                 let clients =
@@ -88,6 +91,7 @@ impl Server {
                 (cluster.member.engine().clone(), Some(cluster), Some(thread))
             }
         };
+        engine.set_max_open_files(usize::try_from(open_files).unwrap_or(usize::MAX));
         set_signing_keys(&engine, signing_keys);
         engine.configure_removal(config.removal.settings())?;
         // A server must also start on a full disk.
@@ -97,7 +101,7 @@ impl Server {
             tracing::warn!(%error, "no segment is compressed until the next start");
         }
         cluster.iter().for_each(|cluster| cluster.configure(&config));
-        let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
+        let shared = SharedState::new(&sized, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());
         runtimes.first().spawn(monitor_certificates(shared.clone()));
         runtimes.first().spawn(refresh_keys(shared.clone()));

@@ -25,7 +25,7 @@ use crate::net::threads::IoThreads;
 use crate::process::descriptor_limit;
 
 /// Files other than connections: the log's, the admin port's, and what the system needs.
-const OTHER_FILES: u64 = 256;
+const OTHER_FILES: u64 = 2 * crate::config::RESERVED_FILES;
 /// Minimum number of connections, however few files the process may open.
 const MIN_CONNECTIONS: u64 = 16;
 

@@ -23,6 +23,9 @@ pub trait Catalog: Send {
     /// Assigns a number to a JSON path, if tables can return it as a column.
     fn path_column(&mut self, path: &str) -> Option<usize>;
 
+    /// Whether that table, named in lower case, has a complete index on a JSON path.
+    fn has_field_index(&mut self, table: &str, path: &str) -> bool;
+
     /// The saved view with this name, if the caller may see it.
     fn view(&self, name: &str) -> Option<ViewDefinition>;
 
@@ -66,8 +69,9 @@ pub struct Lookup {
     pub is_hashed: bool,
 }
 
-/// A rewritten statement. It is valid for other parameters of the same types and
-/// [`TimeForm`](crate::TimeForm), unless it has [`Plan::interpreted_strings`].
+/// A rewritten statement. It is valid for other parameters of the same types,
+/// [`TimeForm`](crate::TimeForm) and [`StringForm`](crate::StringForm), unless it has
+/// [`Plan::interpreted_strings`].
 #[derive(Debug, Default)]
 pub struct Plan {
     /// The statement for SQLite. Parameters keep their numbers, but some may be unused.

@@ -19,7 +19,7 @@ pub use errors::not_allowed;
 pub use interface::{
     ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, Lookup, Plan, ViewDefinition,
 };
-pub use rewrite::plan;
+pub use rewrite::{StringForm, plan};
 pub use scalar::Scalar;
 pub use syntax::quote;
 pub use time::{

@@ -274,6 +274,7 @@ pub mod sql_table {
             ],
         ),
         ("_holds", &["name", "stream", "subject", "placed_by", "placed", "placed_ns"]),
+        ("_indexes", &["streams", "path", "ready", "created_by", "created", "created_ns"]),
         (
             "_policies",
             &[
@@ -391,6 +392,8 @@ pub mod limit {
     pub const RETENTION_RULES: u64 = 65536;
     /// Saved views per tenant.
     pub const VIEWS_PER_TENANT: u64 = 1024;
+    /// Indexes on JSON fields per tenant.
+    pub const INDEXES_PER_TENANT: u64 = 64;
     /// A view's query and column declarations, together.
     pub const VIEW_BYTES: u64 = 32768;
     /// The longest retention period: 200 years.
@@ -1740,6 +1743,8 @@ pub enum Operation {
     SetQuota = 71,
     /// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
     TenantUsage = 72,
+    /// Creates or drops an index on a JSON field.
+    SetIndex = 73,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1757,7 +1762,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 59] = [
+    pub const ALL: [Operation; 60] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1817,6 +1822,7 @@ impl Operation {
         Operation::SetView,
         Operation::SetQuota,
         Operation::TenantUsage,
+        Operation::SetIndex,
     ];
 
     /// The operation with this number, if there is one.
@@ -1881,6 +1887,7 @@ impl Operation {
             70 => Some(Operation::SetView),
             71 => Some(Operation::SetQuota),
             72 => Some(Operation::TenantUsage),
+            73 => Some(Operation::SetIndex),
             _ => None,
         }
     }
@@ -1952,6 +1959,7 @@ impl Operation {
             Operation::SetView => "set_view",
             Operation::SetQuota => "set_quota",
             Operation::TenantUsage => "tenant_usage",
+            Operation::SetIndex => "set_index",
         }
     }
 
@@ -2017,6 +2025,7 @@ impl Operation {
             Operation::SetView => Role::Admin,
             Operation::SetQuota => Role::Admin,
             Operation::TenantUsage => Role::Admin,
+            Operation::SetIndex => Role::Admin,
         }
     }
 
@@ -2082,6 +2091,7 @@ impl Operation {
             Operation::SetView => SentTwice::Same,
             Operation::SetQuota => SentTwice::Same,
             Operation::TenantUsage => SentTwice::Read,
+            Operation::SetIndex => SentTwice::Same,
         }
     }
 }

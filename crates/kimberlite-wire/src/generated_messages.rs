@@ -5398,6 +5398,70 @@ impl TenantUsageResponse {
     }
 }
 
+/// Creates or drops an index on a JSON field.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetIndexRequest {
+    /// A stream's name, or a prefix followed by `*`.
+    pub streams: String,
+    /// The field's JSON path.
+    pub path: String,
+    /// Drops the index instead of creating it.
+    pub is_dropped: bool,
+}
+
+impl SetIndexRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.streams.put(out);
+        self.path.put(out);
+        self.is_dropped.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<SetIndexRequest, DecodeError> {
+        SetIndexRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetIndexRequest, DecodeError> {
+        Ok(SetIndexRequest {
+            streams: reader.field("streams")?,
+            path: reader.field("path")?,
+            is_dropped: reader.field("is_dropped")?,
+        })
+    }
+}
+
+/// The answer to [`SetIndexRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetIndexResponse {
+    /// The position that the response reflects.
+    pub position: u64,
+    /// False if the request had no effect.
+    pub changed: bool,
+}
+
+impl SetIndexResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+        self.changed.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<SetIndexResponse, DecodeError> {
+        SetIndexResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetIndexResponse, DecodeError> {
+        Ok(SetIndexResponse {
+            position: reader.required("position")?,
+            changed: reader.required("changed")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -5519,6 +5583,8 @@ pub enum Request {
     SetQuota(SetQuotaRequest),
     /// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
     TenantUsage(TenantUsageRequest),
+    /// Creates or drops an index on a JSON field.
+    SetIndex(SetIndexRequest),
 }
 
 impl Request {
@@ -5584,6 +5650,7 @@ impl Request {
             Request::SetView(_) => Operation::SetView,
             Request::SetQuota(_) => Operation::SetQuota,
             Request::TenantUsage(_) => Operation::TenantUsage,
+            Request::SetIndex(_) => Operation::SetIndex,
         }
     }
 
@@ -5649,6 +5716,7 @@ impl Request {
             Request::SetView(body) => body.encode(out),
             Request::SetQuota(body) => body.encode(out),
             Request::TenantUsage(body) => body.encode(out),
+            Request::SetIndex(body) => body.encode(out),
         }
     }
 
@@ -5730,6 +5798,7 @@ impl Request {
             Operation::SetView => Request::SetView(SetViewRequest::read(reader)?),
             Operation::SetQuota => Request::SetQuota(SetQuotaRequest::read(reader)?),
             Operation::TenantUsage => Request::TenantUsage(TenantUsageRequest::read(reader)?),
+            Operation::SetIndex => Request::SetIndex(SetIndexRequest::read(reader)?),
         })
     }
 }
@@ -5855,6 +5924,8 @@ pub enum Response {
     SetQuota(SetQuotaResponse),
     /// Returns a tenant's storage usage and quota. Requires the admin role on that tenant or on all tenants.
     TenantUsage(TenantUsageResponse),
+    /// Creates or drops an index on a JSON field.
+    SetIndex(SetIndexResponse),
 }
 
 impl Response {
@@ -5920,6 +5991,7 @@ impl Response {
             Response::SetView(_) => Operation::SetView,
             Response::SetQuota(_) => Operation::SetQuota,
             Response::TenantUsage(_) => Operation::TenantUsage,
+            Response::SetIndex(_) => Operation::SetIndex,
         }
     }
 
@@ -5985,6 +6057,7 @@ impl Response {
             Response::SetView(body) => body.encode(out),
             Response::SetQuota(body) => body.encode(out),
             Response::TenantUsage(body) => body.encode(out),
+            Response::SetIndex(body) => body.encode(out),
         }
     }
 
@@ -6084,6 +6157,7 @@ impl Response {
             Operation::SetView => Response::SetView(SetViewResponse::read(reader)?),
             Operation::SetQuota => Response::SetQuota(SetQuotaResponse::read(reader)?),
             Operation::TenantUsage => Response::TenantUsage(TenantUsageResponse::read(reader)?),
+            Operation::SetIndex => Response::SetIndex(SetIndexResponse::read(reader)?),
         })
     }
 }

@@ -182,6 +182,7 @@ impl Operation {
             Operation::SetView => Auditor::No,
             Operation::SetQuota => Auditor::No,
             Operation::TenantUsage => Auditor::No,
+            Operation::SetIndex => Auditor::No,
         }
     }
 
@@ -248,6 +249,7 @@ impl Operation {
             Operation::SetView => Grant::Unrestricted,
             Operation::SetQuota => Grant::Unrestricted,
             Operation::TenantUsage => Grant::Unrestricted,
+            Operation::SetIndex => Grant::Unrestricted,
         }
     }
 
@@ -314,6 +316,7 @@ impl Operation {
             Operation::SetView => Routing::CatchUp,
             Operation::SetQuota => Routing::CatchUp,
             Operation::TenantUsage => Routing::CatchUp,
+            Operation::SetIndex => Routing::CatchUp,
         }
     }
 
@@ -380,6 +383,7 @@ impl Operation {
             Operation::SetView => 4,
             Operation::SetQuota => 4,
             Operation::TenantUsage => 4,
+            Operation::SetIndex => 5,
         }
     }
 

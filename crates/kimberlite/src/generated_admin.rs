@@ -8,8 +8,8 @@ pub use kimberlite_client::{
     CreateViewResult, DeleteStreamOptions, DeleteStreamResult, DiscardParkedOptions,
     DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions, EraseSubjectOptions,
     ErasureReaders, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
-    GroupStatus, HistoryReport, IssueProofOptions, IssuedProof, MemberRemoval, ParkedEvent,
-    ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent,
+    GroupStatus, HistoryReport, IndexChange, IssueProofOptions, IssuedProof, MemberRemoval,
+    ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent,
     ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions,
     RewindReaderOptions, RewindResult, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions,
     TenantUsage, TokenIdentity, VerifiedCheckpoint, ViewInfo, ViewList, WaitResult,
@@ -336,6 +336,25 @@ impl Client {
         self.as_core().list_views(&self.options).await
     }
 
+    /// Indexes a JSON field, so that queries find its values without a scan. Existing events are
+    /// indexed in the background; the table `_indexes` shows when that is done.
+    ///
+    /// `streams`: A stream's name, or a prefix followed by `*`.
+    ///
+    /// `path`: The field, as in `mrn` or `$.patient.mrn`.
+    pub async fn create_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
+        self.as_core().create_index(streams, path, &self.options).await
+    }
+
+    /// Drops the index on a JSON field, if it exists.
+    ///
+    /// `streams`: The name or prefix with which it was created.
+    ///
+    /// `path`: The field.
+    pub async fn drop_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
+        self.as_core().drop_index(streams, path, &self.options).await
+    }
+
     /// Limits the stored size of a tenant's retained events; requires the admin role on all
     /// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
     ///
@@ -577,6 +596,16 @@ mod blocking {
         /// See [`crate::Client::list_views`].
         pub fn list_views(&self) -> Result<ViewList, Error> {
             block_on(self.to_async().list_views())
+        }
+
+        /// See [`crate::Client::create_index`].
+        pub fn create_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
+            block_on(self.to_async().create_index(streams, path))
+        }
+
+        /// See [`crate::Client::drop_index`].
+        pub fn drop_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
+            block_on(self.to_async().drop_index(streams, path))
         }
 
         /// See [`crate::Client::set_quota`].

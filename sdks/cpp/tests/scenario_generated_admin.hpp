@@ -248,6 +248,12 @@ inline Json fields_of(const kimberlite::RewindResult &r) {
       r.position);
 }
 
+inline Json fields_of(const kimberlite::IndexChange &r) {
+  return row(
+      r.changed,
+      r.position);
+}
+
 inline Json fields_of(const kimberlite::CreateViewResult &r) {
   return row(
       r.changed,
@@ -503,6 +509,18 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
     const auto result = client.list_views(options);
+    return fields_of(result);
+  }
+  if (op == "create_index") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout(a);
+    const auto result = client.create_index(text(a["streams"]), text(a["path"]), options);
+    return fields_of(result);
+  }
+  if (op == "drop_index") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout(a);
+    const auto result = client.drop_index(text(a["streams"]), text(a["path"]), options);
     return fields_of(result);
   }
   if (op == "set_quota") {

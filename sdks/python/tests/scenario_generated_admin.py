@@ -170,6 +170,16 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "create_index": (
+        "create_index",
+        {"streams": "streams", "path": "path", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
+    "drop_index": (
+        "drop_index",
+        {"streams": "streams", "path": "path", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "set_quota": (
         "set_quota",
         {"tenant": "tenant_id", "quota_bytes": "quota_bytes", "timeout_ms": "timeout_ms"},

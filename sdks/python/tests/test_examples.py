@@ -45,6 +45,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("cluster.py", [], "connected: 0 streams"),
         ("retry_asyncio.py", [], "paid at offset 0"),
         ("sql_tools.py", [], "2026-01-30 10:00:00+00:00"),
+        ("indexes.py", [], "1"),
         ("views.py", [], "120.0\norder_rows 1 total real or null"),
         ("tracing.py", [], "same trace: True"),
         ("crud.py", [], "history: 5 events"),

@@ -44,6 +44,7 @@ export {
   type GroupStatus,
   type ParkedResult,
   type RewindResult,
+  type IndexChange,
   type CreateViewResult,
   type DropViewResult,
   type ViewInfo,

@@ -1172,6 +1172,27 @@ function readRewindResult(r: RecordReader): RewindResult {
 }
 
 /**
+ * The result of creating or dropping an index.
+ */
+export interface IndexChange {
+  /**
+   * Whether this call created or dropped the index.
+   */
+  readonly changed: boolean;
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+}
+
+function readIndexChange(r: RecordReader): IndexChange {
+  return withJson({
+    changed: r.number() === 1,
+    position: r.number(),
+  });
+}
+
+/**
  * The result of saving a view.
  */
 export interface CreateViewResult {
@@ -1944,6 +1965,43 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(72);
     const r = await this[INVOKE]('list_views', call, options);
     return readViewList(r);
+  }
+
+  /**
+   * Indexes a JSON field, so that queries find its values without a scan. Existing events are
+   * indexed in the background; the table `_indexes` shows when that is done.
+   * @param streams A stream's name, or a prefix followed by `*`.
+   * @param path The field, as in `mrn` or `$.patient.mrn`.
+   */
+  async createIndex(
+    streams: string,
+    path: string,
+    options: CallOptions = {},
+  ): Promise<IndexChange> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(75);
+    call.text('streams', streams);
+    call.text('path', path);
+    const r = await this[INVOKE]('create_index', call, options);
+    return readIndexChange(r);
+  }
+
+  /**
+   * Drops the index on a JSON field, if it exists.
+   * @param streams The name or prefix with which it was created.
+   * @param path The field.
+   */
+  async dropIndex(
+    streams: string,
+    path: string,
+    options: CallOptions = {},
+  ): Promise<IndexChange> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(76);
+    call.text('streams', streams);
+    call.text('path', path);
+    const r = await this[INVOKE]('drop_index', call, options);
+    return readIndexChange(r);
   }
 
   /**

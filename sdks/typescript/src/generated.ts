@@ -840,6 +840,8 @@ export const Limit = {
   RETENTION_RULES: 65536,
   /** Saved views per tenant. */
   VIEWS_PER_TENANT: 1024,
+  /** Indexes on JSON fields per tenant. */
+  INDEXES_PER_TENANT: 64,
   /** A view's query and column declarations, together. */
   VIEW_BYTES: 32768,
   /** The longest retention period: 200 years. */

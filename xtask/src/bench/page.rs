@@ -206,18 +206,18 @@ mod tests {
 
     /// The real pages take a run of `everyday`, whose table comes before their other figures.
     #[test]
-    fn everyday_leads_the_quoted_figures() {
+    fn aged_leads_the_quoted_figures() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         files::create(&root.join(FOLDER)).unwrap();
-        for name in QUOTING.into_iter().chain(["docs/benchmarks/everyday.md"]) {
+        for name in QUOTING.into_iter().chain(["docs/benchmarks/aged.md"]) {
             files::copy(&crate::root().join(name), &root.join(name)).unwrap();
         }
-        write(root, root, "everyday", TEXT).unwrap();
+        write(root, root, "aged", TEXT).unwrap();
         for name in QUOTING {
             let page = files::read(&root.join(name)).unwrap();
             let first = page.split_once("<!-- quoted:").unwrap().1;
-            assert!(first.starts_with("everyday -->\n\nMeasured on 2 cores.\n\n| a |"), "{name}");
+            assert!(first.starts_with("aged -->\n\nMeasured on 2 cores.\n\n| a |"), "{name}");
         }
     }
 }

@@ -20,8 +20,10 @@ use crate::server::Server;
 
 /// The number of aggregates per write while loading.
 const BATCH: usize = 250;
+/// All of PostgreSQL's data fits in this.
+const BUFFERS_MIB: u64 = 2048;
 /// One kind of command for each copy of the aggregates.
-const COPIES: [Kind; 3] = [Kind::Id, Kind::Subject, Kind::Phi];
+pub const COPIES: [Kind; 3] = [Kind::Id, Kind::Subject, Kind::Phi];
 
 pub struct Dataset {
     pub server: Server,
@@ -37,10 +39,10 @@ impl Dataset {
         aggregates: usize,
         is_encrypted: bool,
     ) -> Result<Dataset, Failure> {
-        let postgres = Postgres::start(&folder.join("postgres"))?;
+        let postgres = Postgres::start(&folder.join("postgres"), BUFFERS_MIB)?;
         let server = start_server(context, folder, is_encrypted)?;
         std::thread::scope(|scope| -> Result<(), Failure> {
-            let tables = scope.spawn(|| load_tables(&postgres, aggregates));
+            let tables = scope.spawn(|| load_tables(&postgres, [aggregates; COPIES.len()]));
             block_on(load_streams(&context.client(&server)?.to_async(), aggregates))?;
             Ok(tables.join().map_err(|_| "loading PostgreSQL panicked")??)
         })?;
@@ -130,17 +132,17 @@ pub async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Fail
     Ok(())
 }
 
-/// Generates the same events in the same order as [`load_streams`].
-fn load_tables(postgres: &Postgres, aggregates: usize) -> Result<(), String> {
-    let events = aggregates * EVENTS;
-    let mut rows = format!(
-        r#"SELECT i + 1, 'account/' || n, v, '{EVENT_TYPE}', convert_to(format(
-               '{{"amount":%s,"currency":"EUR","reference":"%s"}}',
-               (31 * n + 7 * v) % 1000, lpad(to_hex(n * 1000 + v), 16, '0')), 'UTF8')
-           FROM generate_series(0, {events} - 1) i,
-               LATERAL (SELECT i % {aggregates} AS n, i / {aggregates} AS v) event"#
-    );
-    for table in COPIES.map(Kind::table) {
+/// Generates the same events in the same order as [`load_streams`], for each of the [`COPIES`].
+pub fn load_tables(postgres: &Postgres, aggregates: [usize; COPIES.len()]) -> Result<(), String> {
+    for (table, aggregates) in COPIES.map(Kind::table).into_iter().zip(aggregates) {
+        let events = aggregates * EVENTS;
+        let rows = format!(
+            r#"SELECT i + 1, 'account/' || n, v, '{EVENT_TYPE}', convert_to(format(
+                   '{{"amount":%s,"currency":"EUR","reference":"%s"}}',
+                   (31 * n + 7 * v) % 1000, lpad(to_hex(n * 1000::bigint + v), 16, '0')), 'UTF8')
+               FROM generate_series(0, {events} - 1) i,
+                   LATERAL (SELECT i % {aggregates} AS n, i / {aggregates} AS v) event"#
+        );
         postgres.sql(&format!(
             "SET maintenance_work_mem = '256MB';
              CREATE TABLE {table}(position bigserial, stream text, version int, type text, data bytea);
@@ -148,7 +150,6 @@ fn load_tables(postgres: &Postgres, aggregates: usize) -> Result<(), String> {
              SELECT setval('{table}_position_seq', {events});
              ALTER TABLE {table} ADD PRIMARY KEY (position), ADD UNIQUE (stream, version)"
         ))?;
-        rows = format!("SELECT * FROM {table}");
     }
     postgres.sql(
         "CREATE TABLE audit(id bigserial PRIMARY KEY, at timestamptz DEFAULT now(), who text, \

@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 
 use crate::Failure;
 
-/// Durability keeps its defaults. The data fits in the buffers, and no maintenance, checkpoint or
-/// resulting full-page write counts against PostgreSQL.
-const SETTINGS: [&str; 6] = [
+/// Durability keeps its defaults. No maintenance, checkpoint or resulting full-page write counts
+/// against PostgreSQL.
+const SETTINGS: [&str; 5] = [
     "--listen_addresses=127.0.0.1",
     "--unix_socket_directories=",
-    "--shared_buffers=2GB",
     "--autovacuum=off",
     "--max_wal_size=16GB",
     "--checkpoint_timeout=1h",
@@ -30,7 +29,7 @@ pub struct Postgres {
 
 impl Postgres {
     /// Creates a database in a new directory, and waits until it accepts connections.
-    pub fn start(data: &Path) -> Result<Postgres, Failure> {
+    pub fn start(data: &Path, buffers_mib: u64) -> Result<Postgres, Failure> {
         let (programs, owner) = (programs()?, owner()?);
         std::fs::create_dir_all(data)?;
         std::os::unix::fs::chown(data, owner, None)?;
@@ -49,6 +48,7 @@ impl Postgres {
         })?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let (mut server, log) = (command("postgres"), data.with_extension("log"));
+        server.arg(format!("--shared_buffers={buffers_mib}MB"));
         server.arg(format!("--port={port}")).args(SETTINGS).stderr(std::fs::File::create(&log)?);
         let (child, started) = (server.spawn()?, Instant::now());
         let url = format!("postgresql://bench@127.0.0.1:{port}/postgres");

@@ -70,7 +70,7 @@ impl DiskUse {
         };
         Ok(DiskUse {
             segments: newest_first("segment-").skip(1).sum(),
-            footers: newest_first("footer-").sum(),
+            footers: newest_first("footer-").chain(newest_first("index-")).sum(),
             checkpoint: newest_first("state-").next().unwrap_or(0.0),
             files: files.len() as f64,
         })

@@ -70,7 +70,7 @@ impl Workload {
         database.set_policy(policy("ward-", retention.phi_days, false))?;
         database.set_policy(policy("cart-", retention.cart_days, true))?;
         let names = (0..WARDS).map(|number| format!("ward-{number}"));
-        let wards = database.create_streams(names, DataClass::Phi)?;
+        let wards = database.session.create_streams(names, DataClass::Phi)?;
         let wards = wards.into_iter().map(|stream_id| (stream_id, 0)).collect();
         let (day, carts, events, erasures) = Default::default();
         Ok(Workload { database, wards, patients_per_day, day, carts, events, erasures })
@@ -78,7 +78,7 @@ impl Workload {
 
     /// Does the clients' work of the next day, which ends with a signed checkpoint at midnight.
     pub fn run_day(&mut self, work: DailyWork) -> Result<(), Failure> {
-        self.database.connect()?;
+        self.database.session.connect()?;
         let steps = 1 + work.carts + work.single_events + work.batches + work.reads;
         let mut appended = Vec::new();
         for first in (0..work.carts).step_by(CONCURRENT_CARTS as usize) {
@@ -97,12 +97,12 @@ impl Workload {
             appended.push((*stream_id, *next_offset, first_patient));
             (*next_offset, visits) = (*next_offset + size, visits + size);
             self.database.pass_time(steps);
-            self.database.append(&[(*stream_id, batch)])?;
+            self.database.session.append(&[(*stream_id, batch)])?;
         }
         // A read that finds no events would not be audited.
         for (stream_id, offset, patient) in appended.into_iter().cycle().take(work.reads as usize) {
             self.database.pass_time(steps);
-            self.database.read(stream_id, offset, subject(patient))?;
+            self.database.session.read(stream_id, offset, subject(patient))?;
         }
         self.day += 1;
         self.database.pass_days(self.day);
@@ -126,7 +126,7 @@ impl Workload {
 
     fn fill_carts(&mut self, count: u64, steps: u64) -> Result<(), Failure> {
         let names = (self.carts..self.carts + count).map(|number| format!("cart-{number}"));
-        let carts = self.database.create_streams(names, DataClass::NonPhi)?;
+        let carts = self.database.session.create_streams(names, DataClass::NonPhi)?;
         self.carts += count;
         for _ in 0..CART_EVENTS {
             let mut batches = Vec::new();
@@ -134,7 +134,7 @@ impl Workload {
                 batches.push((*cart, EventBatch::from_events([self.event("ItemAdded", "price")])?));
             }
             self.database.pass_time(steps);
-            self.database.append(&batches)?;
+            self.database.session.append(&batches)?;
         }
         Ok(())
     }

@@ -38,7 +38,7 @@ fn indexed(place: &Place, folder: &str, upto: u64) -> Database {
 fn remove_index(place: &Place) {
     let is_index = |file: &&PathBuf| {
         let name = file.file_name().unwrap().to_str().unwrap();
-        name.starts_with("footer-") || name.starts_with("state-")
+        ["footer-", "index-", "state-"].iter().any(|prefix| name.starts_with(prefix))
     };
     let files = files(&place.path("damaged"));
     files.iter().filter(is_index).for_each(|file| std::fs::remove_file(file).unwrap());

@@ -20,6 +20,7 @@ pub(crate) mod follow;
 mod generations;
 pub(crate) mod holds;
 pub(crate) mod import;
+pub(crate) mod indexes;
 pub(crate) mod key;
 pub(crate) mod pages;
 pub(crate) mod policies;

@@ -141,7 +141,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
 }
 
-async fn print(
+pub(super) async fn print(
     connection: &ConnectionOptions,
     signals: &Signals,
     action: impl AsyncFn(Client) -> CliResult<String>,

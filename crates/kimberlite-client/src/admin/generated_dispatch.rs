@@ -48,6 +48,8 @@ pub async fn invoke(
         70 => Box::pin(create_view(client, record, call)).await,
         71 => Box::pin(drop_view(client, record, call)).await,
         72 => Box::pin(list_views(client, record, call)).await,
+        75 => Box::pin(create_index(client, record, call)).await,
+        76 => Box::pin(drop_index(client, record, call)).await,
         73 => Box::pin(set_quota(client, record, call)).await,
         74 => Box::pin(tenant_usage(client, record, call)).await,
         50 => Box::pin(create_tenant(client, record, call)).await,
@@ -71,7 +73,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         40 => parse_removal_notice(record),
         _ if [
             6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34, 35,
-            36, 37, 38, 70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            36, 37, 38, 70, 71, 72, 75, 76, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -456,6 +458,26 @@ async fn drop_view(client: &Client, record: &[u8], call: &CallOptions) -> Result
 async fn list_views(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
     Arguments::parse(record, &[])?;
     let result = client.list_views(call).await?;
+    result.to_record()
+}
+
+async fn create_index(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["streams", "path"])?;
+    let streams: String = given.required("streams")?;
+    let path: String = given.required("path")?;
+    let result = client.create_index(&streams, &path, call).await?;
+    result.to_record()
+}
+
+async fn drop_index(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["streams", "path"])?;
+    let streams: String = given.required("streams")?;
+    let path: String = given.required("path")?;
+    let result = client.drop_index(&streams, &path, call).await?;
     result.to_record()
 }
 
@@ -854,6 +876,12 @@ impl ToRecord for ParkedResult {
 impl ToRecord for RewindResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("position", &self.position)])
+    }
+}
+
+impl ToRecord for IndexChange {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("changed", &self.changed), ("position", &self.position)])
     }
 }
 

@@ -497,6 +497,39 @@ impl Client {
         super::views::list_views(self, call).await
     }
 
+    /// Indexes a JSON field, so that queries find its values without a scan. Existing events are
+    /// indexed in the background; the table `_indexes` shows when that is done.
+    ///
+    /// `streams`: A stream's name, or a prefix followed by `*`.
+    ///
+    /// `path`: The field, as in `mrn` or `$.patient.mrn`.
+    pub async fn create_index(
+        &self,
+        streams: &str,
+        path: &str,
+        call: &CallOptions,
+    ) -> Result<IndexChange, Error> {
+        streams.check("streams")?;
+        path.check("path")?;
+        super::indexes::create_index(self, streams, path, call).await
+    }
+
+    /// Drops the index on a JSON field, if it exists.
+    ///
+    /// `streams`: The name or prefix with which it was created.
+    ///
+    /// `path`: The field.
+    pub async fn drop_index(
+        &self,
+        streams: &str,
+        path: &str,
+        call: &CallOptions,
+    ) -> Result<IndexChange, Error> {
+        streams.check("streams")?;
+        path.check("path")?;
+        super::indexes::drop_index(self, streams, path, call).await
+    }
+
     /// Limits the stored size of a tenant's retained events; requires the admin role on all
     /// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
     ///
@@ -793,6 +826,26 @@ mod blocking {
         /// See [`crate::Client::list_views`].
         pub fn list_views(&self, call: &CallOptions) -> Result<ViewList, Error> {
             block_on(self.to_async().list_views(call))
+        }
+
+        /// See [`crate::Client::create_index`].
+        pub fn create_index(
+            &self,
+            streams: &str,
+            path: &str,
+            call: &CallOptions,
+        ) -> Result<IndexChange, Error> {
+            block_on(self.to_async().create_index(streams, path, call))
+        }
+
+        /// See [`crate::Client::drop_index`].
+        pub fn drop_index(
+            &self,
+            streams: &str,
+            path: &str,
+            call: &CallOptions,
+        ) -> Result<IndexChange, Error> {
+            block_on(self.to_async().drop_index(streams, path, call))
         }
 
         /// See [`crate::Client::set_quota`].

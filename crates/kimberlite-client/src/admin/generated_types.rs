@@ -920,6 +920,16 @@ pub struct RewindResult {
     pub position: u64,
 }
 
+/// The result of creating or dropping an index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct IndexChange {
+    /// Whether this call created or dropped the index.
+    pub changed: bool,
+    /// The position that the result reflects.
+    pub position: u64,
+}
+
 /// The result of saving a view.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

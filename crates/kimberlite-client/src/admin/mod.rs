@@ -7,6 +7,7 @@ pub(crate) mod generated_dispatch;
 mod generated_methods;
 mod generated_types;
 mod groups;
+mod indexes;
 mod ledger;
 mod notices;
 mod permissions;

@@ -53,7 +53,7 @@ fn members_forbid_and_record() {
     }
 }
 
-/// Holds and views survive their leader, and relayed calls keep their `allow_removal`.
+/// Holds, views and indexes survive their leader, and relayed calls keep their `allow_removal`.
 #[test]
 fn holds_and_views_are_relayed_and_replicated() {
     let mut cluster = Cluster::prepare();
@@ -70,10 +70,12 @@ fn holds_and_views_are_relayed_and_replicated() {
         .unwrap();
     let typed = CreateViewOptions::default().columns("n integer");
     cluster.client((first + 2) % 3).create_view("v", "SELECT '7' AS n", &typed, &NONE).unwrap();
+    cluster.client((first + 1) % 3).create_index("*", "mrn", &NONE).unwrap();
     cluster.servers[first] = None;
     let second = wait_for("another leader", || Some(cluster.leader()).filter(|at| *at != first));
     let follower = 3 - first - second;
     let admin = cluster.client(follower);
+    assert!(admin.drop_index("*", "mrn", &NONE).unwrap().changed);
     assert_eq!(admin.list_views(&NONE).unwrap().views[0].columns, "n integer");
     assert!(admin.drop_view("v", &NONE).unwrap().dropped);
     assert_eq!(admin.delete_tenant(1, &NONE).unwrap_err().code, ErrorCode::Retained);

@@ -18,7 +18,16 @@ pub(crate) struct BlockBatch {
 impl BlockBatch {
     /// Reads blocks one after the other. Damage fails only the access to the damaged block.
     pub(crate) fn read(loader: &BlockLoader, blocks: &[BlockLocation]) -> Result<Self, Error> {
-        Ok(BlockBatch { bytes: loader.read(blocks, |_| ())? })
+        BlockBatch::read_from(loader, blocks, None)
+    }
+
+    /// The same, with their stream if they all have the same one. The cache may then keep them.
+    pub(crate) fn read_from(
+        loader: &BlockLoader,
+        blocks: &[BlockLocation],
+        stream: Option<&Stream>,
+    ) -> Result<Self, Error> {
+        Ok(BlockBatch { bytes: loader.read((blocks, stream), |_| ())? })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -100,7 +109,7 @@ impl BlockLoader {
         stream: &Stream,
         blocks: &[BlockLocation],
     ) -> Result<Bytes, Error> {
-        let batch = BlockBatch { bytes: self.read(blocks, hide_writer_number)? };
+        let batch = BlockBatch { bytes: self.read((blocks, Some(stream)), hide_writer_number)? };
         batch.into_visible(blocks, |batch, (at, block), tombstone| {
             self.later_removals
                 .check(stream.identity.stream_id, block.first_offset..block.end_offset())?;

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kimberlite_log::{BlockLocation, BlockScan, LogIndex, LogReader};
@@ -23,12 +22,8 @@ use crate::state::{AppliedState, BlockCache, CachedPage, Stream};
 /// Blocks with a smaller gap between them are read by one call: moving the bytes together is
 /// cheaper than another call.
 const MAX_GAP_BYTES: u32 = 4 << 10;
-/// A small read that takes longer has missed the page cache.
-const DISK_READ: Duration = Duration::from_micros(25);
-/// Larger reads take as long from the page cache, and benefit from the system's readahead.
-const SMALL_READ_BYTES: usize = 16 << 10;
-/// The total size of the large blocks that stay in memory while they are sent.
-const HELD_BYTES: usize = 16 << 20;
+/// The total size of the large blocks and runs that stay in memory while they are sent.
+pub(crate) const HELD_BYTES: usize = 16 << 20;
 /// Enough for a typical aggregate, whose list then never grows.
 const RESERVED_LOCATIONS: u64 = 64;
 
@@ -46,7 +41,7 @@ pub(crate) struct BlockLoader {
     log: LogReader,
     pub(super) buffers: Arc<BufferPool>,
     /// A permit for each of [`HELD_BYTES`].
-    pub(super) held: Arc<Semaphore>,
+    pub(crate) held: Arc<Semaphore>,
     damage: Arc<Damage>,
     pub(crate) partial_reads: Arc<PartialReads>,
     pub(crate) later_removals: Arc<LaterRemovals>,
@@ -71,6 +66,10 @@ impl BlockLoader {
     /// A loader that prefers cached blocks, and validates them like stored ones.
     pub(crate) fn with_cache(&self, applied: &AppliedState) -> BlockLoader {
         BlockLoader { cache: Some(applied.block_cache.clone()), ..self.clone() }
+    }
+
+    pub(crate) fn set_max_open_files(&self, max_files: usize) {
+        self.log.set_max_open_files(max_files);
     }
 
     /// The damage that was found so far.
@@ -153,23 +152,34 @@ impl BlockLoader {
     }
 
     /// Reads whole blocks one after the other without validating them, and applies `edit` to each.
+    /// If they all belong to a `stream`, a repeated read leaves valid ones in the cache.
     pub(super) fn read(
         &self,
-        blocks: &[BlockLocation],
+        (blocks, stream): (&[BlockLocation], Option<&Stream>),
         edit: impl Fn(&mut [u8]),
     ) -> Result<Bytes, Error> {
         let len_of =
             |blocks: &[BlockLocation]| blocks.iter().map(BlockLocation::len).sum::<usize>();
         let len = len_of(blocks);
         self.buffers.fill(len, |buffer| {
-            let uncached = match &self.cache {
-                Some(cache) => &blocks[..cache.copy_last(blocks, &mut buffer[..len])],
-                None => blocks,
+            let missing = match &self.cache {
+                Some(cache) => cache.copy_ends(blocks, &mut buffer[..len]),
+                None => 0..blocks.len(),
             };
+            let (start, uncached) = (len_of(&blocks[..missing.start]), &blocks[missing.clone()]);
             // Reads use any spare space for the gaps between blocks.
-            let space =
-                if uncached.len() == blocks.len() { buffer.len() } else { len_of(uncached) };
-            let (is_filled, mut at) = (is_readable(self.fill(uncached, &mut buffer[..space]))?, 0);
+            let end =
+                if missing.end == blocks.len() { buffer.len() } else { start + len_of(uncached) };
+            let space = &mut buffer[start..end];
+            let filled = self.log.read_together(uncached, || self.fill(uncached, space));
+            let (is_filled, mut at) = (is_readable(filled)?, 0);
+            if let (Some(cache), Some(stream), true) = (&self.cache, stream, is_filled) {
+                cache.offer(uncached, space, |block, bytes| {
+                    !stream.has_removed(block.first_offset..block.end_offset())
+                        && stream.check_alive().is_ok()
+                        && ExpectedBlock::new(stream, block).is_original(bytes)
+                });
+            }
             for block in blocks {
                 let bytes = &mut buffer[at..at + block.len()];
                 if !is_filled {
@@ -197,17 +207,11 @@ impl BlockLoader {
 
     fn fill(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Result<(), Error> {
         let mut filled = 0;
-        let (mut rest, mut is_prefetched) = (blocks, false);
+        let mut rest = blocks;
         while let Some(first) = rest.first() {
             let (count, span) = adjacent_blocks(rest, buffer.len() - filled);
             let into = &mut buffer[filled..filled + span];
-            let is_timed = !is_prefetched && span <= SMALL_READ_BYTES && count + 1 < rest.len();
-            let started = is_timed.then(Instant::now);
             self.log.read_at(u64::from(first.segment), u64::from(first.start), into)?;
-            if started.is_some_and(|started| started.elapsed() > DISK_READ) {
-                self.prefetch(&rest[count..]);
-                is_prefetched = true;
-            }
             let base = filled;
             for block in &rest[..count] {
                 let at = base + (block.start - first.start) as usize;
@@ -219,17 +223,6 @@ impl BlockLoader {
             rest = &rest[count..];
         }
         Ok(())
-    }
-
-    /// Lets the disk read scattered blocks concurrently. For cached blocks, this would only double
-    /// the number of system calls.
-    #[cold]
-    fn prefetch(&self, mut blocks: &[BlockLocation]) {
-        while let Some(first) = blocks.first() {
-            let (count, span) = adjacent_blocks(blocks, usize::MAX);
-            self.log.prefetch(first.segment.into(), first.start, span as u32);
-            blocks = &blocks[count..];
-        }
     }
 
     /// The block that holds an offset, which must exist.

@@ -28,7 +28,7 @@ pub(crate) fn page_end(
         let loaded = match &blocks[..] {
             [] => return None,
             [only] => loader.read_start(only, BLOCK_HEADER_BYTES + 4 * only.count as usize),
-            _ => loader.read(&blocks, |_| ()),
+            _ => loader.read((&blocks, None), |_| ()),
         };
         let (loaded, mut at) = (loaded.ok()?, BLOCK_HEADER_BYTES);
         for block in &blocks {

@@ -15,7 +15,7 @@ use crate::state::{AppliedState, Stream, parse_block};
 /// A step reads about this much, which stays in the CPU's cache with the runs built from it.
 const STEP_BYTES: usize = 192 << 10;
 /// A scan stops at a larger entry, unless it can skip it.
-const MAX_ENTRY_BYTES: usize = 2 << 20;
+pub(crate) const MAX_ENTRY_BYTES: usize = 2 << 20;
 /// The costs of a read and of an index entry. The unit is the cost of scanning one byte.
 const READ_COST: usize = 2 << 10;
 const LOCATION_COST: usize = 32;

@@ -106,14 +106,19 @@ impl CommitGroup<'_> {
     ) -> Result<Option<MatchedEvent>, Error> {
         let stream_id = guard.stream_id;
         let applied = tails.get((stream_id, Attribute::EventId))?.window();
-        let staged = self.staged_values(stream_id, Attribute::EventId)?;
         let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
-        Ok(guard.ids.iter().enumerate().find_map(|(index, id)| {
+        // An event may have been removed, or have left the window, since the lookup found it.
+        let stream = self.catalogue.stream(stream_id);
+        let counts = |at: u64| at >= start && stream.is_some_and(|s| !s.has_removed(at..at + 1));
+        let looked_up = guard.found.iter().copied().filter(|(_, offset)| counts(*offset)).min();
+        let staged = self.staged_values(stream_id, Attribute::EventId)?;
+        let recent = guard.ids.iter().enumerate().find_map(|(index, id)| {
             let oldest =
                 |window: &ValueWindow| window.offsets(*id).filter(|at| *at >= start).last();
-            let offset = oldest(applied).or_else(|| oldest(staged?))?;
-            Some(MatchedEvent { stream_id, offset, index })
-        }))
+            Some((index, oldest(applied).or_else(|| oldest(staged?))?))
+        });
+        let first = looked_up.into_iter().chain(recent).min();
+        Ok(first.map(|(index, offset)| MatchedEvent { stream_id, offset, index }))
     }
 
     /// Rejects the id of an erased event in the window, even in a deleted stream of the same name.

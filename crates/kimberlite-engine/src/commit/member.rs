@@ -92,7 +92,7 @@ impl MemberCommitter {
             || catalogue.has_quotas
             || catalogue.gaps.has_confirmations()
             || catalogue.has_format_3_readers;
-        match (catalogue.has_format_4_groups, has_format_3) {
+        match (catalogue.has_format_4_groups || catalogue.has_indexes, has_format_3) {
             (true, _) => 4,
             (_, true) => 3,
             _ => 1 + u16::from(self.has_format_2()),

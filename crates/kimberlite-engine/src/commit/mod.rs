@@ -13,6 +13,7 @@ mod decider;
 mod deduplication;
 mod failed_events;
 mod failures;
+mod field_indexes;
 pub(crate) mod forwarding;
 mod group_settings;
 #[cfg(test)]

@@ -156,6 +156,9 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::AppendIf(write, guards) => self.append_if(write, guards).map(Some),
             WriteOperation::Reader { caller, change } => self.change_reader(caller, change),
             WriteOperation::SetView { caller, view } => self.set_view(caller, view),
+            WriteOperation::SetIndex { caller, index, is_dropped } => {
+                self.set_index(caller, index, *is_dropped)
+            }
             WriteOperation::Quota { tenant_id, request } => self.change_quota(*tenant_id, request),
             WriteOperation::Retention { caller, change } => {
                 self.change_retention(caller, change).map(Some)

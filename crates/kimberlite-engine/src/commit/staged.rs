@@ -240,6 +240,8 @@ pub(super) struct StagedChanges {
     pub(super) readers: HashMap<(u64, String), Option<NamedReader>>,
     /// The tenants and names of the views that the group changes, at most one per tenant.
     pub(super) views: Vec<(u64, String)>,
+    /// The tenants whose indexes the group changes.
+    pub(super) indexed_tenants: Vec<u64>,
     /// By tenant with a quota: at least what the group's appends add to its usage.
     pub(super) usage: HashMap<u64, u64>,
     pub(super) retention: HashMap<u64, StagedRetention>,

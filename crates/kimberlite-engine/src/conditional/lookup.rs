@@ -1,60 +1,81 @@
 //! Reads from the log what a write's guards need and the cached tails lack.
 
-use kimberlite_log::{AttributeFilter, BlockLocation};
+use std::collections::HashMap;
+
+use kimberlite_log::{AttributeFilter, BlockLocation, without_waiting};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use crate::blocks::BlockSearch;
 use crate::caller::Caller;
 use crate::errors;
-use crate::queue::{SubjectGuard, WriteGuards};
+use crate::queue::{IdGuard, SubjectGuard, WriteGuards};
 use crate::read::ReadPath;
-use crate::state::{Stream, ValueHash, column_values};
-use crate::sync::lock;
+use crate::state::{Stream, column_values};
 
 /// How much one step reads, unless a single block is larger.
 pub(super) const STEP_BYTES: usize = 256 << 10;
+/// For more ids, reading the whole window takes less time than looking up each.
+const MAX_SEARCHED_IDS: usize = 2048;
+/// The calling thread takes at most so many steps, for a write with at most so many ids.
+const INLINE_STEPS: usize = 4;
+const MAX_INLINE_IDS: usize = 32;
 
-/// Does a bounded part of the work, and clears `needs_lookup` when none remains.
+/// Finishes a short lookup on the calling thread if it needs only cached data, which takes less
+/// time than waking another thread.
+pub(super) fn try_inline(reads: &ReadPath, caller: &Caller, guards: &mut WriteGuards) {
+    let id_count: usize = guards.ids.iter().map(|guard| guard.ids.len()).sum();
+    if guards.needs_lookup() && id_count <= MAX_INLINE_IDS {
+        // A step that fails changes nothing, so the lookup queue repeats it and reports the error.
+        without_waiting(|| (0..INLINE_STEPS).try_for_each(|_| step(reads, caller, guards)));
+    }
+}
+
+/// Does a bounded part of the work, if any remains.
 pub(super) fn step(
     reads: &ReadPath,
     caller: &Caller,
     guards: &mut WriteGuards,
 ) -> Result<(), Error> {
-    for guard in &guards.ids {
-        let key = (guard.stream_id, Attribute::EventId);
-        let Some(offsets) = lock(&reads.applied.tails).get(key)?.unloaded() else { continue };
-        let (stream, mut ids) = (reads.known_stream(caller, guard.stream_id)?, Vec::new());
-        let (mut blocks, mut bytes) = (Vec::new(), 0);
-        if !offsets.is_empty() {
-            stream.walk_back(reads.loader.index(), &mut None, offsets.end - 1, |block| {
-                blocks.push(*block);
-                bytes += block.len();
-                bytes < STEP_BYTES && block.first_offset > offsets.start
-            })?;
-            blocks.reverse();
-        }
-        let first_offset = stream.first_offset();
-        for expired in blocks.drain(..blocks.partition_point(|b| b.first_offset < first_offset)) {
-            ids.resize(ids.len() + expired.count as usize, ValueHash::ABSENT);
-        }
-        visit_blocks(reads, &stream, &blocks, |view| {
-            ids.extend(ValueHash::of_column(view.attributes(), key.1, view.header.count)?);
-            Ok(())
-        })?;
-        // A window that is not full starts at a block boundary.
-        let mut tails = lock(&reads.applied.tails);
-        tails.load(key, offsets.end, &ids);
-        // A removal may have been applied since the blocks were read.
-        let read = offsets.end - ids.len() as u64..offsets.end;
-        tails.forget(guard.stream_id, read.start..stream.first_offset().min(read.end));
-        stream.erased(read).into_iter().for_each(|erased| tails.forget(guard.stream_id, erased));
-        return Ok(());
+    if let Some(guard) = guards.ids.iter_mut().find(|guard| !guard.unsearched.is_empty()) {
+        return search_ids(reads, &*reads.known_stream(caller, guard.stream_id)?, guard);
     }
     match guards.subjects.iter_mut().find(|guard| !guard.unsearched.is_empty()) {
-        Some(guard) => search(reads, &*reads.stream(caller, guard.condition.stream_id)?, guard)?,
-        None => guards.needs_lookup = false,
+        Some(guard) => search(reads, &*reads.stream(caller, guard.condition.stream_id)?, guard),
+        None => Ok(()),
     }
+}
+
+/// One step of a search for the events that have any of an append's ids.
+fn search_ids(reads: &ReadPath, stream: &Stream, guard: &mut IdGuard) -> Result<(), Error> {
+    let offsets = guard.unsearched.start.max(stream.first_offset())..guard.unsearched.end;
+    let ids = column_values(guard.batch.attributes(), Attribute::EventId, guard.batch.count())?;
+    let (blocks, next) = if ids.len() > MAX_SEARCHED_IDS {
+        let blocks = reads.loader.find_blocks(stream, &mut None, offsets.clone(), STEP_BYTES)?;
+        let next = blocks.last().map_or(offsets.end, BlockLocation::end_offset);
+        (blocks, next)
+    } else {
+        let (filter, mut blocks, mut bytes) = (AttributeFilter::for_event_ids(&ids), Vec::new(), 0);
+        let mut search = BlockSearch::new(&filter, offsets);
+        search.step(&reads.cached_loader, stream, |block| {
+            blocks.push(*block);
+            bytes += block.len();
+            Ok((bytes >= STEP_BYTES).then_some(()))
+        })?;
+        (blocks, search.rest.start)
+    };
+    if !blocks.is_empty() {
+        let (indexes, mut found) =
+            (HashMap::<&[u8], usize>::from_iter(ids.into_iter().zip(0..)), vec![]);
+        visit_blocks(reads, stream, &blocks, |view| {
+            let stored = column_values(view.attributes(), Attribute::EventId, view.header.count)?;
+            let stored = stored.into_iter().zip(view.header.first_offset..);
+            found.extend(stored.filter_map(|(id, offset)| Some((*indexes.get(id)?, offset))));
+            Ok(())
+        })?;
+        guard.found.append(&mut found);
+    }
+    guard.unsearched.start = next;
     Ok(())
 }
 

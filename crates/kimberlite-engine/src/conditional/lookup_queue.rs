@@ -20,9 +20,6 @@ use crate::sync::{AtomicU64, Mutex, Ordering, lock};
 const THREADS: usize = 4;
 /// How long a lane keeps its thread before other lanes get a turn.
 const TIME_SLICE: Duration = Duration::from_millis(10);
-/// No lookup starts while pinned tails exceed the cache's size limit by this much.
-const MAX_EXCESS_BYTES: usize = 128 << 20;
-const RETRY_AFTER_MS: u32 = 100;
 
 /// Identifies writes that commit in call order: one connection's appends to one stream, or its
 /// transactions.
@@ -64,7 +61,7 @@ impl LookupQueue {
         may_block: bool,
     ) -> BoxFuture<'static, OperationResult> {
         let needs_lookup =
-            matches!(&operation, WriteOperation::AppendIf(_, guards) if guards.needs_lookup);
+            matches!(&operation, WriteOperation::AppendIf(_, guards) if guards.needs_lookup());
         if (needs_lookup || self.held_bytes.load(Ordering::SeqCst) > 0)
             && let Some(request) = operation.events_request()
         {
@@ -145,12 +142,7 @@ impl LookupQueue {
     /// Returns whether the job is ready for the committer.
     fn look_up(&self, job: &mut CommitJob, yield_at: Instant) -> Result<bool, Error> {
         let WriteOperation::AppendIf(write, guards) = &mut job.operation else { return Ok(true) };
-        let excess_bytes = || lock(&self.reads.applied.tails).excess_bytes();
-        if guards.needs_lookup && excess_bytes() > MAX_EXCESS_BYTES {
-            let detail = "pending idempotent appends use too much memory; try again shortly";
-            return Err(errors::overloaded(detail.to_string(), RETRY_AFTER_MS));
-        }
-        while guards.needs_lookup {
+        while guards.needs_lookup() {
             self.reads.applied.check_open()?;
             let now = Instant::now();
             if job.deadline.is_some_and(|deadline| deadline <= now) {
@@ -158,8 +150,7 @@ impl LookupQueue {
                               nothing was written";
                 return Err(Error::new(ErrorCode::Timeout, detail));
             }
-            // With a full cache, finishing this write frees memory, and starting others pins more.
-            if now >= yield_at && excess_bytes() == 0 {
+            if now >= yield_at {
                 return Ok(false);
             }
             lookup::step(&self.reads, &write.request.caller, guards)?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_wire::{AppendIfRequest, Attribute, Error, EventBatch, Operation, TransactRequest};
 
+use super::lookup;
 use super::lookup_queue::LookupQueue;
 use super::outcome::PendingOutcome;
 use crate::caller::Caller;
@@ -64,7 +65,8 @@ pub(crate) fn append_if(
         let subjects = conditions.iter().map(|condition| condition.stream_id).filter(is_known);
         permissions::check_write(&catalogue, caller, appends, subjects)?;
     }
-    let guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions, read_position));
+    let mut guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions, read_position));
+    lookup::try_inline(reads, caller, &mut guards);
     let matched = guards.matched.clone();
     let committed =
         lookups.submit(WriteOperation::AppendIf(write, guards), deadline.at(), may_block);
@@ -91,5 +93,11 @@ fn id_guard((stream_id, batch): &(u64, EventBatch)) -> Result<IdGuard, Error> {
              idempotent append requires distinct ids"
         )));
     }
-    Ok(IdGuard { stream_id: *stream_id, ids, batch: batch.clone() })
+    Ok(IdGuard {
+        stream_id: *stream_id,
+        ids,
+        batch: batch.clone(),
+        unsearched: 0..0,
+        found: vec![],
+    })
 }

@@ -229,6 +229,9 @@ impl Engine {
             Request::SetView(request) => {
                 Box::pin(query::set_view(queries.clone(), caller.clone(), request, deadline))
             }
+            Request::SetIndex(request) => {
+                Box::pin(query::set_index(queries.clone(), caller.clone(), request, deadline))
+            }
             Request::ListStreams(request) => ready(read::list_streams(reads, caller, &request)),
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
             Request::DescribePermissions(_) => ready(read::describe_permissions(reads, caller)),

@@ -4,10 +4,12 @@
 //! caller's rights were checked and, for health data, its audit record is durable.
 
 mod as_of;
+mod indexes;
 mod query_path;
 mod run;
 mod views;
 
+pub(crate) use self::indexes::set_index;
 pub(crate) use self::query_path::QueryPath;
 pub(crate) use self::run::run_query;
 pub(crate) use self::views::set_view;

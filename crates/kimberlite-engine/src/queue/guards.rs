@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{Attribute, EventBatch, SubjectCondition};
+use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, limit};
 
 use crate::state::{AppliedState, ValueHash};
 use crate::sync::{Mutex, lock};
@@ -15,6 +15,10 @@ pub(crate) struct IdGuard {
     pub(crate) ids: Vec<ValueHash>,
     /// Erased ids have another hash, which is computed only if the window contains any.
     pub(crate) batch: EventBatch,
+    /// The offsets in the window, but before the stream's tail, that remain to be searched.
+    pub(crate) unsearched: Range<u64>,
+    /// The index of each id that the search has found, and the offset at which it has.
+    pub(crate) found: Vec<(usize, u64)>,
 }
 
 #[derive(Debug)]
@@ -45,8 +49,6 @@ pub(crate) struct WriteGuards {
     pub(crate) subjects: Vec<SubjectGuard>,
     /// The append's stream must have no erasure after this position.
     pub(crate) read_position: Option<u64>,
-    /// Whether the log must be read before the committer can check them.
-    pub(crate) needs_lookup: bool,
     /// The committer sets it whenever it validates the write, which may happen more than once.
     pub(crate) matched: Arc<Mutex<Option<MatchedEvent>>>,
 }
@@ -54,7 +56,7 @@ pub(crate) struct WriteGuards {
 impl WriteGuards {
     pub(crate) fn pin(
         applied: &Arc<AppliedState>,
-        ids: Vec<IdGuard>,
+        mut ids: Vec<IdGuard>,
         conditions: Vec<SubjectCondition>,
         read_position: Option<u64>,
     ) -> WriteGuards {
@@ -62,10 +64,11 @@ impl WriteGuards {
         let mut tails = lock(&applied.tails);
         // A lagging member may not have the stream yet. Its tail then receives all of its events.
         let end = |stream_id| catalogue.stream(stream_id).map_or(0, |stream| stream.head().0);
-        let mut needs_lookup = false;
-        for &IdGuard { stream_id, .. } in &ids {
-            let tail = tails.pin((stream_id, Attribute::EventId), None, end(stream_id));
-            needs_lookup |= tail.unloaded().is_some();
+        for guard in &mut ids {
+            let next_offset = end(guard.stream_id);
+            let tail = tails.pin((guard.stream_id, Attribute::EventId), None, next_offset);
+            let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
+            guard.unsearched = start..tail.window().start();
         }
         let mut subjects = Vec::with_capacity(conditions.len());
         for condition in conditions {
@@ -81,7 +84,6 @@ impl WriteGuards {
                 Some(_) => 0..0,
                 None => since.saturating_sub(back)..tail.window().start(),
             };
-            needs_lookup |= !unsearched.is_empty();
             subjects.push(SubjectGuard { condition, hash, unsearched, found: None });
         }
         WriteGuards {
@@ -89,9 +91,14 @@ impl WriteGuards {
             ids,
             subjects,
             read_position,
-            needs_lookup,
             matched: Arc::default(),
         }
+    }
+
+    /// Whether the log must be read before the committer can check them.
+    pub(crate) fn needs_lookup(&self) -> bool {
+        self.ids.iter().any(|guard| !guard.unsearched.is_empty())
+            || self.subjects.iter().any(|guard| !guard.unsearched.is_empty())
     }
 
     /// Approximately how much memory they use.

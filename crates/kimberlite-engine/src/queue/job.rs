@@ -18,7 +18,7 @@ use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
-use crate::state::{Command, View};
+use crate::state::{Command, FieldIndex, View};
 
 /// The largest append, in bytes, that is copied about as quickly as one thread wakes another.
 const MAX_INLINE_APPEND_BYTES: usize = 256 << 10;
@@ -47,6 +47,11 @@ pub(crate) enum WriteOperation {
     SetView {
         caller: Arc<Caller>,
         view: Box<View>,
+    },
+    SetIndex {
+        caller: Arc<Caller>,
+        index: Box<FieldIndex>,
+        is_dropped: bool,
     },
     Quota {
         tenant_id: u64,
@@ -397,6 +402,7 @@ impl CommitJob {
                 WriteOperation::Reader { change, .. } => change.bytes(),
                 // The audit record has two definitions, whose escapes may take six bytes each.
                 WriteOperation::SetView { .. } => 14 * kimberlite_wire::limit::VIEW_BYTES as usize,
+                WriteOperation::SetIndex { .. } => 16 << 10,
                 // The change and its audit record both contain its names.
                 WriteOperation::Retention { .. } | WriteOperation::Quota { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
+use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockView;
@@ -20,8 +20,9 @@ use crate::clock::format_utc;
 use crate::grants::{Action, Grants};
 use crate::permissions;
 use crate::sql::{
-    AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, HoldRow, NameRange,
-    PolicyRow, PositionedTable, RemovalRow, RetentionRows, Snapshot, StreamDirectory, TableRead,
+    AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS, HoldRow,
+    IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow, RetentionRows,
+    Snapshot, StreamDirectory, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, Stream, View, Views};
 use crate::sync::{Mutex, lock};
@@ -80,6 +81,13 @@ impl TenantSnapshot {
 
     fn allows(&self, action: Action, stream: &Stream) -> bool {
         permissions::allows(self.grants.as_ref(), action, stream)
+    }
+
+    fn declared_indexes(&self) -> Vec<Arc<IndexedPath>> {
+        let catalogue = self.applied.catalogue();
+        let indexes = catalogue.tenant(self.tenant_id).into_iter().flat_map(|it| &it.indexes);
+        let path = |index| IndexedPath::new(Arc::downgrade(&self.applied), self.tenant_id, index);
+        indexes.map(path).collect()
     }
 
     fn may_read_audit(&self) -> Result<bool, Error> {
@@ -273,7 +281,18 @@ impl Snapshot for TenantSnapshot {
             prefix: scope.prefix.clone(),
             policy: *policy,
         });
-        Ok(RetentionRows { holds: holds.collect(), policies: policies.collect() })
+        let indexes = self.declared_indexes().into_iter().map(|path| IndexRow {
+            is_ready: self.loader.index().has_field(path.id()),
+            index: path.declared.clone(),
+        });
+        let (holds, policies) = (holds.collect(), policies.collect());
+        Ok(RetentionRows { holds, policies, indexes: indexes.collect() })
+    }
+
+    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
+        let mut indexes = self.declared_indexes();
+        indexes.retain(|path| self.loader.index().has_field(path.id()));
+        indexes
     }
 
     fn erasures(&self, check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
@@ -370,6 +389,25 @@ impl StreamDirectory for TenantSnapshot {
             return None;
         }
         self.loader.index().candidate_streams(stream_ids, filter, self.position, may_continue)
+    }
+
+    fn streams_with(
+        &self,
+        filter: &AttributeFilter,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>> {
+        // Searching a few streams takes less time than listing the newest segment for all tenants.
+        let count = self.applied.catalogue().tenant(self.tenant_id)?.stream_count();
+        (count > FEW_STREAMS && !filter.has_type(ERASED_TYPE.as_bytes())).then_some(())?;
+        let mut ids = self.loader.index().streams_with(filter, self.position, may_continue)?;
+        let catalogue = self.applied.catalogue();
+        let is_listed = |stream: &Arc<Stream>| {
+            stream.identity.tenant_id == self.tenant_id
+                && !stream.is_internal()
+                && self.allows(Action::Read, stream)
+        };
+        ids.retain(|id| catalogue.stream(*id).is_some_and(is_listed));
+        Some(ids)
     }
 
     fn spans(&self, stream_ids: &[u64], by_name: bool) -> Vec<(u64, Range<u64>)> {

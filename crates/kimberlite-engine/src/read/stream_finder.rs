@@ -9,12 +9,19 @@ use kimberlite_wire::{Error, ErrorCode, ErrorReason, Place};
 
 use super::removal_records::visit_removals;
 use crate::blocks::{BlockLoader, BlockSearch};
-use crate::state::{AppliedState, DELETION_TYPE, OffsetSet, RecordKey, Stream, decode_record};
+use crate::state::{
+    AppliedState, DELETION_TYPE, OffsetSet, RecordKey, Stream, Tenant, decode_record, stream_names,
+};
+
+/// With more streams, reading the removal records may be cheaper.
+const MAX_CHECKED_STREAMS: usize = 4_096;
 
 pub(crate) struct StreamFinder<'a> {
     applied: &'a AppliedState,
     loader: &'a BlockLoader,
     tenant_id: u64,
+    /// Deleted streams whose folded names lack this prefix need not be found.
+    prefix: String,
     /// The position and records of the last block. Streams are deleted in the order in which they
     /// expire, so a pass over removals loads each block once.
     block: (u64, Vec<Deletion>),
@@ -22,7 +29,22 @@ pub(crate) struct StreamFinder<'a> {
 
 impl<'a> StreamFinder<'a> {
     pub(crate) fn new(applied: &'a AppliedState, loader: &'a BlockLoader, tenant_id: u64) -> Self {
-        StreamFinder { applied, loader, tenant_id, block: (0, Vec::new()) }
+        StreamFinder { applied, loader, tenant_id, prefix: String::new(), block: (0, Vec::new()) }
+    }
+
+    pub(crate) fn within(self, prefix: &str) -> Self {
+        StreamFinder { prefix: stream_names::fold(prefix), ..self }
+    }
+
+    /// Whether any existing or deleted stream with the prefix may have had events removed.
+    pub(super) fn may_have_removals(&self) -> bool {
+        let catalogue = self.applied.catalogue();
+        let Some(tenant) = catalogue.tenant(self.tenant_id) else { return true };
+        let streams = tenant.names_from(&self.prefix);
+        let mut streams =
+            streams.take_while(|(name, _)| name.starts_with(&self.prefix)).enumerate();
+        tenant.deleted_names.may_have(&self.prefix)
+            || streams.any(|(count, (_, it))| it.has_removals() || count == MAX_CHECKED_STREAMS)
     }
 
     /// A stream that exists, or that was deleted at or after a position.
@@ -103,7 +125,14 @@ impl<'a> StreamFinder<'a> {
         position: u64,
         is_wanted: &mut dyn FnMut(&Deletion) -> bool,
     ) -> Result<Option<Stream>, Error> {
-        let ledger = self.applied.catalogue().ledger(self.tenant_id).map(|l| l.stream.clone());
+        let ledger = {
+            let catalogue = self.applied.catalogue();
+            let may_be_wanted = |tenant: &Tenant| tenant.deleted_names.may_have(&self.prefix);
+            let ledger = catalogue.ledger(self.tenant_id).map(|ledger| ledger.stream.clone());
+            ledger.filter(|_| {
+                self.prefix.is_empty() || catalogue.tenant(self.tenant_id).is_none_or(may_be_wanted)
+            })
+        };
         let Some(ledger) = ledger else { return Ok(None) };
         let (loader, filter) = (self.loader, AttributeFilter::new(&[DELETION_TYPE], subjects));
         // The catalogue forgets a stream before the position of its deletion is visible.

@@ -154,7 +154,7 @@ impl ExpireSearch {
             return Ok(offsets.start);
         }
         for held in self.rules.holds_on(stream.identity.stream_id) {
-            let search = BlockSearch::new(&held.filter, offsets.clone());
+            let search = BlockSearch::new(held.filter_for(&offsets), offsets.clone());
             let first = search.find(loader, stream, |block, view| {
                 let subjects = column_values(view.attributes(), Attribute::Subject, block.count)?;
                 let is_held = subjects.iter().any(|subject| self.rules.is_held(stream, subject));

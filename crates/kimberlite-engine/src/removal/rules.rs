@@ -1,6 +1,7 @@
 //! A tenant's holds and policies at one moment, arranged for searches.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
@@ -15,6 +16,17 @@ pub(super) struct HeldSubjects {
     /// The empty subject stands for every event.
     subjects: HashSet<Box<[u8]>>,
     pub(super) filter: AttributeFilter,
+    /// The filter that every event passes.
+    unfiltered: AttributeFilter,
+}
+
+impl HeldSubjects {
+    /// Many holds on many short streams must not cost their product, so a few events are read
+    /// instead of looking up every subject.
+    pub(super) fn filter_for(&self, offsets: &Range<u64>) -> &AttributeFilter {
+        let is_short = offsets.end.saturating_sub(offsets.start) < self.subjects.len() as u64;
+        if is_short { &self.unfiltered } else { &self.filter }
+    }
 }
 
 pub(super) struct Rules {

@@ -8,6 +8,7 @@
 //! `tables`, `statement`.
 
 mod erasure_rows;
+mod field_keys;
 mod functions;
 mod json;
 mod released;
@@ -20,6 +21,7 @@ mod tables;
 use rusqlite::ffi;
 
 pub(crate) use erasure_rows::{Blocker, ErasureRow, ErasureSource, ErasureSummary};
+pub(crate) use field_keys::{DeclaredIndexes, IndexedPath, canonical_path};
 pub use released::*;
 pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
@@ -27,7 +29,8 @@ pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
 pub use snapshot::{AuditedStreams, EventTable, RetentionRows, Snapshot, TableRead};
 pub(crate) use snapshot::{
-    BlockVisitor, HoldRow, NameRange, PolicyRow, PositionedTable, RemovalRow, StreamDirectory,
+    BlockVisitor, FEW_STREAMS, HoldRow, IndexRow, NameRange, PolicyRow, PositionedTable,
+    RemovalRow, StreamDirectory,
 };
 pub(crate) use statement::cache::StatementCache;
 pub(crate) use statement::conditions::EventScope;

@@ -9,8 +9,9 @@ use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo};
 
 use super::erasure_rows::ErasureRow;
+use super::field_keys::IndexedPath;
 use crate::blocks::PartialReads;
-use crate::state::{AppliedState, Hold, Policy, Stream, View};
+use crate::state::{AppliedState, FieldIndex, Hold, Policy, Stream, View};
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -48,7 +49,13 @@ pub trait Snapshot: Send + Sync {
         Vec::new()
     }
 
-    /// The rows of `_holds` and `_policies`, or PERMISSION_DENIED.
+    /// The tenant's indexes on JSON fields that are complete.
+    #[doc(hidden)]
+    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
+        Vec::new()
+    }
+
+    /// The rows of `_holds`, `_indexes` and `_policies`, or PERMISSION_DENIED.
     #[doc(hidden)]
     fn retention(&self) -> Result<RetentionRows, Error> {
         Ok(RetentionRows::default())
@@ -85,11 +92,17 @@ pub struct RemovalRow {
     pub(crate) reference: Option<[u8; 32]>,
 }
 
-/// A tenant's holds and policies, with the names of their streams.
+/// A tenant's holds, policies and indexes, with the names of their streams.
 #[derive(Default)]
 pub struct RetentionRows {
     pub(crate) holds: Vec<HoldRow>,
     pub(crate) policies: Vec<PolicyRow>,
+    pub(crate) indexes: Vec<IndexRow>,
+}
+
+pub(crate) struct IndexRow {
+    pub(crate) index: Arc<FieldIndex>,
+    pub(crate) is_ready: bool,
 }
 
 pub(crate) struct HoldRow {
@@ -225,6 +238,15 @@ pub trait StreamDirectory: Send + Sync {
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>>;
 
+    /// The same among all streams, in a time that does not depend on their number.
+    fn streams_with(
+        &self,
+        _filter: &AttributeFilter,
+        _may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>> {
+        None
+    }
+
     /// Each of these streams with a range that contains the positions of all its events. They keep
     /// their order, or are sorted by name.
     fn spans(&self, stream_ids: &[u64], by_name: bool) -> Vec<(u64, Range<u64>)>;
@@ -235,6 +257,9 @@ pub trait StreamDirectory: Send + Sync {
     /// The events of a stream; `None` if it is newer than the snapshot.
     fn open(&self, stream_id: u64) -> Result<Option<Arc<dyn PositionedTable>>, Error>;
 }
+
+/// Up to this many streams are searched one by one, without first asking which of them can match.
+pub(crate) const FEW_STREAMS: usize = 64;
 
 /// A half-open range of stream names whose ASCII letters are in lower case.
 pub struct NameRange {

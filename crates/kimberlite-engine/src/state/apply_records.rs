@@ -28,6 +28,7 @@ impl EngineStateMachine {
     pub(super) fn apply_records(&mut self, records: Vec<AppliedRecord>) -> Result<(), Error> {
         let mut catalogue = self.applied.catalogue_mut();
         let mut tails = lock(&self.applied.tails);
+        let mut has_removal = false;
         for AppliedRecord { tenant_id, index, position, timestamp_ns, record } in records {
             let is_expiry = matches!(record, LedgerEntry::Expire(_));
             if is_expiry || matches!(record, LedgerEntry::Erase(_)) {
@@ -38,7 +39,7 @@ impl EngineStateMachine {
                         tenant.changes.subscribers.note_removal(position);
                     }
                 }
-                self.applied.block_cache.clear();
+                has_removal = true;
                 catalogue.removals.note_record(tenant_id, position, is_expiry);
             }
             let delete_empty = matches!(record, LedgerEntry::DeletingPolicy(_));
@@ -92,6 +93,9 @@ impl EngineStateMachine {
                 }
                 LedgerEntry::Erase(_) | LedgerEntry::Head(_) => {}
             }
+        }
+        if has_removal {
+            self.applied.block_cache.clear();
         }
         Ok(())
     }

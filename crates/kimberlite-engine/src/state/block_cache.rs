@@ -1,13 +1,17 @@
-//! Copies of the newest small blocks, each of which would take a system call to read.
+//! Copies of small blocks, each of which would take a system call to read: the newest ones, and
+//! those that were read repeatedly.
 //!
-//! Only commits fill it, so it never holds damage from the disk, and scans cannot displace anything.
-//! Committed blocks change only after a removal, and applying a removal empties it.
+//! Only commits and validated blocks fill it, so it never holds damage from the disk. Committed
+//! blocks change only after a removal, and applying a removal empties it.
 
 use std::collections::VecDeque;
-use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 
 use kimberlite_log::BlockLocation;
 use kimberlite_wire::block::{BLOCK_MAGIC, BlockHeader};
+
+use super::read_blocks::ReadBlocks;
 
 /// For larger blocks, the system call is a minor part of a read.
 const MAX_BLOCK_BYTES: usize = 1 << 10;
@@ -16,9 +20,14 @@ const PAGE_SPAN: u64 = 32 << 10;
 const PAGE_BYTES: usize = PAGE_SPAN as usize + MAX_BLOCK_BYTES;
 const BLOCKS_AT_ONCE: usize = 32;
 const CACHE_LINE_BYTES: usize = 64;
+/// Blocks that were read get one part in so many of the memory, and the newest ones the rest.
+const READ_SHARE: usize = 4;
 
 #[derive(Default)]
-pub(crate) struct BlockCache(RwLock<CachedPages>);
+pub(crate) struct BlockCache {
+    newest: RwLock<CachedPages>,
+    read: Mutex<ReadBlocks>,
+}
 
 #[derive(Default)]
 struct CachedPages {
@@ -83,16 +92,24 @@ fn page_and_position(start: u64) -> (u64, usize) {
 
 impl BlockCache {
     fn write(&self) -> RwLockWriteGuard<'_, CachedPages> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.newest.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn read_blocks(&self) -> MutexGuard<'_, ReadBlocks> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Empties it, and sets its size limit.
     pub(crate) fn resize(&self, max_bytes: u64) {
-        let max_pages = usize::try_from(max_bytes).unwrap_or(usize::MAX) / PAGE_BYTES;
+        let max_bytes = usize::try_from(max_bytes).unwrap_or(usize::MAX);
+        let max_pages = (max_bytes - max_bytes / READ_SHARE) / PAGE_BYTES;
         *self.write() = CachedPages { max_pages, ..CachedPages::default() };
+        *self.read_blocks() = ReadBlocks::new(max_bytes / READ_SHARE);
     }
 
+    /// Call it after the streams show the removal, so that no reader adds a removed block again.
     pub(super) fn clear(&self) {
+        self.read_blocks().clear();
         let mut cached = self.write();
         cached.segments.clear();
         cached.page_count = 0;
@@ -109,10 +126,34 @@ impl BlockCache {
         }
     }
 
+    /// Offers blocks that were just read into `bytes`. `is_valid` is called under the lock.
+    pub(crate) fn offer(
+        &self,
+        blocks: &[BlockLocation],
+        bytes: &[u8],
+        is_valid: impl Fn(&BlockLocation, &[u8]) -> bool,
+    ) {
+        let suits = |block: &BlockLocation, bytes: &[u8]| {
+            bytes.len() <= MAX_BLOCK_BYTES && is_valid(block, bytes)
+        };
+        if !blocks.is_empty() {
+            self.read_blocks().offer(blocks, bytes, suits);
+        }
+    }
+
+    /// Copies the first and the last of these blocks into `buffer`, as far as they are cached.
+    /// Returns the indexes of those between them.
+    pub(crate) fn copy_ends(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Range<usize> {
+        match self.copy_last(blocks, buffer) {
+            0 => 0..0,
+            end => self.read_blocks().copy_first(&blocks[..end], buffer)..end,
+        }
+    }
+
     /// Copies the last of these blocks to the end of `buffer`, as far as they are cached. Returns
     /// how many precede them.
     pub(crate) fn copy_last(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> usize {
-        let cached = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let cached = self.newest.read().unwrap_or_else(PoisonError::into_inner);
         let (mut end, mut left) = (buffer.len(), blocks.len());
         for chunk in blocks.rchunks(BLOCKS_AT_ONCE) {
             let mut found: [&[u8]; BLOCKS_AT_ONCE] = [&[]; BLOCKS_AT_ONCE];

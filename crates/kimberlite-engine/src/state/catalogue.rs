@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use kimberlite_wire::{DataClass, Error, ErrorCode, Place};
 
+use super::field_index::FieldIndex;
 use super::former_streams::FormerStream;
 use super::group_changes::GroupChanges;
 use super::ledger::Ledger;
+use super::name_summary::NameSummary;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::offset_set::OffsetSet;
 use super::principals::Principals;
@@ -45,6 +47,8 @@ pub(crate) struct Catalogue {
     pub(crate) has_format_4_groups: bool,
     /// Whether the log has ever had a view.
     pub(crate) has_views: bool,
+    /// Whether the log has ever had an index on a field.
+    pub(crate) has_indexes: bool,
     /// Whether the log has ever had a quota.
     pub(crate) has_quotas: bool,
 }
@@ -87,6 +91,8 @@ pub(crate) struct Tenant {
     /// The number of streams that had events, and have lost all of them to expiry.
     pub(super) emptied: AtomicU64,
     pub(crate) deletions: DeletionSummary,
+    /// The names of the same streams.
+    pub(crate) deleted_names: NameSummary,
     /// By folded name.
     pub(super) former_streams: BTreeMap<String, FormerStream>,
     pub(crate) changes: Arc<StreamChanges>,
@@ -94,6 +100,8 @@ pub(crate) struct Tenant {
     /// Shared, so that readers need not hold the catalogue's lock.
     pub(crate) retention: Arc<Retention>,
     pub(crate) views: Arc<Views>,
+    /// In the order of their creation.
+    pub(crate) indexes: Vec<Arc<FieldIndex>>,
     /// Set while its blocks are counted: for a quota, or for one that is about to be set.
     pub(crate) metered: Option<Quota>,
 }
@@ -247,6 +255,8 @@ impl Catalogue {
             readers: BTreeMap::new(),
             retention: Arc::default(),
             views: Arc::default(),
+            indexes: Vec::new(),
+            deleted_names: NameSummary::default(),
             metered: None,
         };
         self.tenants.insert(tenant_id, TenantState::Live(tenant));
@@ -406,6 +416,34 @@ impl Catalogue {
         let TenantState::Live(tenant) = self.tenants.get_mut(&tenant_id)? else { return None };
         self.has_views = true;
         Some(Arc::make_mut(&mut tenant.views))
+    }
+
+    /// Adds an index or drops one with the same definition. False if the tenant does not exist.
+    pub(super) fn set_index(
+        &mut self,
+        tenant_id: u64,
+        index: FieldIndex,
+        is_dropped: bool,
+    ) -> bool {
+        let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
+            return false;
+        };
+        self.has_indexes = true;
+        tenant.indexes.retain(|other| !other.has_definition(&index));
+        tenant.indexes.extend((!is_dropped).then(|| Arc::new(index)));
+        true
+    }
+
+    /// The indexes of all tenants.
+    pub(crate) fn indexes(&self) -> impl Iterator<Item = (u64, &Arc<FieldIndex>)> {
+        let tenants = self.tenants.keys().take_while(|_| self.has_indexes);
+        let live = tenants.filter_map(|id| Some((*id, self.tenant(*id)?)));
+        live.flat_map(|(id, tenant)| tenant.indexes.iter().map(move |index| (id, index)))
+    }
+
+    /// Whether a stream with this id was ever created.
+    pub(crate) fn knows_stream(&self, stream_id: u64) -> bool {
+        stream_id <= self.last_stream_id
     }
 
     /// Changes the removed events of an existing or deleted stream.

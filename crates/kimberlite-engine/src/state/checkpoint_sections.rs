@@ -29,6 +29,8 @@ const SECTIONS: &[Section] = &[
     Section { tag: 14, encode: tenant_quotas::encode, decode: tenant_quotas::decode },
     Section { tag: 15, encode: encode_group_extensions, decode: decode_group_extensions },
     Section { tag: 16, encode: deletions::encode_former, decode: deletions::decode_former },
+    Section { tag: 17, encode: encode_indexes, decode: decode_indexes },
+    Section { tag: 18, encode: deletions::encode_names, decode: deletions::decode_names },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -133,6 +135,26 @@ fn decode_views(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<()
     while !reader.is_empty() {
         let views = catalogue.views_mut(u64::take(reader)?);
         *views.ok_or(DecodeError::new("has views of an unknown tenant"))? = Field::take(reader)?;
+    }
+    Ok(())
+}
+
+fn encode_indexes(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_indexes {
+        true.put(out);
+    }
+    for (tenant_id, index) in catalogue.indexes() {
+        tenant_id.put(out);
+        index.put(out);
+    }
+}
+
+fn decode_indexes(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    catalogue.has_indexes = bool::take(reader)?;
+    while !reader.is_empty() {
+        if !catalogue.set_index(u64::take(reader)?, Field::take(reader)?, false) {
+            return Err(DecodeError::new("has an index of an unknown tenant"));
+        }
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 
 use super::erasure_notes::ErasureNote;
+use super::field_index::FieldIndex;
 use super::group_changes::{GroupAdvance, GroupChanges};
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
@@ -49,6 +50,8 @@ pub(crate) enum Command {
     AdvanceGroup(GroupAdvance),
     /// Creates, replaces or drops a view. It needs member format 3.
     SetView { tenant_id: u64, view: View },
+    /// Creates or drops an index on a field. It needs member format 4.
+    SetIndex { tenant_id: u64, index: FieldIndex, is_dropped: bool },
     /// Changes a tenant's quota or its usage. It needs member format 3.
     ChangeQuota { tenant_id: u64, change: QuotaChange },
     /// Records the progress of an erasure. It needs member format 3.
@@ -139,6 +142,12 @@ impl Command {
                 20u8.put(out_ref);
                 tenant_id.put(out_ref);
                 view.put(out_ref);
+            }
+            Command::SetIndex { tenant_id, index, is_dropped } => {
+                24u8.put(out_ref);
+                tenant_id.put(out_ref);
+                index.put(out_ref);
+                is_dropped.put(out_ref);
             }
             Command::ChangeQuota { tenant_id, change } => {
                 21u8.put(out_ref);
@@ -239,6 +248,11 @@ impl Command {
             21 => {
                 Command::ChangeQuota { tenant_id: u64::take(reader)?, change: Field::take(reader)? }
             }
+            24 => Command::SetIndex {
+                tenant_id: u64::take(reader)?,
+                index: Field::take(reader)?,
+                is_dropped: bool::take(reader)?,
+            },
             _ => return Ok(None),
         }))
     }
@@ -276,6 +290,7 @@ mod tests {
             Command::SetGroup { tenant_id: 7, name: "b".into(), record: record.clone(), changes },
             Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes: extended },
             Command::AdvanceGroup(advance),
+            Command::SetIndex { tenant_id: 7, index: FieldIndex::default(), is_dropped: true },
             Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },
         ]
     }

@@ -56,6 +56,7 @@ impl Catalogue {
         if next_offset > 0 {
             tenant.emptied.fetch_sub(1, Ordering::Relaxed);
             tenant.changes.remove(&stream);
+            tenant.deleted_names.add(&stream.identity.name);
             let (summary, identity) = (&mut tenant.deletions, &stream.identity);
             if summary.last_position == 0 || identity.created_at < summary.first_created_at {
                 summary.first_created_at = identity.created_at;
@@ -129,9 +130,34 @@ pub(super) fn decode(
             last_phi_ns: u64::take(reader)?,
         };
         tenant.changes.last_deleted.store(u64::take(reader)?, Ordering::SeqCst);
+        if tenant.deletions.last_position > 0 {
+            // The checkpoints of earlier releases lack the section with the names.
+            tenant.deleted_names.add("");
+        }
         for policy in Arc::make_mut(&mut tenant.retention).policies.values_mut() {
             policy.delete_empty = bool::take(reader)?;
         }
+    }
+    Ok(())
+}
+
+pub(super) fn encode_names(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for tenant_id in catalogue.tenant_ids() {
+        if let Some(tenant) = catalogue.tenant(tenant_id).filter(|t| !t.deleted_names.is_empty()) {
+            tenant_id.put(out);
+            tenant.deleted_names.put(out);
+        }
+    }
+}
+
+pub(super) fn decode_names(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let tenant = catalogue.live_mut(u64::take(reader)?);
+        tenant.ok_or(DecodeError::new("has deleted streams of an unknown tenant"))?.deleted_names =
+            Field::take(reader)?;
     }
     Ok(())
 }

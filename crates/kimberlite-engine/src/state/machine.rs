@@ -303,6 +303,12 @@ impl EngineStateMachine {
                 };
                 views.set(view);
             }
+            Command::SetIndex { tenant_id, index: declared, is_dropped } => {
+                if !catalogue.set_index(tenant_id, declared, is_dropped) {
+                    let detail = format!("entry {index} has an index of an unknown tenant");
+                    return Err(Error::new(ErrorCode::Corruption, detail));
+                }
+            }
             Command::SetReader { tenant_id, name, record } => {
                 self.has_changed_readers = true;
                 if !catalogue.set_reader(tenant_id, name, record) {

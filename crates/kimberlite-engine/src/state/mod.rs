@@ -18,6 +18,7 @@ mod cluster_history;
 mod command;
 mod deletions;
 mod erasure_notes;
+mod field_index;
 mod fields;
 mod former_streams;
 mod gap_search;
@@ -26,12 +27,14 @@ mod group_members;
 mod ledger;
 mod ledger_tree;
 mod machine;
+mod name_summary;
 mod named_reader;
 mod offset_set;
 mod parked;
 mod principals;
 mod producers;
 mod quota;
+mod read_blocks;
 mod reader_scope;
 mod recent_blocks;
 mod recent_times;
@@ -67,6 +70,7 @@ pub(crate) use self::erasure_notes::{
     CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, ListedCount, RequestNotes, Selection,
     StreamNote, id_hash,
 };
+pub(crate) use self::field_index::FieldIndex;
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};

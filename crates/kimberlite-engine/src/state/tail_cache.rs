@@ -1,9 +1,10 @@
 //! The event ids and subjects at the end of streams, which let the committer check conditional
 //! writes without reading the log.
 //!
-//! A tail exists only for a stream with such writes. It is derived from the log, so it can be
-//! evicted whenever no write has pinned it. Invariant: a tail ends at its stream's applied end,
-//! because the cache is locked while blocks are applied.
+//! A tail exists only for a stream with such writes, and has the events since the first of them.
+//! Earlier events are found through the index, so a tail can be evicted whenever no write has
+//! pinned it. Invariant: a tail ends at its stream's applied end, because the cache is locked while
+//! blocks are applied.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -28,8 +29,6 @@ pub(crate) struct Tail {
     /// The subjects of pending conditions. Unlike the window, these entries outlast any number of
     /// appends, so a slow index search never has to be repeated.
     watched: HashMap<ValueHash, WatchedSubject>,
-    /// Whether the window is full, or starts at offset 0, and is searchable throughout.
-    is_loaded: bool,
     /// Set if a block could not be decoded, which leaves the window incomplete.
     failure: Option<Error>,
     pins: usize,
@@ -48,7 +47,6 @@ impl Tail {
         Tail {
             window: ValueWindow::new(end, window_events(attribute)),
             watched: HashMap::new(),
-            is_loaded: end == 0,
             failure: None,
             pins: 0,
             released: (0, end),
@@ -57,12 +55,6 @@ impl Tail {
 
     pub(crate) fn window(&self) -> &ValueWindow {
         &self.window
-    }
-
-    /// The offsets to pass to [`TailCache::load`], possibly none; `None` once it is loaded.
-    pub(crate) fn unloaded(&self) -> Option<Range<u64>> {
-        let start = self.window.start();
-        (!self.is_loaded).then(|| start - self.window.missing()..start)
     }
 
     /// The newest offset of a pinned subject, among those in the window at or after the pinning.
@@ -124,11 +116,6 @@ impl TailCache {
         tail.failure.clone().map_or(Ok(tail), Err)
     }
 
-    /// How far pinned tails exceed the size limit.
-    pub(crate) fn excess_bytes(&self) -> usize {
-        self.bytes.saturating_sub(self.max_bytes)
-    }
-
     /// Keeps a tail, and tracks a subject in it, until [`TailCache::unpin`]. `end` is the stream's
     /// next offset, read under this cache's lock.
     pub(crate) fn pin(&mut self, key: TailKey, subject: Option<ValueHash>, end: u64) -> &Tail {
@@ -167,21 +154,6 @@ impl TailCache {
         tail.released = (self.releases, tail.window.end());
         tail.watched.shrink_to(1);
         self.unpinned.insert(self.releases, key);
-        self.evict();
-    }
-
-    /// Adds the values of the events just before `end`, unless another thread has done so.
-    pub(crate) fn load(&mut self, key: TailKey, end: u64, hashes: &[ValueHash]) {
-        let Some(tail) = self.tails.get_mut(&key).filter(|tail| !tail.is_loaded) else { return };
-        self.bytes -= tail.window.bytes();
-        if tail.window.start() == end {
-            tail.window.prepend(hashes);
-        }
-        if tail.window.missing() == 0 {
-            tail.window.reindex();
-            tail.is_loaded = true;
-        }
-        self.bytes += tail.window.bytes();
         self.evict();
     }
 
@@ -238,14 +210,14 @@ mod tests {
     /// The cache stays within its limit by evicting the oldest tails, but never a pinned one.
     #[test]
     fn evicts_only_unpinned_tails() {
-        let mut cache = TailCache { max_bytes: 100_000, ..TailCache::default() };
+        let mut cache =
+            TailCache { max_bytes: 4 * (TAIL_OVERHEAD_BYTES + 8), ..TailCache::default() };
         let key = |stream_id| (stream_id, Attribute::EventId);
         cache.pin(key(1), None, 1_000);
         for stream_id in 1..=50 {
             cache.pin(key(stream_id), None, 1_000);
-            cache.load(key(stream_id), 1_000, &[ValueHash::of(b"id"); 1_000]);
             cache.unpin(key(stream_id), None);
-            assert_eq!(cache.excess_bytes(), 0);
+            assert!(cache.bytes <= cache.max_bytes);
         }
         let kept: Vec<u64> = (1..=50).filter(|id| cache.get(key(*id)).is_ok()).collect();
         assert_eq!(kept, [1, 48, 49, 50]);

@@ -91,11 +91,6 @@ impl ValueWindow {
         self.start + self.slots.len() as u64
     }
 
-    /// How many older events exist and would fit.
-    pub(crate) fn missing(&self) -> u64 {
-        self.start.min((self.max_events - self.slots.len()) as u64)
-    }
-
     pub(crate) fn bytes(&self) -> usize {
         self.slots.capacity() * size_of::<Slot>() + self.buckets.len() * size_of::<u64>()
     }
@@ -115,16 +110,6 @@ impl ValueWindow {
         }
     }
 
-    /// Adds the events just before the window, as far as they fit. They are found only after
-    /// [`ValueWindow::reindex`].
-    pub(crate) fn prepend(&mut self, hashes: &[ValueHash]) {
-        for &hash in hashes.iter().rev().take(self.missing() as usize) {
-            self.reserve();
-            self.slots.push_front(Slot { hash, previous: 0 });
-            self.start -= 1;
-        }
-    }
-
     /// Forgets the values of these events. Their slots stay in the buckets' chains.
     pub(super) fn forget(&mut self, offsets: &Range<u64>) {
         for offset in offsets.start.max(self.start)..offsets.end.min(self.end()) {
@@ -132,7 +117,7 @@ impl ValueWindow {
         }
     }
 
-    pub(crate) fn reindex(&mut self) {
+    fn reindex(&mut self) {
         self.buckets = vec![0; self.slots.len().div_ceil(2).next_power_of_two()];
         (0..self.slots.len()).for_each(|index| self.link(index));
     }
@@ -174,7 +159,7 @@ impl ValueWindow {
 mod tests {
     use super::*;
 
-    /// A window that is loaded late, grows and slides finds what a linear search finds.
+    /// A window that starts late, grows and slides finds what a linear search finds.
     #[test]
     fn matches_a_linear_search() {
         let hash =
@@ -183,12 +168,10 @@ mod tests {
         for start in [0, 1, 20, 49, 50, 120] {
             let mut window = ValueWindow::new(start as u64, 50);
             window.push(all[start]);
-            window.prepend(&all[..start]);
-            window.reindex();
             for last in start + 1..all.len() {
                 window.push(all[last]);
                 for wanted in (1..24).map(hash) {
-                    let expected = (0..=last).rev().take(50).filter(|at| all[*at] == wanted);
+                    let expected = (start..=last).rev().take(50).filter(|at| all[*at] == wanted);
                     assert!(window.offsets(wanted).eq(expected.map(|at| at as u64)));
                 }
             }

@@ -2,14 +2,16 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use kimberlite_engine::{Engine, EngineOptions, Storage};
-use kimberlite_log::FaultyDisk;
+use kimberlite_engine::{Engine, EngineOptions, KeyRing, Storage};
+use kimberlite_log::{ColdDisk, FaultyDisk};
 use kimberlite_testbed::wait_until;
 use kimberlite_wire::runs::RunView;
 use kimberlite_wire::*;
 
 use crate::audit_subjects::filter;
+use crate::conditional::once;
 use crate::gated_disk::{GatedDisk, work_of};
 use crate::sql_index::{append, damage, on};
 use crate::support::*;
@@ -89,8 +91,7 @@ fn a_subject_takes_one_small_read_per_event() {
     }
 }
 
-/// A short stream needs no footer reads, however many segments it spans. After a restart, only its
-/// first read does.
+/// A short stream reads the index once, however many segments it spans.
 #[test]
 fn a_short_stream_takes_one_read_per_block() {
     let folder = tempfile::tempdir().unwrap();
@@ -101,13 +102,11 @@ fn a_short_stream_takes_one_read_per_block() {
         client.append(stream, &[data]).unwrap();
         client.append(filler, &[&[0; 40_000]]).unwrap();
     }
-    wait_until("indexing", || folder.path().join(format!("footer-0-{:020}", 19)).exists());
     let reads = |client: &Client| work_of(|| assert_eq!(client.data(stream), expected)).reads;
-    assert_eq!(reads(&client), 20);
     client.engine.close();
     let client = writer(&counted(folder.path(), 1 << 16));
     assert!(reads(&client) > 20);
-    assert_eq!(reads(&client), 20);
+    wait_until("the runs are merged and cached", || reads(&client) == 20);
 }
 
 /// Excerpts return what whole blocks do, which a long list of subjects forces.
@@ -184,7 +183,7 @@ fn the_block_cache_serves_only_reads() {
     let caller = client.caller.allowing_removal(true).speaking(PROTOCOL_VERSION);
     let client = Client { caller: Arc::new(caller), ..client };
     client.engine.enable_removal();
-    client.engine.set_block_cache_bytes(110_000);
+    client.engine.set_block_cache_bytes(146_000);
     let (stream, filler) = (client.stream("account"), client.stream("filler"));
     let expected = Vec::from_iter((0..5).map(|n| format!("<event {n}>").into_bytes()));
     for data in &expected {
@@ -235,23 +234,73 @@ fn cached_commands_by_subject_read_nothing() {
     }
 }
 
-/// Once one search has read the directories of new footers, others find all their pages cached.
+/// After a restart, an aggregate in 60 segments takes one wait for the index and one for its
+/// events, however they are stored, and even if its files do not all stay open.
 #[test]
-fn the_pages_of_new_footers_are_cached() {
-    let folder = tempfile::tempdir().unwrap();
-    let client = writer(&counted(folder.path(), 1 << 20));
-    client.engine.enable_removal();
-    client.engine.set_block_cache_bytes(8 << 20);
-    let (stream, filler) = (client.stream("shared"), client.stream("filler"));
-    let event = |n| NewEvent::new("").subject(format!("s/{n}"));
-    append(&client, stream, &Vec::from_iter((0..3_000).map(event)));
-    for _ in 0..5 {
-        client.append(filler, &[&vec![0; 600_000]]).unwrap();
+fn a_cold_load_waits_at_most_three_times() {
+    let ring = KeyRing::parse(&"7".repeat(64)).unwrap();
+    for keys in [None, Some(&ring)] {
+        let disk = FaultyDisk::new(1);
+        let start = || {
+            let storage = Storage::Disk(Arc::new(ColdDisk(Arc::new(disk.clone()))));
+            let options = EngineOptions { storage, segment_bytes: 1 << 16, ..small() };
+            let engine = open(options.with_keys(keys).unwrap());
+            engine.enable_removal();
+            writer(&engine)
+        };
+        let client = start();
+        let (stream, filler) = (client.stream("shared"), client.stream("filler"));
+        for round in 0..60 {
+            let event = |n| NewEvent::new(format!("<{round} {n}>")).subject(format!("s/{n}"));
+            append(&client, stream, &Vec::from_iter((0..40).map(event)));
+            (0..3).for_each(|_| _ = client.append(filler, &[&[round; 40_000]]).unwrap());
+        }
+        if keys.is_some() {
+            client.engine.compress_now(Duration::ZERO, &mut |_, _| true).unwrap();
+        }
+        client.engine.close();
+        let client = start();
+        for n in [0, 19, 39] {
+            let (loaded, cost) = ColdDisk::measure(|| read(&client, stream, &format!("s/{n}")));
+            assert_eq!(loaded, Ok(Vec::from_iter((0..60).map(|round| 40 * round + n))));
+            assert!(n == 0 || cost.waits <= 3 && cost.reads < 80, "{cost:?}");
+        }
     }
-    wait_until("indexing", || folder.path().join(format!("footer-0-{:020}", 3)).exists());
-    let reads = |n: u64| {
-        work_of(|| assert_eq!(read(&client, stream, &format!("s/{n}")), Ok(vec![n]))).reads
-    };
-    assert!(reads(0) > 0);
-    (1..30).for_each(|n| assert_eq!(reads(100 * n), 0));
+}
+
+/// An idempotent append looks up its id instead of reading the stream's recent events.
+#[test]
+fn an_id_is_looked_up_in_the_index() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = writer(&counted(folder.path(), 1 << 16));
+    let (stream, filler) = (client.stream("orders"), client.stream("filler"));
+    let event = |n: usize| NewEvent::new([7; 200]).event_id(format!("e{n}"));
+    for first in (0..5_000).step_by(50) {
+        append(&client, stream, &Vec::from_iter((first..first + 50).map(event)));
+    }
+    (0..3).for_each(|_| _ = client.append(filler, &[&[0; 40_000]]).unwrap());
+    client.engine.close();
+    let disk = Arc::new(GatedDisk::new(folder.path()));
+    let client = writer(&open(EngineOptions { storage: Storage::Disk(disk.clone()), ..small() }));
+    let work = work_of(|| {
+        assert_eq!(once(stream, &[event(77)]).run(&client).unwrap().first_offsets, [77]);
+        assert_eq!(once(stream, &[event(9_999)]).run(&client).unwrap().first_offsets, [5_000]);
+    });
+    let bytes = work.read_bytes + disk.take_query_bytes();
+    assert!((1..100_000).contains(&bytes), "{bytes} bytes of a megabyte");
+}
+
+/// Blocks that are read repeatedly stay in memory, also when they are old.
+#[test]
+fn repeated_reads_fill_the_block_cache() {
+    let folder = tempfile::tempdir().unwrap();
+    let client = writer(&counted(folder.path(), 1 << 16));
+    let stream = client.stream("account");
+    (0..5).for_each(|n| _ = client.append(stream, &[&[n]]).unwrap());
+    client.engine.close();
+    let client = writer(&counted(folder.path(), 1 << 16));
+    let client = Client { caller: client.caller.speaking(PROTOCOL_VERSION).into(), ..client };
+    client.engine.set_block_cache_bytes(1 << 20);
+    let reads = [0; 3].map(|_| work_of(|| assert_eq!(client.data(stream).len(), 5)).reads);
+    assert!(reads[0] > 0 && reads[2] == 0, "{reads:?}");
 }

@@ -58,7 +58,7 @@ fn plain(stream_id: u64, id: &str) -> Write {
     Write::default().to(stream_id, &[event(id)])
 }
 
-fn once(stream_id: u64, events: &[NewEvent]) -> Write {
+pub fn once(stream_id: u64, events: &[NewEvent]) -> Write {
     let mut write = Write::default().to(stream_id, events);
     write.request.idempotent = true;
     write

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
-use kimberlite_engine::{EngineOptions, Storage};
+use kimberlite_engine::{EngineOptions, PayloadStream, Storage};
 use kimberlite_wire::run_batch::RunBatch;
 use kimberlite_wire::*;
 
@@ -90,6 +90,33 @@ fn interleaved_streams_are_read_sequentially() {
             assert!(done.disk.reads < 150 && done.disk.read_bytes < 2 << 20, "{done:?}");
         }
     }
+}
+
+/// Subscribers that stop receiving share one bounded, counted buffer, and lose nothing.
+#[test]
+fn stalled_subscribers_hold_bounded_memory() {
+    let client = writer(&memory());
+    let streams = accounts(&client, 10, DataClass::NonPhi);
+    (0..3).for_each(|_| _ = write_each(&client, &streams, "large", 60_000));
+    let start = || {
+        let follow = client.call(Request::Follow(FollowRequest::default()));
+        let mut payload = follow.unwrap().payload.unwrap();
+        let first = next_chunk(&mut *payload, 5_000).unwrap().unwrap();
+        (payload, first.to_vec())
+    };
+    let finish = |(mut payload, mut bytes): (Box<dyn PayloadStream>, Vec<u8>)| {
+        while bytes.len() < 30 * 60_000 {
+            bytes.extend_from_slice(&next_chunk(&mut *payload, 100_000).unwrap().unwrap());
+        }
+        bytes
+    };
+    let expected = finish(start());
+    let mut stalled = Vec::from_iter((0..100).map(|_| start()));
+    let (held, limit) = client.engine.unsent_bytes();
+    assert!((limit / 2..=limit).contains(&held), "{held} of {limit} bytes");
+    assert!(finish(stalled.pop().unwrap())[..30 * 60_000] == expected[..30 * 60_000]);
+    drop(stalled);
+    assert_eq!(client.engine.unsent_bytes().0, 0);
 }
 
 /// Nothing is lost or repeated when a subscription changes between scans and indexes, at entries

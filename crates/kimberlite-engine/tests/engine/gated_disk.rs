@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use kimberlite_log::{Disk, DiskFile, DiskLock, FsDisk, Preallocation};
+use kimberlite_log::{Disk, DiskFile, DiskLock, FsDisk, Preallocation, wait_for_disk};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskWork {
@@ -52,7 +52,8 @@ impl GatedDisk {
         GatedDisk { disk: Box::new(disk), gate: Arc::default() }
     }
 
-    /// Blocks every read of a query thread until the guard is dropped.
+    /// Blocks every read of a query thread until the guard is dropped. Meanwhile, nothing is
+    /// cached.
     pub fn stall_queries(&self) -> MutexGuard<'_, ()> {
         self.gate.lock.lock().unwrap()
     }
@@ -112,6 +113,8 @@ impl DiskFile for GatedFile {
             self.gate.blocked.fetch_add(1, Ordering::SeqCst);
             drop(self.gate.lock.lock());
             self.gate.blocked.fetch_sub(1, Ordering::SeqCst);
+        } else if self.gate.lock.try_lock().is_err() {
+            wait_for_disk(|| Ok(()))?;
         }
         let DiskWork { reads, read_bytes, syncs } = WORK.get();
         WORK.set(DiskWork { reads: reads + 1, read_bytes: read_bytes + buffer.len(), syncs });

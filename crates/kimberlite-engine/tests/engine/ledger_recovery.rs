@@ -182,7 +182,9 @@ fn write_fixture(fixture: &Path) {
     fs::create_dir_all(fixture.join("database")).unwrap();
     fs::write(fixture.join("proof.txt"), admin.proof(streams[0], 0, 0).unwrap()).unwrap();
     admin.engine.close();
-    for name in ["segment-", "footer-", "state-"].iter().flat_map(|kind| names(&disk, kind)) {
+    for name in
+        ["segment-", "footer-", "index-", "state-"].iter().flat_map(|kind| names(&disk, kind))
+    {
         let file = fs::File::create(fixture.join(format!("database/{name}.gz"))).unwrap();
         let mut packed = GzEncoder::new(file, Compression::best());
         packed.write_all(&disk.content(&name).unwrap()).unwrap();

@@ -16,6 +16,7 @@ mod conditional_model;
 mod damage;
 mod defects;
 mod exactly_once;
+mod field_indexes;
 mod follow_cost;
 mod follow_model;
 mod follow_small_blocks;

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 51] = [
+const OPERATIONS: [(Operation, Role); 52] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -63,6 +63,7 @@ const OPERATIONS: [(Operation, Role); 51] = [
     (Operation::RewindReader, Role::Reader),
     (Operation::WaitForReader, Role::Reader),
     (Operation::SetView, Role::Admin),
+    (Operation::SetIndex, Role::Admin),
     (Operation::SetPolicy, Role::Admin),
     (Operation::PlaceHold, Role::Admin),
     (Operation::ReleaseHold, Role::Admin),
@@ -197,6 +198,11 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             name: "view".into(),
             sql: "SELECT 1".into(),
             ..Default::default()
+        }),
+        Operation::SetIndex => Request::SetIndex(kimberlite_wire::SetIndexRequest {
+            streams: "*".into(),
+            path: "mrn".into(),
+            is_dropped: false,
         }),
         Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest { name }),
         Operation::ListTenants => Request::ListTenants(ListTenantsRequest {}),
@@ -566,7 +572,9 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let code = outcome(&caller, request);
                     let (succeeded, is_refused) =
                         (code == ErrorCode::Ok, code == ErrorCode::PermissionDenied);
-                    if succeeded && matches!(operation, DeleteTenant | PlaceHold | SetView) {
+                    if succeeded
+                        && matches!(operation, DeleteTenant | PlaceHold | SetView | SetIndex)
+                    {
                         continue; // These add a record of their own.
                     }
                     let added = auditor.audited().split_off(before);

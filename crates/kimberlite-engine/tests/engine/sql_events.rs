@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_engine::{Engine, EngineOptions};
-use kimberlite_log::{Disk, FaultyDisk};
+use kimberlite_log::FaultyDisk;
 use kimberlite_wire::*;
 
 use crate::audit_subjects::run;
-use crate::sql_index::{Random, append, damage, footers, on, remove_list};
+use crate::sql_index::{Random, append, damage, on, spoil_index};
 use crate::support::*;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -144,7 +144,7 @@ impl History {
 }
 
 /// The rows are what the tenant appended, and pushdown never changes them: now and in the past, in
-/// the active segment and in footers, including merged, missing and older ones.
+/// the active segment and in runs, including merged, missing and damaged ones.
 #[test]
 fn pushdown_returns_what_a_scan_returns() {
     for seed in 0..u64::from(rounds(2, 20)) {
@@ -159,13 +159,7 @@ fn pushdown_returns_what_a_scan_returns() {
             history.check(&engine);
         }
         engine.close();
-        for name in footers(&disk).iter().filter(|name| name.starts_with("footer-0")) {
-            match history.random.below(3) {
-                0 => remove_list(&disk, name),
-                1 => disk.remove(name).unwrap(),
-                _ => {}
-            }
-        }
+        spoil_index(&disk, &mut history.random);
         history.check(&Engine::open(EngineOptions { read_only: true, ..options }).unwrap());
     }
 }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use kimberlite_engine::{Engine, EngineOptions, Storage};
-use kimberlite_log::{Disk, FaultyDisk, segment_file};
+use kimberlite_log::{Disk, FaultyDisk};
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 
+use crate::state::{index_files, names};
 use crate::support::*;
 
 /// A statement with a row in a list never asks the index.
@@ -114,52 +116,16 @@ fn ids(ours: &Client, condition: &str) -> Result<Vec<i64>, Error> {
     Ok(rows.iter().map(id).collect())
 }
 
-pub fn footers(disk: &FaultyDisk) -> Vec<String> {
-    let mut names = disk.list().unwrap();
-    names.retain(|name| name.starts_with("footer-"));
-    names.sort();
-    names
-}
-
-fn footer(disk: &FaultyDisk, level: u8, number: u64) -> Vec<u8> {
-    disk.content(&format!("footer-{level}-{number:020}")).unwrap()
-}
-
-/// The position of the directory of a footer's attribute list.
-fn list_at(footer: &[u8]) -> usize {
-    u32::from_le_bytes(footer[112..116].try_into().unwrap()) as usize
-}
-
-fn replace(disk: &FaultyDisk, name: &str, bytes: &[u8]) {
-    disk.remove(name).unwrap();
-    disk.create(name).unwrap().write_at(0, bytes).unwrap();
-}
-
-/// Makes a footer one whose writer knew no attribute lists.
-pub fn remove_list(disk: &FaultyDisk, name: &str) {
-    make_older(disk, name, Some(0));
-}
-
-/// Makes a footer one that does not cover times, and perhaps replaces its lists by a state.
-pub fn make_older(disk: &FaultyDisk, name: &str, state: Option<u8>) {
-    let mut bytes = disk.content(name).unwrap();
-    let stored = bytes.clone();
-    let number = |at: usize| u32::from_le_bytes(stored[at..at + 4].try_into().unwrap()) as usize;
-    let (root_len, count) = (number(12), number(104));
-    for (first, at) in (0..count).step_by(64).zip((128..).step_by(28)) {
-        let chunk = &mut bytes[number(at + 16)..][..number(at + 24)];
-        if let Some(state) = state {
-            chunk[..64.min(count - first)]
-                .iter_mut()
-                .for_each(|flags| *flags = *flags & !3 | state);
+/// Deletes or damages about half of the footers and runs.
+pub fn spoil_index(disk: &FaultyDisk, random: &mut Random) {
+    for name in index_files(disk) {
+        let len = disk.content(&name).unwrap().len();
+        match random.below(4) {
+            0 => disk.remove(&name).unwrap(),
+            1 => assert!(disk.flip(&name, random.below(len) as u64, 1)),
+            _ => {}
         }
-        let crc = crc32c::crc32c(chunk);
-        bytes[at + 8..at + 12].copy_from_slice(&crc.to_le_bytes());
-        bytes[at + 12] = 0;
     }
-    let crc = crc32c::crc32c(&bytes[8..root_len]);
-    bytes[4..8].copy_from_slice(&crc.to_le_bytes());
-    replace(disk, name, &bytes);
 }
 
 /// Damages the event with this data.
@@ -236,7 +202,7 @@ impl History {
 }
 
 /// Statements give what their scans give: now and as of the past, while the log grows, after it was
-/// opened again, with damaged, missing and older footers, and with a cache that holds nothing.
+/// opened again, with damaged and missing index files, and with a cache that holds nothing.
 #[test]
 fn the_index_gives_what_a_scan_gives() {
     for (seed, appends_per_segment) in (0..).zip([1, 8, 1000, 12, 1000]) {
@@ -252,24 +218,14 @@ fn the_index_gives_what_a_scan_gives() {
                 history.check(&engine, seed);
             }
             engine.close();
-            for name in footers(&disk) {
-                let bytes = disk.content(&name).unwrap();
-                match (round, history.random.below(4)) {
-                    (0, 0 | 1) => remove_list(&disk, &name),
-                    (1, 0) => disk.remove(&name).unwrap(),
-                    // The list's pages precede its directory.
-                    (1, 1 | 2) => {
-                        let at = (list_at(&bytes) + history.random.below(80)).saturating_sub(60);
-                        assert!(disk.flip(&name, at as u64, 1));
-                    }
-                    _ => {}
-                }
+            if round < 2 {
+                spoil_index(&disk, &mut history.random);
             }
             let read_only = EngineOptions { read_only: true, ..options.clone() };
             history.check(&Engine::open(read_only).unwrap(), seed);
         }
         if seed == 0 {
-            assert!(footers(&disk).iter().any(|name| name.starts_with("footer-2-")));
+            assert_eq!(names(&disk, "index-")[0], format!("index-{:010}-{:010}", 1, 256));
         }
     }
 }
@@ -317,36 +273,20 @@ fn a_search_reads_only_candidates() {
     }
 }
 
-/// A merged footer spares a search the footers below it that lack the value. The search that needs
-/// a damaged list rebuilds it.
+/// A search that meets a damaged run returns the right events, and the run is built again.
 #[test]
-fn a_damaged_list_is_rebuilt_when_it_is_needed() {
-    let disk = FaultyDisk::new(1);
-    let ours = writer(&one_event_in_each_segment(&disk));
-    let (name, intact) = (format!("footer-0-{:020}", 20), footer(&disk, 0, 20));
-    let segment = String::from_utf8_lossy(&disk.content(&segment_file(20)).unwrap()).into_owned();
-    let inside = (0..60).find(|n| segment.contains(&format!("<{n}>xxx"))).unwrap();
-    assert!(disk.flip(&name, list_at(&intact) as u64 + 19, 1));
-    assert_eq!(ids(&ours, &format!("subject = 'p/{}'", inside + 1)), Ok(vec![inside + 1]));
-    assert_ne!(footer(&disk, 0, 20), intact);
-    assert_eq!(ids(&ours, &format!("subject = 'p/{inside}'")), Ok(vec![inside]));
-    assert_eq!(footer(&disk, 0, 20), intact);
-}
-
-/// Footers without lists stay as they are through a start and plain reads. A search gives them
-/// their lists.
-#[test]
-fn older_footers_get_their_lists_from_a_search() {
-    let disk = FaultyDisk::new(1);
-    one_event_in_each_segment(&disk).close();
-    let listed = footer(&disk, 0, 20);
-    footers(&disk).iter().for_each(|name| remove_list(&disk, name));
-    let older = footer(&disk, 0, 20);
+fn a_damaged_run_is_rebuilt() {
+    let disk = FaultyDisk::new(1).with_background();
+    let engine = one_event_in_each_segment(&disk);
+    let name = format!("index-{:010}-{:010}", 17, 32);
+    wait_until("the runs are merged", || disk.content(&name).is_some());
+    engine.close();
+    let intact = disk.content(&name).unwrap();
+    assert!(disk.flip(&name, 200, 1));
     let ours = writer(&open(on(&disk, 64 << 10)));
-    assert_eq!(ids(&ours, "length(data) > 0").unwrap().len(), 60);
-    assert_eq!(footer(&disk, 0, 20), older);
-    assert_eq!(ids(&ours, "subject = 'p/30'"), Ok(vec![30]));
-    assert_eq!(footer(&disk, 0, 20), listed);
+    assert_eq!(ids(&ours, "subject = 'p/20'"), Ok(vec![20]));
+    wait_until("the run is rebuilt", || disk.content(&name).as_ref() == Some(&intact));
+    assert_eq!(ids(&ours, "subject = 'p/21'"), Ok(vec![21]));
 }
 
 /// Many small blocks take several pages, steps and windows, with a footer and without. Once a

@@ -7,7 +7,7 @@ use kimberlite_log::FaultyDisk;
 use kimberlite_wire::*;
 
 use crate::gated_disk::{GatedDisk, work_of};
-use crate::sql_index::{Random, append, footers, make_older, on};
+use crate::sql_index::{Random, append, on, spoil_index};
 use crate::support::*;
 
 /// 2025-01-01T00:00:00Z
@@ -54,7 +54,7 @@ fn compare_with_scans(ours: &Client, random: &mut Random) {
     }
 }
 
-/// Late, missing and extreme times are found in the active segment and in merged and older footers.
+/// Late, missing and extreme times are found in the active segment and in intact and damaged runs.
 #[test]
 fn searches_match_scans() {
     let (disk, random) = (FaultyDisk::new(1), &mut Random(1));
@@ -75,12 +75,8 @@ fn searches_match_scans() {
     }
     compare_with_scans(&ours, random);
     engine.close();
-    let names = footers(&disk);
-    assert!(names.iter().any(|name| name.starts_with("footer-1-")));
-    let current = disk.content(&names[5]);
-    names.iter().for_each(|name| make_older(&disk, name, None));
+    spoil_index(&disk, random);
     compare_with_scans(&writer(&open(on(&disk, 64 << 10))), random);
-    assert_eq!(disk.content(&names[5]), current);
 }
 
 /// Appends a year of events, of which one in 200 is late, in batches to each stream in turn.
@@ -92,18 +88,6 @@ fn append_year(ours: &Client, streams: usize, per_day: i64, batch: usize) {
     };
     let events = Vec::from_iter((0..365 * per_day).map(event));
     events.chunks(batch).zip(streams.iter().cycle()).for_each(|(batch, s)| append(ours, *s, batch));
-}
-
-/// An older footer says that a stream with only times has nothing to list.
-#[test]
-fn older_footers_do_not_hide_times() {
-    let disk = FaultyDisk::new(1);
-    let engine = open(on(&disk, 64 << 10));
-    append_year(&writer(&engine), 1, 20, 100);
-    engine.close();
-    footers(&disk).iter().for_each(|name| make_older(&disk, name, Some(1)));
-    let ours = writer(&open(on(&disk, 64 << 10)));
-    assert_eq!(ours.count("SELECT count(*) FROM s0 WHERE date(time) = '2025-06-02'"), 20);
 }
 
 /// One day reads at most 5 % of a year's bytes: in batches, single appends and many short streams.

@@ -19,7 +19,12 @@ pub fn on(disk: &FaultyDisk) -> EngineOptions {
 }
 
 fn is_derived(name: &str) -> bool {
-    name.starts_with("state-") || name.starts_with("footer-")
+    ["state-", "footer-", "index-"].iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// The footers and the runs.
+pub fn index_files(disk: &FaultyDisk) -> Vec<String> {
+    [names(disk, "footer-"), names(disk, "index-")].concat()
 }
 
 pub fn names(disk: &FaultyDisk, prefix: &str) -> Vec<String> {
@@ -250,34 +255,33 @@ fn many_segments(disk: &FaultyDisk, rounds: u64) -> Engine {
     engine
 }
 
-/// Completed segments get footers of three levels. A start gives the same result with all of
-/// them, without the upper levels, and with damaged lower ones.
+/// Complete segments get runs, which are merged. A start gives the same result with all of them,
+/// with unreadable ones, and with damaged footers.
 #[test]
-fn footers_are_merged_level_by_level() {
+fn runs_are_merged_level_by_level() {
     let disk = FaultyDisk::new(1);
     many_segments(&disk, 800).close();
-    let count = |prefix: &str| names(&disk, prefix).len();
-    let (segments, level_2) = (count("segment-"), count("footer-2-"));
-    assert!(segments > 256, "{segments} segments");
-    assert_eq!((count("footer-0-"), level_2), (segments - 1, 1));
-    assert_eq!((count("footer-1-"), count("state-")), ((segments - 1) / 16, 2));
+    let (complete, runs) = (names(&disk, "segment-").len() - 1, names(&disk, "index-"));
+    assert_eq!(runs[0], format!("index-{:010}-{:010}", 1, 256));
+    // Each digit of the number of segments in base 4 stands for as many runs.
+    assert_eq!(runs.len(), (0..5).map(|digit| complete >> (2 * digit) & 3).sum::<usize>());
+    assert_eq!(["footer-", "state-"].map(|kind| names(&disk, kind).len()), [complete, 2]);
     assert_same_as_log(&disk.duplicate(), &[], "whole");
-    for (prefix, about) in [("footer-2-", "no level 2"), ("footer-1-", "no level 1")] {
+    for name in [&runs[0], &runs[runs.len() - 1]] {
         let disk = disk.duplicate();
-        for name in names(&disk, prefix) {
-            disk.set_content(&name, b"KMBF, but not really");
-        }
-        assert_same_as_log(&disk, &[], about);
+        disk.set_content(name, b"KMBI, but not really");
+        assert_same_as_log(&disk, &[], name);
     }
+    disk.flip(&runs[0], 600, 1);
     for name in names(&disk, "footer-0-").iter().step_by(5) {
         disk.flip(name, 600, 1);
     }
     assert_same_as_log(&disk, &[], "damaged footers");
 }
 
-/// A merged footer finds streams in all of its chunks, whichever segments they are in.
+/// A merged run finds many streams, whichever segments they are in.
 #[test]
-fn footers_of_many_streams_are_merged() {
+fn runs_of_many_streams_are_merged() {
     let disk = FaultyDisk::new(1);
     let engine = open(on(&disk));
     let ours = writer(&engine);
@@ -287,7 +291,7 @@ fn footers_of_many_streams_are_merged() {
         ours.append(streams[n % 150], &[&event(n)]).expect("done");
     }
     engine.close();
-    assert_eq!(names(&disk, "footer-1-").len(), 1);
+    assert_eq!(names(&disk, "index-")[0], format!("index-{:010}-{:010}", 1, 16));
     let ours = writer(&open(on(&disk.duplicate())));
     for (first, stream) in streams.into_iter().enumerate() {
         assert!(ours.data(stream).into_iter().eq((first..400).step_by(150).map(event)), "s{first}");
@@ -403,7 +407,7 @@ fn missing_segments_are_reported() {
             disk
         };
         let segments = names(&disk, "segment-");
-        let (states, footers) = (names(&disk, "state-"), names(&disk, "footer-"));
+        let (states, footers) = (names(&disk, "state-"), index_files(&disk));
         for lost in 1..=segments.len() {
             let left = segments.len() - lost;
             let gone = &segments[left..];

@@ -269,6 +269,13 @@ static void put_RewindResult_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_RewindResult(cJSON *list, KmbField record) { put_RewindResult_fields(put_list(list), record); }
 
+static void put_IndexChange_fields(cJSON *list, KmbField record) {
+  convert_bool(list, field_of(record, "changed", NULL));
+  convert_number(list, field_of(record, "position", NULL));
+}
+
+__attribute__((unused)) static void convert_IndexChange(cJSON *list, KmbField record) { put_IndexChange_fields(put_list(list), record); }
+
 static void put_CreateViewResult_fields(cJSON *list, KmbField record) {
   convert_bool(list, field_of(record, "changed", NULL));
   convert_number(list, field_of(record, "position", NULL));
@@ -500,6 +507,18 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { NULL };
     TRY(invoke(KMB_INVOKE_LIST_VIEWS, false, names, a, &out));
     put_ViewList_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "create_index") == 0) {
+    const char *const names[] = { "streams", "streams", "path", "path", NULL };
+    TRY(invoke(KMB_INVOKE_CREATE_INDEX, false, names, a, &out));
+    put_IndexChange_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "drop_index") == 0) {
+    const char *const names[] = { "streams", "streams", "path", "path", NULL };
+    TRY(invoke(KMB_INVOKE_DROP_INDEX, false, names, a, &out));
+    put_IndexChange_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "set_quota") == 0) {

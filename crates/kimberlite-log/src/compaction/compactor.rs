@@ -259,14 +259,13 @@ impl Compactor {
             work.restarts += 1;
         }
         let Some(mut pass) = work.pass.take() else { return self.begin_pass(work) };
-        if let Some(bytes) = pass.step(&mut work.progress) {
+        let stepped = pass.step(&mut work.progress);
+        if let Some(bytes) =
+            stepped.map_or_else(|| self.index.apply_patches(), |it| Ok(Some(it)))?
+        {
             work.pass = Some(pass);
             let seconds = bytes as f64 / self.rate() as f64;
             return Ok(CompactionStep::Worked(Duration::from_secs_f64(seconds)));
-        }
-        if let Some(indexer) = self.indexer().filter(|indexer| indexer.has_work()) {
-            // The footers above the compacted segments must be merged again.
-            indexer.run(&mut || self.until_stopped());
         }
         work.restarts = 0;
         pass.finish(&mut work.progress)?;
@@ -296,16 +295,16 @@ impl Compactor {
             // The log is not the one that the record describes, so nothing in it can be trusted.
             work.progress = Progress::default();
         }
-        work.target = Some(position);
-        if last_segment > self.index.complete_count() {
+        let (is_first_try, files) = (work.target.replace(position).is_none(), &self.index.files);
+        let is_active = last_segment > self.index.complete_count();
+        if is_active && !(is_first_try && self.spares_active(&work.progress, position)) {
             return Ok(CompactionStep::Roll(position));
         }
-        let files = &self.index.files;
         if work.loan.is_none() && files.reserve.is_needed(files.disk()) {
             work.loan = Some(files.reserve.lend(files.disk()));
             return Ok(CompactionStep::MakeRoom(position));
         }
-        if let Some(indexer) = self.indexer()
+        if let Some(indexer) = self.indexer().filter(|_| !is_active)
             && !indexer.supersede_checkpoints(position, &mut || self.until_stopped())?
         {
             return Ok(CompactionStep::Waiting);
@@ -318,6 +317,19 @@ impl Compactor {
         let plan = Plan::new(&self.index, &*self.removals, &work.progress, position, &stale)?;
         work.pass = Some(Pass::new(self.index.clone(), plan));
         Ok(CompactionStep::Worked(Duration::ZERO))
+    }
+
+    /// Prepares a pass that leaves the active segment as it is, if only earlier segments have
+    /// events that are due. Otherwise, daily expiry would complete a segment every day.
+    fn spares_active(&self, progress: &Progress, position: u64) -> bool {
+        let mut is_earlier = !self.is_urgent() && progress.stale(&self.index).is_empty();
+        let visited = self.removals.visit(progress.through, &mut |removal| {
+            is_earlier = is_earlier
+                && removal.is_expiry
+                && self.index.segments_with(removal.stream_id, removal.offsets).is_some();
+        });
+        let indexer = self.indexer().filter(|_| is_earlier && visited.is_ok());
+        indexer.is_some_and(|it| it.checkpoint_active(position, &mut || self.until_stopped()))
     }
 
     /// A new member would otherwise need space for all expired events until it has caught up.
@@ -420,5 +432,6 @@ impl Compactor {
         self.is_stopped.store(true, Ordering::SeqCst);
         drop([&self.compaction_job, &self.compression_job].map(|job| lock(job).take()));
         *lock(&self.work) = Work::default();
+        self.index.stop_merge();
     }
 }

@@ -31,7 +31,8 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// The segment with `position` must be complete. `stale` segments are compacted from the start.
+    /// All removed events must be in complete segments. `stale` segments are compacted from the
+    /// start.
     pub(super) fn new(
         index: &SegmentIndex,
         source: &dyn Removals,

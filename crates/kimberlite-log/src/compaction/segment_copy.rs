@@ -102,7 +102,9 @@ impl SegmentCopy {
         let has_footer = plan.is_some() && segment <= index.indexed();
         copy.footer = has_footer.then(|| {
             let previous = index.stored_root(FooterId::of_segment(segment));
-            FooterBuilder::new(segment, copy.sequencer).replacing(previous)
+            FooterBuilder::new(index.identity, segment, copy.sequencer)
+                .replacing(previous)
+                .with_fields(index.fields())
         });
         Ok(copy)
     }
@@ -223,14 +225,14 @@ impl SegmentCopy {
         Ok(len)
     }
 
-    /// Replaces the segment and its footers, unless the copy only reads.
+    /// Replaces the segment, its footer and its run, unless the copy only reads.
     pub(super) fn commit(self) -> Result<(), Error> {
         let SegmentCopy { index, extent, writer, footer, .. } = self;
         let Some((mut writer, summary)) = writer.zip(extent.summary) else { return Ok(()) };
         let segment = extent.header.segment;
         writer.finish().map_err(|e| failed(segment, &e))?;
-        let footer = footer.map(|footer| footer.finish(&summary, index.identity.log_id));
-        let replaced = index.replace_segment(segment, footer.as_deref(), || writer.commit());
+        let files = footer.map(|footer| footer.finish(&summary));
+        let replaced = index.replace_segment(segment, files.as_ref(), || writer.commit());
         replaced.map_err(|e| failed(segment, &e))
     }
 

@@ -1,7 +1,8 @@
-//! Decodes the chunks of a log's packed segments, and caches those that small reads have needed.
+//! Decodes the chunks of a log's packed segments, and caches their tables and the chunks that small
+//! reads have needed.
 //!
-//! The cache only saves decoding. Every read still fetches and validates the stored bytes, so it
-//! cannot hide damage, or serve the content of a file that was replaced.
+//! The cache of chunks only saves decoding. Every read still fetches and validates the stored
+//! bytes, so it cannot hide damage, or serve the content of a file that was replaced.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::bounded_cache::BoundedCache;
 use crate::format::packed::chunk;
 use crate::format::packed::compressed::{Decompressor, checked_crc};
-use crate::format::packed::table::ChunkRef;
+use crate::format::packed::table::{ChunkRef, ChunkTable};
 
 /// Enough for the chunks at the ends of a few sequential reads.
 const MIN_CACHE_BYTES: usize = 1 << 20;
@@ -19,20 +20,36 @@ const MAX_IDLE_DECOMPRESSORS: usize = 8;
 /// By segment and position: the checksum of the stored chunk, and its content.
 type ChunkCache = BoundedCache<(u64, u64), (u32, Arc<Vec<u8>>)>;
 
+/// What the two copies of a segment's header and chunk table have yielded.
+#[derive(Debug)]
+pub(super) struct Directory {
+    /// `None` if both copies are damaged.
+    pub table: Option<ChunkTable>,
+    pub is_redundant: bool,
+}
+
 #[derive(Debug)]
 pub(crate) struct ChunkDecoder {
+    /// By the serial number of a segment's layout.
+    pub(super) directories: Mutex<BoundedCache<u64, Arc<Directory>>>,
     cache: Mutex<ChunkCache>,
     idle: Mutex<Vec<Decompressor>>,
 }
 
 impl Default for ChunkDecoder {
     fn default() -> ChunkDecoder {
-        ChunkDecoder { cache: Mutex::new(ChunkCache::new(MIN_CACHE_BYTES)), idle: Mutex::default() }
+        ChunkDecoder {
+            directories: Mutex::new(BoundedCache::new(MIN_CACHE_BYTES)),
+            cache: Mutex::new(ChunkCache::new(MIN_CACHE_BYTES)),
+            idle: Mutex::default(),
+        }
     }
 }
 
 impl ChunkDecoder {
+    /// Sets the size of each of the two caches.
     pub(crate) fn set_cache_bytes(&self, max_bytes: usize) {
+        *lock(&self.directories) = BoundedCache::new(max_bytes.max(MIN_CACHE_BYTES));
         *lock(&self.cache) = ChunkCache::new(max_bytes.max(MIN_CACHE_BYTES));
     }
 
@@ -92,6 +109,6 @@ impl ChunkDecoder {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

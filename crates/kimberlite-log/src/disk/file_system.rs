@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 #[cfg(unix)]
 use super::lock_registry::RegisteredLock;
 use super::locked_directory::LockedDirectory;
+use super::waits::{prefers_cache, wait_for_disk};
 use super::{Disk, DiskFile, DiskLock, Preallocation, lock_owner};
 use crate::format::file_names;
 use crate::os::{self, allocate, create_private_folder, sync_folder};
@@ -223,15 +224,19 @@ impl Drop for FsLock {
 impl DiskFile for FsFile {
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut done = 0;
-        while done < buffer.len() {
-            match read_some(&self.file, position + done as u64, &mut buffer[done..]) {
-                Ok(0) => break,
-                Ok(count) => done += count,
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(e),
+        let mut fill = |read: ReadSome| {
+            while done < buffer.len() {
+                match read(&self.file, position + done as u64, &mut buffer[done..]) {
+                    Ok(0) => break,
+                    Ok(count) => done += count,
+                    Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+                    Err(e) => return Err(e),
+                }
             }
-        }
-        Ok(done)
+            Ok(done)
+        };
+        let cached = prefers_cache().then(|| fill(read_cached).ok()).flatten();
+        cached.map_or_else(|| wait_for_disk(|| fill(read_some)), Ok)
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
@@ -367,6 +372,24 @@ fn disable_copy_on_write(folder: &Path) {
 
 #[cfg(not(target_os = "linux"))]
 fn disable_copy_on_write(_folder: &Path) {}
+
+type ReadSome = fn(&File, u64, &mut [u8]) -> io::Result<usize>;
+
+/// Fails unless the first bytes are in the system's cache, or if the file system cannot tell.
+#[cfg(target_os = "linux")]
+fn read_cached(file: &File, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+    let no_wait = rustix::io::ReadWriteFlags::NOWAIT;
+    // Linux 5.9 and 5.10 can report a false end of the file, which a normal read then corrects.
+    match rustix::io::preadv2(file, &mut [io::IoSliceMut::new(buffer)], position, no_wait)? {
+        0 => Err(io::ErrorKind::WouldBlock.into()),
+        count => Ok(count),
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn read_cached(_file: &File, _position: u64, _buffer: &mut [u8]) -> io::Result<usize> {
+    Err(io::ErrorKind::Unsupported.into())
+}
 
 #[cfg(unix)]
 fn read_some(file: &File, position: u64, buffer: &mut [u8]) -> io::Result<usize> {

@@ -4,6 +4,8 @@
 
 pub(crate) mod atomic_write;
 mod chunk_decoder;
+#[cfg(feature = "test-disk")]
+pub(crate) mod cold;
 #[cfg(any(test, feature = "test-disk"))]
 pub(crate) mod faulty;
 pub(crate) mod file_system;
@@ -19,6 +21,7 @@ pub(crate) mod packing;
 pub(crate) mod read_only;
 pub(crate) mod replacement;
 pub(crate) mod reserve;
+pub(crate) mod waits;
 
 use std::fmt::Debug;
 use std::io;
@@ -29,6 +32,9 @@ use crate::maintenance::scheduler::Scheduler;
 
 /// The most bytes of one write when a range is zeroed or written again.
 const STEP_BYTES: u64 = 512 << 10;
+
+/// See [`Disk::reopen`].
+pub(crate) type FileMemo = Option<Arc<dyn std::any::Any + Send + Sync>>;
 
 /// A folder of files.
 pub trait Disk: Send + Sync + Debug {
@@ -49,6 +55,13 @@ pub trait Disk: Send + Sync + Debug {
 
     /// Opens an existing file that will only be read, which needs no right to write it.
     fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(name)
+    }
+
+    /// Like [`Disk::open`], for a file that is opened repeatedly. The disk may leave what it has
+    /// read of the file in `memo`, and rely on that the next time. Other disks keep the default.
+    #[doc(hidden)]
+    fn reopen(&self, name: &str, _memo: &mut FileMemo) -> io::Result<Arc<dyn DiskFile>> {
         self.open(name)
     }
 

@@ -6,10 +6,12 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::DiskFile;
-use super::chunk_decoder::ChunkDecoder;
+use super::chunk_decoder::{ChunkDecoder, Directory, lock};
+use super::waits::has_missed;
 use crate::format::packed::table::{ChunkRef, ChunkTable};
 use crate::format::packed::{HEADER_BYTES, PackedHeader};
 use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderError};
@@ -21,19 +23,43 @@ const MAX_STORED_BYTES: u64 = 128 << 10;
 /// Longer reads are parts of scans, whose chunks are not worth caching.
 const MAX_CACHED_READ_BYTES: usize = 32 << 10;
 
+/// What has been read of one version of a segment's file.
 #[derive(Debug)]
-pub(super) struct PackedReader {
-    file: Arc<dyn DiskFile>,
-    pub header: PackedHeader,
-    directory: OnceLock<Directory>,
-    decoder: Arc<ChunkDecoder>,
+pub(super) struct SegmentLayout {
+    /// Identifies its chunk table in the cache.
+    serial: u64,
+    /// Unset until the header has been read.
+    packed: OnceLock<Option<PackedHeader>>,
 }
 
-#[derive(Debug)]
-struct Directory {
-    /// `None` if both copies are damaged.
-    table: Option<ChunkTable>,
-    is_redundant: bool,
+impl Default for SegmentLayout {
+    fn default() -> SegmentLayout {
+        static SERIAL: AtomicU64 = AtomicU64::new(0);
+        SegmentLayout { serial: SERIAL.fetch_add(1, Ordering::Relaxed), packed: OnceLock::new() }
+    }
+}
+
+impl SegmentLayout {
+    /// `None` unless the file is packed.
+    pub(super) fn reader<'a>(
+        &'a self,
+        file: &'a dyn DiskFile,
+        decoder: &'a ChunkDecoder,
+    ) -> Option<PackedReader<'a>> {
+        if self.packed.get().is_none() {
+            // An unreadable header must not hide the rest of an ordinary segment.
+            let _ = self.packed.set(probe(file).ok()?);
+        }
+        let header = self.packed.get()?.as_ref()?;
+        Some(PackedReader { file, header, serial: self.serial, decoder })
+    }
+}
+
+pub(super) struct PackedReader<'a> {
+    file: &'a dyn DiskFile,
+    pub header: &'a PackedHeader,
+    serial: u64,
+    decoder: &'a ChunkDecoder,
 }
 
 /// The header of a packed file; `None` for any other.
@@ -60,22 +86,15 @@ pub(super) fn fill_invalid(bytes: &mut [u8]) {
     bytes.iter_mut().enumerate().for_each(|(n, byte)| *byte = !(n % 251) as u8);
 }
 
-impl PackedReader {
-    pub(super) fn new(
-        file: Arc<dyn DiskFile>,
-        header: PackedHeader,
-        decoder: Arc<ChunkDecoder>,
-    ) -> PackedReader {
-        PackedReader { file, header, directory: OnceLock::new(), decoder }
-    }
-
+impl PackedReader<'_> {
     /// The length of the segment, or of the part that a truncated file still has.
     pub(super) fn len(&self) -> io::Result<u64> {
         let stored_len = self.file.len()?;
         if stored_len >= self.header.stored_len {
             return Ok(self.header.len);
         }
-        let chunks = self.directory()?.table.iter().flat_map(|table| table.chunks_from(0));
+        let directory = self.directory()?;
+        let chunks = directory.table.iter().flat_map(|table| table.chunks_from(0));
         let begun = chunks.take_while(|chunk| chunk.at < stored_len).last();
         let end = begun.map_or(SEGMENT_HEADER_BYTES, |chunk| chunk.range.end);
         Ok(end.min(self.header.len - SENTINEL_BYTES))
@@ -129,8 +148,8 @@ impl PackedReader {
 
     /// The first chunks of a range that one read can fetch. All or none of them are verbatim.
     fn chunks_of(&self, range: Range<u64>) -> io::Result<Vec<ChunkRef>> {
-        let mut chunks = Vec::<ChunkRef>::new();
-        for chunk in self.directory()?.table.iter().flat_map(|it| it.chunks_from(range.start)) {
+        let (directory, mut chunks) = (self.directory()?, Vec::<ChunkRef>::new());
+        for chunk in directory.table.iter().flat_map(|it| it.chunks_from(range.start)) {
             let first = chunks.first().unwrap_or(&chunk);
             let is_near = first.is_verbatim() || chunk.stored_end() - first.at <= MAX_STORED_BYTES;
             if chunk.range.start >= range.end
@@ -144,9 +163,9 @@ impl PackedReader {
         Ok(chunks)
     }
 
-    fn directory(&self) -> io::Result<&Directory> {
-        if let Some(directory) = self.directory.get() {
-            return Ok(directory);
+    fn directory(&self) -> io::Result<Arc<Directory>> {
+        if let Some(directory) = lock(&self.decoder.directories).get(&self.serial) {
+            return Ok(directory.clone());
         }
         let (len, header_len) = (self.header.directory_len(), HEADER_BYTES as usize);
         let first = self.read_stored(0, len as usize);
@@ -154,12 +173,15 @@ impl PackedReader {
         second.iter_mut().for_each(|bytes| bytes.rotate_right(header_len));
         let is_redundant = matches!((&first, &second), (Ok(a), Ok(b)) if a == b)
             && self.file.len()? >= self.header.stored_len;
-        let decode = |bytes: &Vec<u8>| ChunkTable::decode(self.header, &bytes[header_len..]);
+        let decode = |bytes: &Vec<u8>| ChunkTable::decode(*self.header, &bytes[header_len..]);
         let table = first.iter().chain(&second).find_map(decode);
-        if table.is_none() {
+        if table.is_none() || has_missed() {
             first.and(second)?;
         }
-        Ok(self.directory.get_or_init(|| Directory { table, is_redundant }))
+        let bytes = table.as_ref().map_or(0, ChunkTable::memory_bytes);
+        let directory = Arc::new(Directory { table, is_redundant });
+        lock(&self.decoder.directories).insert(self.serial, directory.clone(), bytes);
+        Ok(directory)
     }
 
     /// Bytes after the end of the file are zero.
@@ -170,16 +192,12 @@ impl PackedReader {
 
     /// The part of the file that holds a range of the segment.
     pub(super) fn stored_range(&self, range: Range<u64>) -> io::Result<Range<u64>> {
-        let (table, stored_len) = (self.directory()?.table.as_ref(), self.header.stored_len);
+        let directory = self.directory()?;
+        let (table, stored_len) = (directory.table.as_ref(), self.header.stored_len);
         let chunk_at = |position| table?.chunk_at(position);
         let start = chunk_at(range.start).map_or(stored_len, |chunk| chunk.at);
         let last = chunk_at(range.end).filter(|chunk| chunk.range.end < self.header.len);
         let end = last.map_or(stored_len, |chunk| chunk.stored_end());
         Ok(if range.start == 0 { 0..end } else { start..end })
-    }
-
-    /// Whether the chunk table is in memory.
-    pub(super) fn has_table(&self) -> bool {
-        self.directory.get().is_some()
     }
 }

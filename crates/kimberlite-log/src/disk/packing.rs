@@ -2,8 +2,9 @@
 //!
 //! - A packed segment reads like the original. The first write to it, which only a repair makes,
 //!   unpacks the file.
-//! - Renaming a file over a segment or footer switches all open handles to it. No descriptor keeps
-//!   removed bytes alive, and each read sees either the old file or the new one.
+//! - Renaming a file over a segment, footer or run switches all open handles to it. No descriptor
+//!   keeps removed bytes alive, and each read sees either the old file or the new one.
+//! - A segment's layout and key outlive its descriptor, so opening it again reads nothing.
 
 use std::collections::HashMap;
 use std::io;
@@ -11,16 +12,20 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, Weak};
 
-use super::chunk_decoder::ChunkDecoder;
-use super::packed_reader::{PackedReader, fill_invalid, probe};
+use super::chunk_decoder::{ChunkDecoder, lock};
+use super::packed_reader::{PackedReader, SegmentLayout, fill_invalid, probe};
 use super::replacement::Replacement;
-use super::{Disk, DiskFile, DiskLock, Preallocation};
+use super::{Disk, DiskFile, DiskLock, FileMemo, Preallocation};
+use crate::bounded_cache::BoundedCache;
 use crate::format::file_names::{self, RESERVE, SPARE, UNPACKING};
 use crate::format::packed::PackedHeader;
 
 /// How much is unpacked per sync, and how much is lost if the disk cannot read it.
 const UNPACK_BYTES: usize = 1 << 20;
 const PAGE_BYTES: usize = 4096;
+/// The memory for what is known of segments, and what one takes with its key.
+const MAX_KNOWN_BYTES: usize = 8 << 20;
+const KNOWN_SEGMENT_BYTES: usize = 1 << 10;
 
 type Handles = HashMap<String, Vec<Weak<FileHandle>>>;
 
@@ -30,8 +35,18 @@ pub(crate) struct PackingDisk {
     inner: Arc<dyn Disk>,
     /// Held while a name is resolved or changed.
     handles: Arc<Mutex<Handles>>,
+    /// Changed only while `handles` is held.
+    known: Arc<Mutex<BoundedCache<u64, KnownSegment>>>,
     unpacking: Arc<Mutex<()>>,
     pub decoder: Arc<ChunkDecoder>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct KnownSegment {
+    /// Another length, or another memo, shows that an operator has replaced the file.
+    file_len: u64,
+    layout: Arc<SegmentLayout>,
+    memo: FileMemo,
 }
 
 #[derive(Debug)]
@@ -48,28 +63,20 @@ struct FileHandle {
 struct StoredFile {
     file: Arc<dyn DiskFile>,
     /// `None` unless the file is a segment.
-    decoder: Option<Arc<ChunkDecoder>>,
-    /// Unset until the header has been read.
-    packed: OnceLock<Option<PackedReader>>,
+    segment: Option<(Arc<SegmentLayout>, Arc<ChunkDecoder>)>,
     /// False if a failed rename has left the handle with a file that has no name.
     is_named: bool,
 }
 
 impl StoredFile {
     fn new(disk: &PackingDisk, name: &str, file: Arc<dyn DiskFile>, is_named: bool) -> StoredFile {
-        let decoder = file_names::segment_number(name).map(|_| disk.decoder.clone());
-        StoredFile { file, decoder, packed: OnceLock::new(), is_named }
+        let new = |_| (Arc::default(), disk.decoder.clone());
+        StoredFile { file, segment: file_names::segment_number(name).map(new), is_named }
     }
 
-    fn packed(&self) -> Option<&PackedReader> {
-        let decoder = self.decoder.as_ref()?;
-        if self.packed.get().is_none() {
-            // An unreadable header must not hide the rest of an ordinary segment.
-            let header = probe(&*self.file).ok()?;
-            let reader = |header| PackedReader::new(self.file.clone(), header, decoder.clone());
-            let _ = self.packed.set(header.map(reader));
-        }
-        self.packed.get()?.as_ref()
+    fn packed(&self) -> Option<PackedReader<'_>> {
+        let (layout, decoder) = self.segment.as_ref()?;
+        layout.reader(&*self.file, decoder)
     }
 }
 
@@ -78,7 +85,40 @@ impl PackingDisk {
     pub(crate) fn new(inner: Arc<dyn Disk>) -> PackingDisk {
         let same = inner.as_any().and_then(|disk| disk.downcast_ref()).cloned();
         let (handles, unpacking, decoder) = Default::default();
-        same.unwrap_or(PackingDisk { inner, handles, unpacking, decoder })
+        let known = Arc::new(Mutex::new(BoundedCache::new(MAX_KNOWN_BYTES)));
+        same.unwrap_or(PackingDisk { inner, handles, known, unpacking, decoder })
+    }
+
+    /// Opens a segment, and relies on what was read of it when it was last open.
+    pub(super) fn reopen_segment(&self, segment: u64) -> io::Result<Arc<dyn DiskFile>> {
+        let name = &file_names::segment(segment);
+        if self.inner.is_read_only() {
+            // Another process may replace the file at any time.
+            return self.open(name);
+        }
+        self.track_stored(name, || {
+            let mut known = lock(&self.known).get(&segment).cloned().unwrap_or_default();
+            let before = known.memo.clone();
+            let file = self.inner.reopen(name, &mut known.memo)?;
+            let is_same = match (&before, &known.memo) {
+                (Some(before), Some(now)) => Arc::ptr_eq(before, now),
+                (_, Some(_)) => false,
+                (_, None) => std::mem::replace(&mut known.file_len, file.len()?) == known.file_len,
+            };
+            if !is_same {
+                known.layout = Arc::default();
+            }
+            let layout = known.layout.clone();
+            lock(&self.known).insert(segment, known, KNOWN_SEGMENT_BYTES);
+            Ok(StoredFile { file, segment: Some((layout, self.decoder.clone())), is_named: true })
+        })
+    }
+
+    /// Forgets what was read of a file that may have been replaced.
+    fn forget(&self, name: &str) {
+        if let Some(segment) = file_names::segment_number(name) {
+            lock(&self.known).retain(|known| *known != segment);
+        }
     }
 
     /// The header of a segment's file, if it is packed.
@@ -87,7 +127,7 @@ impl PackingDisk {
     }
 
     fn handles(&self) -> MutexGuard<'_, Handles> {
-        self.handles.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.handles)
     }
 
     fn track(
@@ -98,11 +138,19 @@ impl PackingDisk {
         if !is_tracked(name) {
             return open();
         }
+        self.track_stored(name, || Ok(StoredFile::new(self, name, open()?, true)))
+    }
+
+    fn track_stored(
+        &self,
+        name: &str,
+        open: impl FnOnce() -> io::Result<StoredFile>,
+    ) -> io::Result<Arc<dyn DiskFile>> {
         let (mut handles, segment) = (self.handles(), file_names::segment_number(name));
         let handle = Arc::new(FileHandle {
             disk: self.clone(),
             segment: segment.map(OnceLock::from).unwrap_or_default(),
-            stored: RwLock::new(StoredFile::new(self, name, open()?, true)),
+            stored: RwLock::new(open()?),
             is_locked: AtomicBool::new(false),
         });
         let open = handles.entry(name.to_owned()).or_default();
@@ -125,11 +173,12 @@ impl PackingDisk {
     }
 }
 
-/// Whether a file is a footer, or is or may become a segment.
+/// Whether a file is a footer or a run, or is or may become a segment.
 fn is_tracked(name: &str) -> bool {
     [SPARE, RESERVE].contains(&name)
         || file_names::segment_number(name).is_some()
         || file_names::footer_number(name).is_some()
+        || file_names::run_id(name).is_some()
 }
 
 impl Disk for PackingDisk {
@@ -146,7 +195,11 @@ impl Disk for PackingDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.track(name, || self.inner.open(name))
+        self.track(name, || {
+            // The scrub opens a file by name to notice that it was replaced.
+            self.forget(name);
+            self.inner.open(name)
+        })
     }
 
     fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
@@ -155,7 +208,10 @@ impl Disk for PackingDisk {
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.inner.create(name)?;
-        self.track(name, || Ok(file))
+        self.track(name, || {
+            self.forget(name);
+            Ok(file)
+        })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -165,6 +221,7 @@ impl Disk for PackingDisk {
         // Freeing the original's space is slow. A descriptor defers it until the lock is released.
         let _original = cfg!(unix).then(|| self.inner.open_for_reading(to));
         let mut handles = self.handles();
+        [from, to].into_iter().for_each(|name| self.forget(name));
         let open = Vec::from_iter(handles.get(to).into_iter().flatten().filter_map(Weak::upgrade));
         if open.is_empty() { self.inner.rename(from, to) } else { self.replace(from, to, &open) }?;
         if let Some(segment) = file_names::segment_number(to) {
@@ -178,7 +235,9 @@ impl Disk for PackingDisk {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.inner.remove(name)?;
-        self.handles().remove(name);
+        let mut handles = self.handles();
+        handles.remove(name);
+        self.forget(name);
         Ok(())
     }
 
@@ -228,7 +287,7 @@ impl FileHandle {
 
     /// Damage stays damage, and the rest of the segment keeps its bytes.
     fn unpack(&self) -> io::Result<()> {
-        let _unpacking = self.disk.unpacking.lock().unwrap_or_else(PoisonError::into_inner);
+        let _unpacking = lock(&self.disk.unpacking);
         let stored = self.stored();
         let Some((packed, segment)) = stored.packed().zip(self.segment.get()) else {
             return Ok(());
@@ -302,7 +361,6 @@ impl DiskFile for FileHandle {
     fn prefetch(&self, range: Range<u64>) {
         let stored = self.stored();
         stored.file.prefetch(match stored.packed() {
-            Some(packed) if !packed.has_table() => return,
             Some(packed) => packed.stored_range(range).unwrap_or_default(),
             None => range,
         });
@@ -318,7 +376,7 @@ impl DiskFile for FileHandle {
 
     fn len(&self) -> io::Result<u64> {
         let stored = self.stored();
-        stored.packed().map_or_else(|| stored.file.len(), PackedReader::len)
+        stored.packed().map_or_else(|| stored.file.len(), |packed| packed.len())
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {

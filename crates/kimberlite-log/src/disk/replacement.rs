@@ -98,7 +98,7 @@ impl Replacement {
     }
 
     /// Closes the file and gives it its final name, durably.
-    pub(super) fn commit(self, target: &str) -> io::Result<()> {
+    pub(crate) fn commit(self, target: &str) -> io::Result<()> {
         let Replacement { file, mut name } = self;
         drop(file);
         name.rename(target)?;

@@ -11,10 +11,10 @@ use kimberlite_wire::Error;
 
 use super::converter::{ConversionGate, Converter, DEFAULT_BYTES_PER_SECOND, PendingConversion};
 use super::directory::Directory;
-use super::file::{DiskContext, lock};
+use super::file::{DiskContext, FileHandle, lock};
 use super::probe::check_decrypted;
 use crate::disk::file_system::FsDisk;
-use crate::disk::{Disk, DiskFile, DiskLock, Preallocation};
+use crate::disk::{Disk, DiskFile, DiskLock, FileMemo, Preallocation};
 use crate::format::encryption_header::{CONTENT_BYTES, SECTOR_BYTES};
 use crate::format::file_names::is_encrypted;
 use crate::maintenance::scheduler::Scheduler;
@@ -160,6 +160,21 @@ impl Disk for EncryptedDisk {
             true => self.open_handle(name, false),
             false => self.inner().open_for_reading(name),
         }
+    }
+
+    fn reopen(&self, name: &str, memo: &mut FileMemo) -> io::Result<Arc<dyn DiskFile>> {
+        let directory = self.directory();
+        // Without the lock, another process may have replaced the file.
+        if !is_encrypted(name) || !directory.context.is_locked() {
+            return self.open(name);
+        }
+        let names = &mut lock(&directory.names);
+        let handle = match names.get(name).filter(|known| memo.is_some() && known.has_key()) {
+            Some(known) => FileHandle::new(known, self.inner().open(name)?),
+            None => directory.open(names, name, true)?,
+        };
+        *memo = Some(handle.shared.clone());
+        Ok(Arc::new(handle))
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {

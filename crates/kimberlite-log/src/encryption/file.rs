@@ -196,6 +196,10 @@ impl SharedFile {
         lock(&self.handles).format.layout
     }
 
+    pub(super) fn has_key(&self) -> bool {
+        matches!(self.layout(), Layout::Encrypted(_))
+    }
+
     /// Switches all handles to a copy, and returns their previous descriptors.
     pub(super) fn switch_to(&self, copy: &FileView) -> Vec<Arc<dyn DiskFile>> {
         let mut handles = lock(&self.handles);

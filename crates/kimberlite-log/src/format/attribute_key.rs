@@ -1,5 +1,5 @@
-//! The keys under which the index lists types, subjects and times. Footers store them, so the
-//! functions never change.
+//! The values that the index lists, and their keys in the lists of the newest segments. The footers
+//! of earlier releases store these keys too, so the functions never change.
 //!
 //! A key is a hash of 32 bits. Values that SQL can take for equal get the same one, because a table
 //! cannot always learn by which collation and affinity a condition compares: the case of ASCII
@@ -52,7 +52,7 @@ fn lowercase(word: u64) -> u64 {
     word | (at_least(b'A') & !at_least(b'Z' + 1) & !word & each(0x80)) >> 2
 }
 
-fn as_number(value: &[u8]) -> Option<f64> {
+pub(super) fn as_number(value: &[u8]) -> Option<f64> {
     let is_numeral = |byte: &u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
     value.iter().all(is_numeral).then(|| str::from_utf8(value).ok()?.parse().ok())?
 }
@@ -66,33 +66,73 @@ pub(crate) fn keys_of_block(block: &StoredBlock<'_>, mut take: impl FnMut(u32, u
 }
 
 /// Like [`keys_of_block`], for the hashes of attributes, which are the same in every stream.
-pub(crate) fn hashes_of_block(block: &StoredBlock<'_>, take: impl FnMut(u32, u32)) -> Option<()> {
+pub(crate) fn hashes_of_block(
+    block: &StoredBlock<'_>,
+    mut take: impl FnMut(u32, u32),
+) -> Option<()> {
+    with_view(block, |view| {
+        for attribute in [Attribute::Type, Attribute::Subject] {
+            visit_values(view, attribute, |value| take(hash_value(attribute, value), 0))?;
+        }
+        visit_periods(view, |period| take(period, TIME_FLAG))
+    })
+}
+
+/// The hash of an event id, which is compared exactly.
+pub(crate) fn hash_event_id(id: &[u8]) -> u32 {
+    crc32c::crc32c(id)
+}
+
+/// The hash of a field's key in the lists of the newest segments.
+pub(crate) fn hash_field_key(key: u64) -> u32 {
+    mix(key) as u32
+}
+
+/// Like [`keys_of_block`], for event ids. They have lists of their own, which only idempotent
+/// appends need.
+pub(crate) fn id_keys_of_block(block: &StoredBlock<'_>, mut take: impl FnMut(u32)) -> Option<()> {
+    let mut take = |id: &[u8]| take(key_in(block.header.stream_id, hash_event_id(id)));
+    with_view(block, |view| visit_values(view, Attribute::EventId, &mut take))
+}
+
+/// Visits the events that a block still stores, if any. `None` if they cannot be read.
+pub(crate) fn with_view(
+    block: &StoredBlock<'_>,
+    visit: impl FnOnce(&BlockView<'_>) -> Option<()>,
+) -> Option<()> {
     match block.original() {
-        Some(original) => hashes_of_view(&original, take),
+        Some(original) => visit(&original),
         None if block.header.is_expired() => Some(()),
-        None => hashes_of_view(&BlockView::parse(&block.tombstone(&[]).ok()?).ok()??.0, take),
+        None => visit(&BlockView::parse(&block.tombstone(&[]).ok()?).ok()??.0),
     }
 }
 
-fn hashes_of_view(block: &BlockView<'_>, mut take: impl FnMut(u32, u32)) -> Option<()> {
-    for attribute in [Attribute::Type, Attribute::Subject] {
-        let Some(mut values) = block.attributes().column(attribute) else { continue };
-        // A repeated type is the same bytes of the block, so its address spares hashing it again.
-        let mut seen = [0; 32];
-        for value in values.by_ref().filter(|value| !value.is_empty()) {
-            let address = value.as_ptr().addr();
-            if std::mem::replace(&mut seen[address % 32], address) != address {
-                take(hash_value(attribute, value), 0);
-            }
+/// Passes an attribute's values to `take`, some of them repeatedly. `None` if they are malformed.
+pub(crate) fn visit_values(
+    block: &BlockView<'_>,
+    attribute: Attribute,
+    mut take: impl FnMut(&[u8]),
+) -> Option<()> {
+    let Some(mut values) = block.attributes().column(attribute) else { return Some(()) };
+    // A repeated type is the same bytes of the block, so its address spares hashing it again.
+    let mut seen = [0; 32];
+    for value in values.by_ref().filter(|value| !value.is_empty()) {
+        let address = value.as_ptr().addr();
+        if std::mem::replace(&mut seen[address % 32], address) != address {
+            take(value);
         }
-        values.is_complete().then_some(())?;
     }
+    values.is_complete().then_some(())
+}
+
+/// Like [`visit_values`], for the periods of the attribute `time`.
+pub(crate) fn visit_periods(block: &BlockView<'_>, mut take: impl FnMut(u32)) -> Option<()> {
     let Some(mut times) = block.attributes().column(Attribute::Time) else { return Some(()) };
     let mut seen = [u32::MAX; 32];
     for time in times.by_ref().filter(|time| !time.is_empty()) {
         let period = period_of(i64::from_le_bytes(time.try_into().ok()?));
         if std::mem::replace(&mut seen[period as usize % 32], period) != period {
-            take(period, TIME_FLAG);
+            take(period);
         }
     }
     times.is_complete().then_some(())

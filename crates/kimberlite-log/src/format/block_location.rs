@@ -1,12 +1,9 @@
 //! The locations of blocks, and how lists of locations and of timestamps are stored: as differences
 //! from one to the next. A location takes about eleven bytes.
 
-use std::array::from_fn;
-
 use kimberlite_wire::block::{BlockHeader, block_len};
 use kimberlite_wire::varint::{put_varint, take_varint};
 
-use super::bytes::u64_at;
 use super::footer::BlockKey;
 
 /// The location of a block, with what a search needs; 40 bytes in memory.
@@ -124,68 +121,6 @@ pub fn decode_block_locations(segment: u32, mut bytes: &[u8]) -> Option<Vec<Bloc
     Some(locations)
 }
 
-/// A list of locations as rows of equal width, which take about a quarter of the memory and need no
-/// decoding of their neighbors.
-#[derive(Debug)]
-pub(crate) struct LocationPage {
-    segment: u32,
-    count: usize,
-    /// The smallest value of each field, and how many bytes the differences from it take.
-    minimums: [u64; 6],
-    widths: [u8; 6],
-    /// Padded, so that each field can be accessed as eight bytes.
-    rows: Box<[u8]>,
-}
-
-impl LocationPage {
-    /// `None` without locations. They must share a segment.
-    pub(crate) fn new(locations: &[BlockLocation]) -> Option<LocationPage> {
-        let (segment, count) = (locations.first()?.segment, locations.len());
-        let fields = |b: &BlockLocation| -> [u64; 6] {
-            [
-                b.first_offset,
-                b.timestamp_ns,
-                b.index,
-                b.start.into(),
-                b.body_len.into(),
-                b.count.into(),
-            ]
-        };
-        let (mut minimums, mut maximums) = ([u64::MAX; 6], [0u64; 6]);
-        for row in locations.iter().map(fields) {
-            minimums = from_fn(|field| minimums[field].min(row[field]));
-            maximums = from_fn(|field| maximums[field].max(row[field]));
-        }
-        let widths: [u8; 6] =
-            from_fn(|field| 8 - (maximums[field] - minimums[field]).leading_zeros() as u8 / 8);
-        let (mut rows, mut at) = (vec![0u8; count * usize::from(widths.iter().sum::<u8>()) + 8], 0);
-        for row in locations.iter().map(fields) {
-            for (field, value) in row.iter().enumerate() {
-                rows[at..at + 8].copy_from_slice(&(value - minimums[field]).to_le_bytes());
-                at += usize::from(widths[field]);
-            }
-        }
-        Some(LocationPage { segment, count, minimums, widths, rows: rows.into() })
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        size_of::<LocationPage>() + self.rows.len()
-    }
-
-    pub(crate) fn get(&self, number: usize) -> Option<BlockLocation> {
-        (number < self.count).then_some(())?;
-        let mut at = number * usize::from(self.widths.iter().sum::<u8>());
-        let mut fields = self.minimums;
-        for (field, width) in fields.iter_mut().zip(self.widths) {
-            *field += u64_at(&self.rows, at) & !u64::MAX.unbounded_shl(8 * u32::from(width));
-            at += usize::from(width);
-        }
-        let [first_offset, timestamp_ns, index, narrow @ ..] = fields;
-        let ([start, body_len, count], segment) = (narrow.map(|field| field as u32), self.segment);
-        Some(BlockLocation { first_offset, timestamp_ns, index, segment, start, body_len, count })
-    }
-}
-
 /// Appends the timestamps of entries, in order.
 pub fn encode_timestamps(timestamps: impl IntoIterator<Item = u64>, out: &mut Vec<u8>) {
     let mut last = 0u64;
@@ -237,26 +172,5 @@ mod tests {
         encode_timestamps(numbers, &mut bytes);
         assert_eq!(decode_timestamps(&bytes).as_deref(), Some(&numbers[..]));
         assert_eq!(take_varint(&mut &[0xff; 10][..]), None);
-    }
-
-    /// Rows reproduce differences of every width, including none.
-    #[test]
-    fn a_page_returns_its_locations() {
-        for shift in 0..=64 {
-            let locations =
-                [u64::MAX.unbounded_shr(shift), 0, 77u64.unbounded_shr(shift)].map(|n| {
-                    BlockLocation {
-                        first_offset: n,
-                        timestamp_ns: !n,
-                        index: 9,
-                        segment: 3,
-                        start: n as u32,
-                        body_len: (n >> 32) as u32,
-                        count: !n as u32,
-                    }
-                });
-            let page = LocationPage::new(&locations).unwrap();
-            assert_eq!(Vec::from_iter((0..5).filter_map(|number| page.get(number))), locations);
-        }
     }
 }

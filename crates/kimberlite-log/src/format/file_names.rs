@@ -1,5 +1,7 @@
 //! The names of the files in a log's folder. The log leaves all other files alone.
 
+use super::run::RunId;
+
 /// Locked while the log is open.
 pub(crate) const LOCK: &str = "lock";
 /// The next segment while it is filled with zeroes. Never holds entries.
@@ -17,6 +19,8 @@ pub(crate) const CONVERSION: &str = "conversion.unfinished";
 /// The copies of segments that are being packed or unpacked.
 pub(crate) const PACKING: &str = "packing.unfinished";
 pub(crate) const UNPACKING: &str = "unpacking.unfinished";
+/// The run that a merge is writing.
+pub(crate) const MERGING: &str = "index.unfinished";
 /// The progress of compaction.
 pub(crate) const COMPACTED: &str = ".compacted";
 /// An empty file that enables compression.
@@ -66,14 +70,26 @@ pub(crate) fn footer_number(name: &str) -> Option<(u8, u64)> {
     (footer(level, number) == name).then_some((level, number))
 }
 
+/// The name of a run's file.
+pub(crate) fn run(RunId { first, last }: RunId) -> String {
+    format!("index-{first:010}-{last:010}")
+}
+
+/// The segments of the run in a file with this name.
+pub(crate) fn run_id(name: &str) -> Option<RunId> {
+    let (first, last) = name.strip_prefix("index-")?.split_once('-')?;
+    let id = RunId { first: first.parse().ok()?, last: last.parse().ok()? };
+    ((1..=id.last).contains(&id.first) && run(id) == name).then_some(id)
+}
+
 /// The name that a file has while it is being written.
 pub(crate) fn unfinished(name: &str) -> String {
     format!("{name}{UNFINISHED}")
 }
 
-/// Whether this is the name of a checkpoint, footer or vote that was never finished.
+/// Whether this is the name of a checkpoint, footer, run or vote that was never finished.
 pub(crate) fn is_unfinished(name: &str) -> bool {
-    if [CONVERSION, PACKING, UNPACKING].contains(&name) {
+    if [CONVERSION, MERGING, PACKING, UNPACKING].contains(&name) {
         return true;
     }
     name.strip_suffix(UNFINISHED).is_some_and(|name| {
@@ -82,6 +98,7 @@ pub(crate) fn is_unfinished(name: &str) -> bool {
             || name == VOTE
             || checkpoint_index(name).is_some()
             || footer_number(name).is_some()
+            || run_id(name).is_some()
     })
 }
 
@@ -90,6 +107,7 @@ pub(crate) fn is_data(name: &str) -> bool {
     segment_number(name).is_some()
         || checkpoint_index(name).is_some()
         || footer_number(name).is_some()
+        || run_id(name).is_some()
 }
 
 /// Whether only the process that writes this file ever reads it.
@@ -102,7 +120,7 @@ pub(crate) fn is_encrypted(name: &str) -> bool {
     let set_aside = name.strip_prefix(SET_ASIDE).and_then(|rest| rest.split_once('-'));
     let original = set_aside.map(|(_, original)| original).or(name.strip_suffix(UNFINISHED));
     is_data(original.unwrap_or(name))
-        || [SPARE, RESERVE, CONVERSION, PACKING, UNPACKING].contains(&name)
+        || [SPARE, RESERVE, CONVERSION, MERGING, PACKING, UNPACKING].contains(&name)
         || (name.starts_with(REPAIRED) && is_temporary(name))
 }
 

@@ -1,9 +1,11 @@
-//! Footers: the index of complete segments, in files of their own.
+//! Footers: the contents of complete segments, in files of their own.
 //!
 //! A footer of level 0 belongs to one segment and follows from its bytes alone: the locations of
-//! each stream's blocks, the timestamps of the entries, and digests of the entries. A footer of a
-//! higher level merges sixteen of the level below and says for each stream which of them have
-//! blocks of it, so that a search for a block of a rarely used stream reads few files.
+//! each stream's blocks, the timestamps of the entries, and digests of the entries.
+//!
+//! Earlier releases also wrote an attribute list, and footers of higher levels. Each of those
+//! merges sixteen of the level below, and says for each stream which of them have blocks of it.
+//! Both are read until [runs](super::run) have replaced them.
 //!
 //! Footers are local to a member and written after their segment was sealed. A damaged footer is
 //! rebuilt from its segment. Every part has a checksum in the part that refers to it; the root,
@@ -22,7 +24,7 @@
 //!      per 1,024 entries: first_timestamp 8, at 8, len 4, crc 4
 //!      per entry digest: last_index 8, entry_bytes 8, sha256 32
 //! pages of block locations and of timestamps, as differences
-//! the attribute list, if a stream has types, subjects, times or audit records
+//! the attribute list, if any
 //! for each chunk of 64 streams, by stream id:
 //!   the page refs of streams that have several, 48 bytes for each page of 256 block locations, or
 //!   for each footer of the level below
@@ -34,7 +36,7 @@
 //!     first_timestamp, first_index and at; then events, last_index - first_index, data_bytes and
 //!     len; then crc 4, unless len is 0
 //! ```
-//! Every stream that ever had events stays in a footer of each level, so summaries are kept small.
+//! Every stream that ever had events stays in its segments' footers, so summaries are kept small.
 //! Version 1 is only read. Its root has streams_at 8 at byte 112 and omits each chunk's at and len.
 //! Every stream has separate page refs, and a summary of 80 bytes:
 //! ```text
@@ -138,15 +140,9 @@ pub(crate) struct Covered(u32);
 impl Covered {
     pub(crate) const TIMES: Covered = Covered(1);
     pub(crate) const WORDS: Covered = Covered(2);
-    pub(crate) const ALL: Covered = Covered(3);
 
     pub(crate) fn includes(self, other: Covered) -> bool {
         self.0 & other.0 == other.0
-    }
-
-    /// Keeps only the kinds that both have.
-    pub(crate) fn restrict(&mut self, other: Covered) {
-        self.0 &= other.0;
     }
 }
 
@@ -402,7 +398,7 @@ impl FooterRoot {
 
     fn encode(&self) -> Vec<u8> {
         let (timestamp_pages, digests) = (self.timestamp_pages.len(), self.digests.len());
-        let StreamTable { chunks, count, list, .. } = &self.streams;
+        let StreamTable { chunks, count, .. } = &self.streams;
         let len = FooterRoot::len_of(chunks.len() * CHUNK_REF_BYTES, timestamp_pages, digests);
         let mut out = Vec::with_capacity(len);
         out.extend_from_slice(&MAGIC);
@@ -415,8 +411,7 @@ impl FooterRoot {
         put_u64s([self.last_timestamp_ns, self.end], &mut out);
         out.extend_from_slice(&self.digest);
         put_u64s([*count], &mut out);
-        put_u32s(list.map_or([0; 2], |list| StreamAttributes::Listed(list).encode()), &mut out);
-        put_u32s([timestamp_pages as u32, digests as u32], &mut out);
+        put_u32s([0, 0, timestamp_pages as u32, digests as u32], &mut out);
         for chunk in chunks {
             put_u64s([chunk.first_stream], &mut out);
             put_u32s([chunk.part.crc, chunk.covered.0], &mut out);
@@ -514,7 +509,7 @@ pub(crate) fn assemble(
 
 /// Encodes a footer in place, one stream at a time, so that no part of it is held twice. Positions
 /// of pages in the root, the summaries and the page refs are given relative to the first page.
-pub(crate) struct FooterEncoder {
+struct FooterEncoder {
     root: FooterRoot,
     out: Vec<u8>,
     pages_at: u64,
@@ -524,7 +519,7 @@ pub(crate) struct FooterEncoder {
 
 impl FooterEncoder {
     /// Reserves space in the root for exactly this many streams.
-    pub(crate) fn new(mut root: FooterRoot, stream_count: usize, mut pages: Vec<u8>) -> Self {
+    fn new(mut root: FooterRoot, stream_count: usize, mut pages: Vec<u8>) -> Self {
         let ref_bytes = stream_count.div_ceil(STREAMS_PER_CHUNK) * CHUNK_REF_BYTES;
         let pages_at =
             FooterRoot::len_of(ref_bytes, root.timestamp_pages.len(), root.digests.len());
@@ -535,9 +530,9 @@ impl FooterEncoder {
         FooterEncoder { root, out: pages, pages_at, pending: Vec::new() }
     }
 
-    /// Adds the stream with the next higher id. All streams must refer to the same attribute list.
-    pub(crate) fn push(&mut self, mut stream: StreamSummary, page_refs: &[PageRef]) {
-        let base = if self.root.id.level == 0 { self.pages_at } else { 0 };
+    /// Adds the stream with the next higher id.
+    fn push(&mut self, mut stream: StreamSummary, page_refs: &[PageRef]) {
+        let base = self.pages_at;
         stream.has_one_page = page_refs.len() == 1;
         stream.pages = if let [page] = page_refs {
             PartRef { at: base + page.at, len: page.len, crc: page.crc }
@@ -548,10 +543,6 @@ impl FooterEncoder {
             }
             self.part_from(at)
         };
-        if let StreamAttributes::Listed(list) = &mut stream.attributes {
-            list.at += self.pages_at;
-            self.root.streams.list = Some(*list);
-        }
         self.pending.push(stream);
         if self.pending.len() == STREAMS_PER_CHUNK {
             self.finish_chunk();
@@ -565,18 +556,14 @@ impl FooterEncoder {
 
     fn finish_chunk(&mut self) {
         let Some(first_stream) = self.pending.first().map(|first| first.stream_id) else { return };
-        let (at, mut before, mut covered) = (self.out.len(), [0; 5], Covered::ALL);
-        for stream in &self.pending {
-            let state = stream.attributes.encode()[0].min(LISTED.into()) as u8;
-            self.out.push(state | if stream.has_one_page { ONE_PAGE } else { 0 });
-            covered.restrict(stream.covered);
-        }
+        let (at, mut before, covered) = (self.out.len(), [0; 5], Covered::default());
+        self.out.extend(self.pending.iter().map(|s| if s.has_one_page { ONE_PAGE } else { 0 }));
         self.pending.drain(..).for_each(|stream| stream.encode(&mut before, &mut self.out));
         let part = self.part_from(at);
         self.root.streams.chunks.push(StreamChunkRef { first_stream, covered, part });
     }
 
-    pub(crate) fn finish(mut self) -> Vec<u8> {
+    fn finish(mut self) -> Vec<u8> {
         self.finish_chunk();
         let root = self.root.encode();
         debug_assert_eq!(root.len() as u64, self.pages_at);
@@ -632,8 +619,8 @@ mod tests {
             data_bytes: number,
             pages: PartRef::default(),
             has_one_page: false,
-            attributes: StreamAttributes::decode(stream_id as u32 % 4, 9),
-            covered: Covered::ALL,
+            attributes: StreamAttributes::Unknown,
+            covered: Covered::default(),
         };
         (summary, vec![page])
     }
@@ -647,15 +634,12 @@ mod tests {
         let bytes = assemble(root(), streams.clone(), Vec::new());
         let (table, pages_at) = (FooterRoot::decode(&bytes).unwrap().streams, u32_at(&bytes, 12));
         let read = |part: PartRef| &bytes[part.at as usize..][..part.len as usize];
-        for (mut expected, mut page_refs) in streams {
+        for (expected, mut page_refs) in streams {
             let chunk = table.chunk_of(expected.stream_id).unwrap();
             let encoded = read(table.chunks[chunk].part);
             assert_eq!(table.decode_chunk(chunk, &encoded[..encoded.len() - 1]), None);
             let decoded = table.decode_chunk(chunk, encoded).unwrap();
             let found = decoded[(expected.stream_id - 1) as usize % STREAMS_PER_CHUNK];
-            if let StreamAttributes::Listed(list) = &mut expected.attributes {
-                list.at += u64::from(pages_at);
-            }
             page_refs.iter_mut().for_each(|page| page.at += u64::from(pages_at));
             let StreamSummary { pages, has_one_page, .. } = found;
             assert_eq!(found, StreamSummary { pages, has_one_page, ..expected });

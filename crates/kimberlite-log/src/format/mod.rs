@@ -17,6 +17,8 @@ pub(crate) mod log_entry;
 pub(crate) mod packed;
 pub(crate) mod padding;
 pub(crate) mod placement;
+pub(crate) mod run;
+pub(crate) mod run_key;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;

@@ -1,14 +1,17 @@
 //! What a search by attributes asks for, and what it finds.
 
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use kimberlite_wire::Attribute;
 
+use super::fields::IndexedField;
 use super::time_search::SearchedList;
-use crate::format::attribute_key::{hash_value, key_in, period_of};
+use crate::format::attribute_key::{hash_event_id, hash_field_key, hash_value, key_in, period_of};
 use crate::format::attribute_list::posting;
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{Covered, FooterId};
+use crate::format::run_key::KeyHasher;
 use crate::format::word_key::{BLOB_HASH, required_hashes};
 
 /// The most blocks that one step of a search returns.
@@ -22,24 +25,109 @@ const FEW_BLOCKS: usize = 16;
 /// A search for a long text uses this many pairs of words from each of its ends.
 const OUTER_PAIRS: usize = 4;
 
-/// Asks for events with any of some types, any of some subjects and a time in a range. It keeps
-/// hashes and periods, so a search finds candidates, whose values the reader still compares.
-#[derive(Clone, Debug, Default)]
+/// Asks for events with any of some types, any of some subjects and a time in a range. The index
+/// has hashes and periods, so a search finds candidates, whose values the reader still compares.
+#[derive(Clone, Default)]
 pub struct AttributeFilter {
     /// Sorted; empty if every event passes.
     types: Vec<u32>,
     subjects: Vec<u32>,
     pub(super) periods: Option<RangeInclusive<u32>>,
-    /// Whether `subjects` has the hashes of words instead.
-    pub(super) has_words: bool,
+    /// What `subjects` has the hashes of.
+    pub(super) searched: Searched,
+    /// The types, and then the subjects or event ids. Each log hashes them with its own secret.
+    values: Vec<(Attribute, Box<[u8]>)>,
+    pub(super) field: Option<WantedField>,
+}
+
+/// A field and its wanted keys.
+type WantedField = (Arc<dyn IndexedField>, Arc<[u64]>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Searched {
+    #[default]
+    Subjects,
+    Words,
+    EventIds,
+    Field,
+}
+
+/// A filter as the major parts of a log's keys.
+pub(crate) struct FilterKeys {
+    /// Those of the more selective attribute. If there are any, every match has one.
+    pub(super) selective: Vec<u64>,
+    /// Those of the types, unless they are the selective ones.
+    pub(super) types: Vec<u64>,
+    pub(super) periods: Option<RangeInclusive<u32>>,
+    /// Set if the selective ones belong to a field.
+    pub(super) field_id: Option<u64>,
+}
+
+impl std::fmt::Debug for AttributeFilter {
+    /// Shows no values.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AttributeFilter").field("searched", &self.searched).finish_non_exhaustive()
+    }
 }
 
 impl AttributeFilter {
     /// An empty list allows every event, also one without that attribute.
     pub fn new(types: &[impl AsRef<[u8]>], subjects: &[impl AsRef<[u8]>]) -> AttributeFilter {
-        let types = hashes(Attribute::Type, types);
-        let subjects = hashes(Attribute::Subject, subjects);
-        AttributeFilter { types, subjects, ..AttributeFilter::default() }
+        let (of_type, of_subject) = (Attribute::Type, Attribute::Subject);
+        AttributeFilter {
+            types: sorted(types.iter().map(|value| hash_value(of_type, value.as_ref()))),
+            subjects: sorted(subjects.iter().map(|value| hash_value(of_subject, value.as_ref()))),
+            values: copies(of_type, types).chain(copies(of_subject, subjects)).collect(),
+            ..AttributeFilter::default()
+        }
+    }
+
+    /// Asks for events with any of these ids. An empty list allows every event.
+    pub fn for_event_ids(ids: &[impl AsRef<[u8]>]) -> AttributeFilter {
+        AttributeFilter {
+            subjects: sorted(ids.iter().map(|id| hash_event_id(id.as_ref()))),
+            searched: Searched::EventIds,
+            values: copies(Attribute::EventId, ids).collect(),
+            ..AttributeFilter::default()
+        }
+    }
+
+    /// Asks for the events that have any of these keys in a field which includes their stream. The
+    /// candidates are then ranges of events, of which only the first offset and the count are set.
+    #[doc(hidden)]
+    pub fn for_field(field: Arc<dyn IndexedField>, keys: Arc<[u64]>) -> AttributeFilter {
+        AttributeFilter {
+            subjects: sorted(keys.iter().map(|key| hash_field_key(*key))),
+            searched: Searched::Field,
+            field: Some((field, keys)),
+            ..AttributeFilter::default()
+        }
+    }
+
+    /// Which of a recent segment's lists has its keys.
+    pub(super) fn list_id(&self) -> u64 {
+        let of_attributes = u64::from(self.searched == Searched::EventIds);
+        self.field.as_ref().map_or(of_attributes, |(field, _)| field.id())
+    }
+
+    pub(super) fn keys(&self, hasher: KeyHasher) -> FilterKeys {
+        let keys = |of_types: bool| {
+            let values = self.values.iter().filter(|(of, _)| (*of == Attribute::Type) == of_types);
+            sorted(values.map(|(attribute, value)| hasher.value(*attribute, value)))
+        };
+        let field_id = self.field.as_ref().map(|(field, _)| field.id());
+        let (selective, types) = match self.searched {
+            Searched::Field => {
+                let keys = self.field.iter().flat_map(|(_, keys)| keys.iter());
+                (sorted(keys.map(|key| hasher.field(self.list_id(), *key))), Vec::new())
+            }
+            Searched::Words => {
+                (sorted(self.subjects.iter().map(|it| hasher.word(*it))), Vec::new())
+            }
+            _ if self.subjects.is_empty() => (keys(true), Vec::new()),
+            _ => (keys(false), keys(true)),
+        };
+        FilterKeys { selective, types, periods: self.periods.clone(), field_id }
     }
 
     /// At least one filter, all of which a block of audit records passes if a string value has a
@@ -51,7 +139,7 @@ impl AttributeFilter {
         }
         let filter = |hash: u32| AttributeFilter {
             subjects: vec![hash.min(BLOB_HASH), hash.max(BLOB_HASH)],
-            has_words: true,
+            searched: Searched::Words,
             ..AttributeFilter::default()
         };
         match required.is_empty() {
@@ -60,11 +148,12 @@ impl AttributeFilter {
         }
     }
 
-    pub(super) fn needed_keys(&self) -> Covered {
-        match (self.has_words, self.needs_times()) {
-            (true, _) => Covered::WORDS,
-            (false, true) => Covered::TIMES,
-            (false, false) => Covered::default(),
+    /// Whether an attribute list of an earlier release has the keys of its most selective part.
+    pub(super) fn is_listed(&self, covered: Covered) -> bool {
+        match self.searched {
+            Searched::Subjects => !self.needs_times() || covered.includes(Covered::TIMES),
+            Searched::Words => covered.includes(Covered::WORDS),
+            Searched::EventIds | Searched::Field => false,
         }
     }
 
@@ -170,11 +259,18 @@ pub(super) fn shorten(numbers: &mut Range<u32>, len: u32, backwards: bool) {
     }
 }
 
-fn hashes(attribute: Attribute, values: &[impl AsRef<[u8]>]) -> Vec<u32> {
-    let mut hashes: Vec<u32> = values.iter().map(|v| hash_value(attribute, v.as_ref())).collect();
-    hashes.sort_unstable();
-    hashes.dedup();
-    hashes
+fn sorted<T: Ord>(keys: impl Iterator<Item = T>) -> Vec<T> {
+    let mut keys = Vec::from_iter(keys);
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}
+
+fn copies(
+    attribute: Attribute,
+    values: &[impl AsRef<[u8]>],
+) -> impl Iterator<Item = (Attribute, Box<[u8]>)> {
+    values.iter().map(move |value| (attribute, value.as_ref().into()))
 }
 
 /// What one step of a search has found.

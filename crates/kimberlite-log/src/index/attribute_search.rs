@@ -1,28 +1,35 @@
-//! Searches the footers' attribute lists for the blocks that may hold a type, subject or time.
+//! Searches the runs for the blocks that may pass a filter, and the footers where there is no run.
 
 use std::ops::Range;
 
 use kimberlite_wire::Error;
 
-use super::attribute_filter::{AttributeFilter, Candidates, select_all};
+use super::attribute_filter::{AttributeFilter, Candidates, FilterKeys, Searched, select_all};
 use super::footer_parts::FooterResult;
-use super::segment_index::SegmentIndex;
+use super::rebuild::IndexResult;
+use super::runs::reader::{RunReader, prefetch_pages};
+use super::runs::search::{RunSearch, overlap};
+use super::segment_index::{IndexPart, SegmentIndex};
 use super::time_search::SearchedList;
-use crate::format::attribute_list::{Posting, StreamAttributes};
+use crate::disk::waits::read_together;
+use crate::format::attribute_list::{Posting, StreamAttributes, numbers_in};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{BLOCKS_PER_PAGE, Covered, FooterId, PageRef, StreamSummary};
+use crate::format::run::KEY_END;
+use crate::format::run_key::RunKey;
 
-/// A step enters no further footer after this many lookups of a value, or this many blocks.
+/// A step enters no further file after this many lookups of a value, or this many blocks.
 const LOOKUPS_PER_STEP: usize = 32;
-const ENOUGH_BLOCKS: usize = 32;
-/// Audit records that take a smaller share of a segment are read instead of being listed later.
-const LISTED_SHARE: u64 = 64;
+const ENOUGH_BLOCKS: usize = 256;
+/// The most values whose pages are read together.
+const MAX_PREFETCHED_VALUES: usize = 256;
 
 /// One step of a search. `offsets` is not empty.
 pub(super) struct AttributeSearch<'a> {
     pub(super) index: &'a SegmentIndex,
     pub(super) stream_id: u64,
     pub(super) filter: &'a AttributeFilter,
+    pub(super) keys: FilterKeys,
     pub(super) offsets: Range<u64>,
     pub(super) backwards: bool,
 }
@@ -36,6 +43,27 @@ struct SearchProgress {
 impl AttributeSearch<'_> {
     /// `None` if no indexed segment has the offset at which the step begins.
     pub(super) fn run(&self) -> Result<Option<Candidates>, Error> {
+        read_together(|| self.step(), || self.prefetch())
+    }
+
+    fn prefetch(&self) {
+        let (roots, minor, mut targets) = (self.index.roots(), self.stream_id, Vec::new());
+        let from = if self.backwards { self.offsets.end - 1 } else { self.offsets.start };
+        for reader in roots.iter().filter_map(|part| part.reader(self.index)) {
+            match reader.cached_offsets(minor) {
+                Some(offsets) if overlap(&offsets, &self.offsets).is_none() => continue,
+                Some(_) => {}
+                None => {
+                    targets.extend([0, KEY_END].map(|at| (reader, RunKey::of_stream(minor), at)))
+                }
+            }
+            let majors = self.keys.selective.iter().take(MAX_PREFETCHED_VALUES);
+            targets.extend(majors.map(|&major| (reader, RunKey { major, minor }, from)));
+        }
+        prefetch_pages(&targets);
+    }
+
+    fn step(&self) -> Result<Option<Candidates>, Error> {
         self.index.with_rebuilds(|| {
             let mut step =
                 SearchProgress { blocks: Vec::new(), rest: self.offsets.clone(), lookups: 0 };
@@ -43,25 +71,46 @@ impl AttributeSearch<'_> {
             if step.rest == self.offsets {
                 return searched.map(|()| None);
             }
-            // A damaged footer is left to the next step, which may never be needed.
+            // A damaged file is left to the next step, which may never be needed.
             let edge = if self.backwards { step.rest.end } else { step.rest.start };
             Ok(Some(Candidates::new(step.blocks, edge..edge, &self.offsets, self.backwards)))
         })
     }
 
-    fn in_roots(&self, step: &mut SearchProgress) -> FooterResult<()> {
+    fn in_roots(&self, step: &mut SearchProgress) -> IndexResult<()> {
         let roots = self.index.roots();
         for at in self.in_order(0..roots.len()) {
-            let footer = roots[roots.len() - 1 - at];
-            let stream = self.index.stream(footer, self.stream_id)?;
-            if let Some(stream) = stream.filter(|s| self.is_within(step, &offsets_of(s))) {
-                self.in_footer(footer, stream, step)?;
-                if self.is_done(step) || self.is_within(step, &offsets_of(&stream)) {
-                    break;
+            let entered = match &roots[roots.len() - 1 - at] {
+                IndexPart::Run(run) => self.in_run(RunReader { index: self.index, run }, step)?,
+                IndexPart::Footer(footer) => {
+                    let stream = self.index.stream(*footer, self.stream_id)?;
+                    let stream = stream.filter(|stream| self.is_within(step, &offsets_of(stream)));
+                    stream.iter().try_for_each(|stream| self.in_footer(*footer, *stream, step))?;
+                    stream.as_ref().map(offsets_of)
                 }
+            };
+            if entered.is_some_and(|offsets| self.is_done(step) || self.is_within(step, &offsets)) {
+                break;
             }
         }
         Ok(())
+    }
+
+    /// Returns the stream's offsets in the run, if the search has continued there.
+    fn in_run(
+        &self,
+        reader: RunReader<'_>,
+        step: &mut SearchProgress,
+    ) -> IndexResult<Option<Range<u64>>> {
+        let AttributeSearch { stream_id, ref keys, backwards, .. } = *self;
+        let all = reader.offsets_of(stream_id)?.filter(|all| self.is_within(step, all));
+        if let Some(offsets) = all.as_ref().and_then(|all| overlap(all, &step.rest)) {
+            let mut search = RunSearch { reader, stream_id, keys, offsets, backwards };
+            step.blocks.append(&mut search.run()?);
+            step.lookups += keys.selective.len().max(1);
+            self.pass(step, search.offsets);
+        }
+        Ok(all)
     }
 
     fn in_order(&self, mut range: Range<usize>) -> impl Iterator<Item = usize> {
@@ -94,19 +143,10 @@ impl AttributeSearch<'_> {
     fn in_footer(
         &self,
         footer: FooterId,
-        mut stream: StreamSummary,
+        stream: StreamSummary,
         step: &mut SearchProgress,
     ) -> FooterResult<()> {
-        if footer.level == 0 && self.needs_new_list(footer, &stream)? {
-            // Adding a list reads the whole segment, which is work for a step of its own.
-            if step.rest != self.offsets {
-                return Ok(());
-            }
-            if self.index.add_attribute_list(footer) {
-                stream = self.index.stream(footer, self.stream_id)?.ok_or(footer)?;
-            }
-        }
-        if stream.attributes == StreamAttributes::Absent && self.is_covered(&stream) {
+        if stream.attributes == StreamAttributes::Absent && self.filter.is_listed(stream.covered) {
             self.pass(step, offsets_of(&stream));
             return Ok(());
         }
@@ -122,19 +162,6 @@ impl AttributeSearch<'_> {
             0 => self.in_segment(footer, &stream, (&refs, wanted), step),
             _ => self.in_merged(footer, &stream, (&refs, wanted), step),
         }
-    }
-
-    /// Whether the footer's writer listed the kind of keys that the filter needs.
-    fn is_covered(&self, stream: &StreamSummary) -> bool {
-        stream.covered.includes(self.filter.needed_keys())
-    }
-
-    fn needs_new_list(&self, footer: FooterId, stream: &StreamSummary) -> FooterResult<bool> {
-        let is_lacking = stream.attributes == StreamAttributes::Unknown || !self.is_covered(stream);
-        if !is_lacking || !self.filter.has_words {
-            return Ok(is_lacking);
-        }
-        Ok(stream.data_bytes >= self.index.root(footer)?.end / LISTED_SHARE)
     }
 
     /// Continues in the footers of the level below that may have a candidate.
@@ -179,11 +206,12 @@ impl AttributeSearch<'_> {
         selected.retain(|number| pages.contains(&page_of(number)));
         let known = step.blocks.len();
         for numbers in selected.chunk_by(|a, b| page_of(a) == page_of(b)) {
-            let page = self.index.locations(footer, &refs[page_of(&numbers[0])]);
+            let page = self.index.blocks(footer, &refs[page_of(&numbers[0])]);
             let page = page.inspect_err(|_| step.blocks.truncate(known))?;
             // Another stream with the same key may have more blocks than this one.
-            step.blocks
-                .extend(numbers.iter().map_while(|n| page.get(*n as usize % BLOCKS_PER_PAGE)));
+            step.blocks.extend(
+                numbers.iter().map_while(|n| page.get(*n as usize % BLOCKS_PER_PAGE).copied()),
+            );
         }
         if self.backwards {
             step.blocks[known..].reverse();
@@ -201,7 +229,8 @@ impl AttributeSearch<'_> {
         stream: &StreamSummary,
         numbers: &mut Range<u32>,
     ) -> FooterResult<Vec<u32>> {
-        let is_usable = !self.filter.has_words || self.is_covered(stream);
+        let is_usable =
+            self.filter.searched == Searched::Subjects || self.filter.is_listed(stream.covered);
         let Some(list) = stream.attributes.list().filter(|_| is_usable) else {
             return Ok(select_all(numbers, self.backwards));
         };
@@ -212,7 +241,7 @@ impl AttributeSearch<'_> {
                 if page.first >= wanted.end || found.len() > limit {
                     break;
                 }
-                self.index.postings(footer, page)?.find(&wanted, found);
+                found.extend(numbers_in(&self.index.postings(footer, page)?, wanted.clone()));
             }
             Ok(())
         };

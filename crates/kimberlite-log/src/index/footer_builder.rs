@@ -1,14 +1,15 @@
-//! Makes the footer of a segment from its entries.
+//! Makes the footer and the run of a segment from its entries.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kimberlite_wire::sha256::Sha256;
-use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::fields::{FieldLister, IndexedField};
+use super::run_builder::RunBuilder;
 use crate::errors::corruption;
-use crate::format::attribute_key::keys_of_block;
-use crate::format::attribute_list::{ListRef, ListWriter, Posting, StreamAttributes, posting};
+use crate::format::attribute_list::StreamAttributes;
 use crate::format::block_location::{BlockLocation, encode_block_locations, encode_timestamps};
 use crate::format::entry::{EntryKind, EntryLocation, EntryView, block_headers};
 use crate::format::footer::{
@@ -16,9 +17,11 @@ use crate::format::footer::{
     TIMESTAMPS_PER_PAGE, TimestampPageRef, assemble,
 };
 use crate::format::placement::RepeatCheck;
+use crate::format::run::{RunId, RunSource};
+use crate::format::run_key::KeyHasher;
+use crate::format::segment::LogIdentity;
 use crate::format::segment_summary::SegmentSummary;
 use crate::format::sequencer::SequencerPosition;
-use crate::format::word_key::may_have_words;
 
 /// The least length of entries that a digest covers, so that a copy can be resumed and checked in
 /// parts.
@@ -26,11 +29,12 @@ const DIGESTED_BYTES: u64 = 4 << 20;
 
 #[derive(Debug)]
 pub(crate) struct FooterBuilder {
+    identity: LogIdentity,
     segment: u64,
     sequencer: SequencerPosition,
     repeats: RepeatCheck,
-    streams: BTreeMap<u64, StreamBlocks>,
-    postings: Vec<Posting>,
+    streams: BTreeMap<u64, Vec<BlockLocation>>,
+    run: RunBuilder,
     timestamps: Vec<u64>,
     /// The digest of the entries since the last one in `digests`.
     open_digest: Sha256,
@@ -43,42 +47,23 @@ pub(crate) struct FooterBuilder {
     known_digests: Vec<EntryDigest>,
 }
 
-#[derive(Debug, Default)]
-struct StreamBlocks {
-    locations: Vec<BlockLocation>,
-    has_postings: bool,
-    /// Whether the attributes of a block could not be read.
-    lacks_postings: bool,
-}
-
-impl StreamBlocks {
-    /// Adds the postings of the block at the start of `bytes`, which is the stream's next.
-    fn list(&mut self, bytes: &[u8], postings: &mut Vec<Posting>) {
-        let (before, number) = (postings.len(), self.locations.len() as u32);
-        let add = |key, flag| postings.push(posting(key, number | flag));
-        let listed = StoredBlock::parse(bytes).ok().and_then(|block| keys_of_block(&block, add));
-        self.has_postings |= postings.len() > before;
-        self.lacks_postings |= listed.is_none();
-    }
-
-    fn attributes(&self, list: Option<ListRef>) -> StreamAttributes {
-        match list.filter(|_| self.has_postings) {
-            _ if self.lacks_postings => StreamAttributes::Unlisted,
-            Some(list) => StreamAttributes::Listed(list),
-            None => StreamAttributes::Absent,
-        }
-    }
+/// The encoded files that describe a segment.
+pub(crate) struct SegmentFiles {
+    pub footer: Vec<u8>,
+    /// `None` if the attributes of a block are malformed.
+    pub run: Option<Vec<u8>>,
 }
 
 impl FooterBuilder {
     /// `sequencer` is its position before the segment.
-    pub(crate) fn new(segment: u64, sequencer: SequencerPosition) -> FooterBuilder {
+    pub(crate) fn new(identity: LogIdentity, segment: u64, sequencer: SequencerPosition) -> Self {
         FooterBuilder {
+            identity,
             segment,
             sequencer,
             repeats: RepeatCheck::default(),
             streams: BTreeMap::new(),
-            postings: Vec::new(),
+            run: RunBuilder::new(KeyHasher::new(identity)),
             timestamps: Vec::new(),
             open_digest: Sha256::new(),
             open_bytes: 0,
@@ -87,6 +72,11 @@ impl FooterBuilder {
             digests: Vec::new(),
             known_digests: Vec::new(),
         }
+    }
+
+    pub(crate) fn with_fields(mut self, fields: Vec<Arc<dyn IndexedField>>) -> FooterBuilder {
+        self.run.fields = FieldLister::new(fields);
+        self
     }
 
     /// Reuses the digests of the segment's previous footer instead of hashing the entries again.
@@ -114,12 +104,7 @@ impl FooterBuilder {
             if self.repeats.is_repeat(&block) {
                 return Err(corruption(self.segment, start, "a block occurs twice"));
             }
-            let stream = self.streams.entry(block.stream_id).or_default();
-            let bytes = &view.blocks()[at..];
-            if (block.has_attributes() && !block.is_expired()) || may_have_words(&block, bytes) {
-                stream.list(bytes, &mut self.postings);
-            }
-            stream.locations.push(BlockLocation {
+            let location = BlockLocation {
                 first_offset: block.first_offset,
                 timestamp_ns: block.timestamp_ns,
                 index: header.index,
@@ -127,7 +112,9 @@ impl FooterBuilder {
                 start: narrow("position", start)?,
                 body_len: block.body_len,
                 count: block.count,
-            });
+            };
+            self.streams.entry(block.stream_id).or_default().push(location);
+            self.run.add(&block, &view.blocks()[at..], location);
         }
         if !self.is_open_compacted && self.known_digests.is_empty() {
             self.open_digest.update(view.bytes());
@@ -154,8 +141,8 @@ impl FooterBuilder {
         self.digests.push(EntryDigest { last_index, entry_bytes, sha256 });
     }
 
-    /// Encodes the footer.
-    pub(crate) fn finish(mut self, summary: &SegmentSummary, log_id: [u8; 16]) -> Vec<u8> {
+    pub(crate) fn finish(mut self, summary: &SegmentSummary) -> SegmentFiles {
+        let log_id = self.identity.log_id;
         if self.open_bytes > 0 {
             self.finish_digest(summary.last_index);
         }
@@ -163,8 +150,7 @@ impl FooterBuilder {
         self.digests.iter().for_each(|part| digest.update(&part.sha256));
         let mut pages = Vec::new();
         let streams = self.streams.iter();
-        let mut streams: Vec<_> =
-            streams.map(|(id, blocks)| summarize(*id, &blocks.locations, &mut pages)).collect();
+        let streams = streams.map(|(id, blocks)| summarize(*id, blocks, &mut pages)).collect();
         let timestamp_pages = self.timestamps.chunks(TIMESTAMPS_PER_PAGE).map(|timestamps| {
             let at = pages.len();
             encode_timestamps(timestamps.iter().copied(), &mut pages);
@@ -183,14 +169,10 @@ impl FooterBuilder {
             timestamp_pages: timestamp_pages.collect(),
             digests: self.digests,
         };
-        self.postings.sort_unstable();
-        let mut list = ListWriter::new(&mut pages);
-        self.postings.into_iter().for_each(|posting| list.push(posting));
-        let list = list.finish();
-        for ((summary, _), blocks) in streams.iter_mut().zip(self.streams.values()) {
-            summary.attributes = blocks.attributes(list);
-        }
-        assemble(root, streams, pages)
+        let SegmentSummary { first_index, last_index, last_timestamp_ns, end, .. } = *summary;
+        let id = RunId::of_segment(self.segment);
+        let source = RunSource { id, log_id, first_index, last_index, last_timestamp_ns, end };
+        SegmentFiles { footer: assemble(root, streams, pages), run: self.run.finish(&source) }
     }
 }
 
@@ -225,7 +207,7 @@ fn summarize(
         pages: Default::default(),
         has_one_page: false,
         attributes: StreamAttributes::Unknown,
-        covered: Covered::ALL,
+        covered: Covered::default(),
     };
     (summary, page_refs)
 }

@@ -6,8 +6,8 @@ use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_reader::{DamagedFooter, FooterReader, read_from};
 use super::segment_index::{SegmentIndex, lock};
 use super::stream_lists::ListCoverage;
-use crate::format::attribute_list::{ListRef, PostingPage, PostingPageRef};
-use crate::format::block_location::{BlockLocation, LocationPage};
+use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
+use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 
 /// A part of a footer, or the footer that must be rebuilt first.
@@ -108,16 +108,6 @@ impl SegmentIndex {
         cached!(self, footer, part, Blocks, |reader| reader.blocks(footer.number, page))
     }
 
-    pub(super) fn locations(
-        &self,
-        footer: FooterId,
-        page: &PageRef,
-    ) -> FooterResult<Arc<LocationPage>> {
-        cached!(self, footer, FooterPart::Locations(page.at, page.crc), Locations, |reader| {
-            LocationPage::new(&reader.blocks(footer.number, page)?).ok_or(DamagedFooter)
-        })
-    }
-
     pub(super) fn coverage(&self, footer: FooterId) -> FooterResult<Arc<ListCoverage>> {
         let root = self.root(footer)?;
         let part = FooterPart::Coverage;
@@ -137,12 +127,9 @@ impl SegmentIndex {
         &self,
         footer: FooterId,
         page: &PostingPageRef,
-    ) -> FooterResult<Arc<PostingPage>> {
+    ) -> FooterResult<Arc<Vec<Posting>>> {
         let part = FooterPart::Postings(page.at, page.crc);
-        cached!(self, footer, part, Postings, |reader| {
-            let encoded = reader.checked(page.at, page.len as usize, page.crc)?;
-            PostingPage::new(encoded).ok_or(DamagedFooter)
-        })
+        cached!(self, footer, part, Postings, |reader| reader.postings(page))
     }
 
     pub(super) fn timestamps(&self, footer: FooterId, page: usize) -> FooterResult<Arc<Vec<u64>>> {

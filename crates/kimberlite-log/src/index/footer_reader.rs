@@ -2,7 +2,6 @@
 
 use crate::format::attribute_list::{
     ListRef, Posting, PostingPageRef, decode_directory, decode_postings, directory_len,
-    visit_postings,
 };
 use crate::format::block_location::{BlockLocation, decode_block_locations, decode_timestamps};
 use crate::format::footer::{FooterRoot, FooterRootError, PageRef, PartRef, StreamSummary};
@@ -57,7 +56,7 @@ impl FooterReader<'_> {
         }
     }
 
-    pub(super) fn checked(&self, at: u64, len: usize, crc: u32) -> Result<Vec<u8>, DamagedFooter> {
+    fn checked(&self, at: u64, len: usize, crc: u32) -> Result<Vec<u8>, DamagedFooter> {
         let mut bytes = vec![0; len];
         let read = (self.read)(at, &mut bytes)?;
         if read < len || crc32c::crc32c(&bytes) != crc { Err(DamagedFooter) } else { Ok(bytes) }
@@ -110,16 +109,6 @@ impl FooterReader<'_> {
     /// A page of the attribute list.
     pub(crate) fn postings(&self, page: &PostingPageRef) -> Result<Vec<Posting>, DamagedFooter> {
         decode_postings(&self.checked(page.at, page.len as usize, page.crc)?).ok_or(DamagedFooter)
-    }
-
-    /// Passes each posting of a page to `visit`.
-    pub(crate) fn visit_postings(
-        &self,
-        page: &PostingPageRef,
-        visit: impl FnMut(Posting),
-    ) -> Result<(), DamagedFooter> {
-        let bytes = self.checked(page.at, page.len as usize, page.crc)?;
-        visit_postings(&bytes, visit).ok_or(DamagedFooter)
     }
 
     /// A page of timestamps.

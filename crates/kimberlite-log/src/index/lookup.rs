@@ -6,71 +6,75 @@ use std::sync::Arc;
 use kimberlite_wire::Error;
 
 use super::BlockPage;
-use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_parts::FooterResult;
-use super::segment_index::SegmentIndex;
-use super::short_stream::{MAX_SHORT_BLOCKS, ShortStream};
+use super::rebuild::IndexResult;
+use super::runs::reader::{RunReader, postings_in, prefetch_pages};
+use super::segment_index::{IndexPart, SegmentIndex};
+use crate::disk::waits::read_together;
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{BlockKey, FooterId, TIMESTAMPS_PER_PAGE};
+use crate::format::run_key::RunKey;
 
-/// Stands for all footers, in the cache and in pages. No footer has this id.
-const ALL_FOOTERS: FooterId = FooterId { level: 0, number: 0 };
-
-/// A block that was found.
-pub(super) struct FoundBlock {
-    pub(super) page: BlockPage,
-    /// Its position in the page.
-    at: usize,
-}
-
-impl FoundBlock {
-    pub(super) fn location(&self) -> Option<BlockLocation> {
-        self.page.blocks.get(self.at).copied()
-    }
-}
+/// A shorter page is continued from later runs, so that one lookup finds all of a short stream.
+const SHORT_PAGE_BLOCKS: usize = 128;
 
 impl SegmentIndex {
-    fn short_stream(&self, stream_id: u64) -> ShortStream {
-        match self.cache.get(ALL_FOOTERS, FooterPart::ShortStream(stream_id)) {
-            Some(CachedPart::ShortStream(stream)) => stream,
-            _ => ShortStream::default(),
-        }
-    }
-
-    /// The cached first blocks of a stream, if they hold the offset.
-    pub(super) fn short_page(&self, stream_id: u64, offset: u64) -> Option<BlockPage> {
-        let stream = Some(self.short_stream(stream_id)).filter(|s| offset < s.end_offset)?;
-        let mut blocks =
-            Vec::with_capacity(stream.end_offset.min(MAX_SHORT_BLOCKS as u64) as usize);
-        blocks.extend(stream.blocks());
-        let (blocks, page_refs) = (Arc::new(blocks), Arc::default());
-        Some(BlockPage { blocks, stream_id, footer: ALL_FOOTERS, page_refs, number: 0 })
-    }
-
-    pub(super) fn extend_short_stream(&self, stream_id: u64, blocks: &[BlockLocation]) {
-        if let Some(stream) = self.short_stream(stream_id).extended(blocks) {
-            let part = FooterPart::ShortStream(stream_id);
-            self.cache.insert(ALL_FOOTERS, part, CachedPart::ShortStream(stream));
-        }
-    }
-
-    /// The page before or after `near` in the same segment, if it holds the offset.
-    pub(super) fn neighbour(
+    /// Runs a lookup that needs the page of a stream's offset in many runs.
+    fn in_stream<T>(
         &self,
-        near: &BlockPage,
-        stream_id: u64,
-        offset: u64,
-    ) -> Option<BlockPage> {
-        if near.stream_id != stream_id {
-            return None;
+        (stream_id, offset): (u64, u64),
+        lookup: impl Fn() -> IndexResult<T>,
+    ) -> Result<T, Error> {
+        let prefetch = || {
+            let (roots, key) = (self.roots(), RunKey::of_stream(stream_id));
+            let runs = roots.iter().filter_map(|part| part.reader(self));
+            prefetch_pages(&Vec::from_iter(runs.map(|run| (run, key, offset))));
+        };
+        read_together(|| self.with_rebuilds(&lookup), prefetch)
+    }
+
+    /// The page with the block that holds an offset.
+    pub(super) fn page_of(&self, stream_id: u64, offset: u64) -> Result<Option<BlockPage>, Error> {
+        let blocks =
+            self.in_stream((stream_id, offset), || self.blocks_around(stream_id, offset))?;
+        let page = BlockPage { blocks: Arc::new(blocks), stream_id };
+        Ok(page.holds(stream_id, offset).then_some(page))
+    }
+
+    /// Consecutive blocks, among them the last one that begins at or before an offset.
+    fn blocks_around(&self, stream_id: u64, offset: u64) -> IndexResult<Vec<BlockLocation>> {
+        let (key, mut blocks, mut later) = (RunKey::of_stream(stream_id), Vec::new(), Vec::new());
+        for part in self.roots().iter() {
+            match part {
+                IndexPart::Run(run) => {
+                    let reader = RunReader { index: self, run };
+                    let Some(at) = reader.seek(key, offset)? else { continue };
+                    let page = reader.page(at)?;
+                    let Some(found) = postings_in(&page, key) else { continue };
+                    match found.clone().next().is_some_and(|first| first.first_offset <= offset) {
+                        true => blocks.extend(found),
+                        false => later.push(page),
+                    }
+                }
+                IndexPart::Footer(footer) => {
+                    let page =
+                        self.page_in(*footer, stream_id, &|key| key.first_offset <= offset)?;
+                    blocks.extend(page.iter().flat_map(|page| page.iter().copied()));
+                }
+            }
+            if !blocks.is_empty() {
+                break;
+            }
         }
-        let is_before = near.blocks.first().is_some_and(|first| offset < first.first_offset);
-        let number = if is_before { near.number.checked_sub(1)? } else { near.number + 1 };
-        let page_ref = near.page_refs.get(number)?;
-        let blocks = self.blocks(near.footer, page_ref).ok()?;
-        let page_refs = Arc::clone(&near.page_refs);
-        let page = BlockPage { blocks, number, page_refs, ..near.clone() };
-        page.holds(stream_id, offset).then_some(page)
+        for next in later.iter().rev().filter_map(|page| postings_in(page, key)) {
+            let start = next.clone().next().map(|first| first.first_offset);
+            let end = blocks.last().map(BlockLocation::end_offset);
+            if blocks.len() >= SHORT_PAGE_BLOCKS || start != end {
+                break;
+            }
+            blocks.extend(next);
+        }
+        Ok(blocks)
     }
 
     /// The last block of a stream whose key fulfils a condition, which must hold for a prefix of
@@ -79,26 +83,35 @@ impl SegmentIndex {
         &self,
         stream_id: u64,
         holds: &dyn Fn(&BlockKey) -> bool,
-    ) -> Result<Option<FoundBlock>, Error> {
-        self.with_rebuilds(|| {
-            for footer in self.roots().iter() {
-                if let Some(found) = self.last_in(*footer, stream_id, holds)? {
-                    return Ok(Some(found));
+    ) -> Result<Option<BlockLocation>, Error> {
+        let block_holds = |block: &BlockLocation| holds(&block.key());
+        self.in_stream((stream_id, 0), || {
+            for part in self.roots().iter() {
+                let found = match part {
+                    IndexPart::Run(run) => {
+                        RunReader { index: self, run }.last_where(stream_id, &block_holds)?
+                    }
+                    IndexPart::Footer(footer) => (self.page_in(*footer, stream_id, holds)?)
+                        .and_then(|page| page.iter().copied().take_while(block_holds).last()),
+                };
+                if found.is_some() {
+                    return Ok(found);
                 }
             }
             Ok(None)
         })
     }
 
-    /// The segments that hold these offsets of a stream; `None` if the footers cannot tell.
+    /// The segments that hold these offsets of a stream; `None` if the index cannot tell.
     pub(crate) fn segments_with(&self, stream_id: u64, offsets: Range<u64>) -> Option<Vec<u64>> {
         let (mut segments, mut offset) = (Vec::new(), offsets.start);
         while offset < offsets.end {
-            let found = self.last_where(stream_id, &|key| key.first_offset <= offset).ok()??;
-            let stream =
-                self.with_rebuilds(|| self.stream(found.page.footer, stream_id)).ok()??;
-            offset = Some(stream.end_offset).filter(|end| *end > offset)?;
-            segments.push(found.page.footer.number);
+            let page = self.page_of(stream_id, offset).ok()??;
+            let wanted = page.blocks.iter().skip_while(|block| block.end_offset() <= offset);
+            let wanted = wanted.take_while(|block| block.first_offset < offsets.end);
+            segments.extend(wanted.map(|block| u64::from(block.segment)));
+            segments.dedup();
+            offset = page.blocks.last()?.end_offset();
         }
         Some(segments)
     }
@@ -107,19 +120,20 @@ impl SegmentIndex {
     /// lost together with their segments.
     pub(super) fn page_beside_damage(&self, stream_id: u64, offset: u64) -> Option<BlockPage> {
         let mut footers = (1..=self.indexed()).rev().map(FooterId::of_segment);
-        let found = footers.find_map(|footer| {
-            let lookup = || self.last_in(footer, stream_id, &|key| key.first_offset <= offset);
+        let blocks = footers.find_map(|footer| {
+            let lookup = || Ok(self.page_in(footer, stream_id, &|key| key.first_offset <= offset)?);
             self.with_rebuilds(lookup).ok().flatten()
-        });
-        found.map(|found| found.page).filter(|page| page.holds(stream_id, offset))
+        })?;
+        Some(BlockPage { blocks, stream_id }).filter(|page| page.holds(stream_id, offset))
     }
 
-    fn last_in(
+    /// The footer's page with the last block that fulfils a condition.
+    fn page_in(
         &self,
         footer: FooterId,
         stream_id: u64,
         holds: &dyn Fn(&BlockKey) -> bool,
-    ) -> FooterResult<Option<FoundBlock>> {
+    ) -> FooterResult<Option<Arc<Vec<BlockLocation>>>> {
         let stream = self.stream(footer, stream_id)?;
         let Some(stream) = stream.filter(|stream| holds(&stream.first_block)) else {
             return Ok(None);
@@ -127,40 +141,29 @@ impl SegmentIndex {
         let page_refs = self.page_refs(footer, &stream)?;
         let after = page_refs.partition_point(|page| holds(&page.first_block));
         // The stream's first block is that of its first page, so otherwise the footer is damaged.
-        let number = after.checked_sub(1).ok_or(footer)?;
+        let page_ref = &page_refs[after.checked_sub(1).ok_or(footer)?];
         if footer.level > 0 {
-            let child = FooterId { level: footer.level - 1, number: page_refs[number].at };
-            return self.last_in(child, stream_id, holds);
+            let child = FooterId { level: footer.level - 1, number: page_ref.at };
+            return self.page_in(child, stream_id, holds);
         }
-        let blocks = self.blocks(footer, &page_refs[number])?;
-        let after = blocks.partition_point(|block| holds(&block.key()));
-        let at = after.checked_sub(1).ok_or(footer)?;
-        let page = BlockPage { blocks, stream_id, footer, page_refs, number };
-        Ok(Some(FoundBlock { page, at }))
+        self.blocks(footer, page_ref).map(Some)
     }
 
     pub(super) fn data_bytes_before(&self, stream_id: u64, offset: u64) -> Result<u64, Error> {
-        self.with_rebuilds(|| {
-            let mut sum = 0;
-            let mut is_newest = true;
-            for footer in self.roots().iter() {
-                let stream = self.stream(*footer, stream_id)?;
-                match stream.filter(|stream| stream.first_block.first_offset < offset) {
-                    Some(_) if is_newest => {
-                        is_newest = false;
-                        sum += self.data_bytes_in(*footer, stream_id, offset)?;
-                    }
-                    // All blocks in older footers are before the offset.
-                    Some(stream) => sum += stream.data_bytes,
-                    None => {}
-                }
+        let in_part = |part: &IndexPart| match part {
+            IndexPart::Run(run) => {
+                RunReader { index: self, run }.data_bytes_before(stream_id, offset)
             }
-            Ok(sum)
-        })
+            IndexPart::Footer(footer) => Ok(self.data_bytes_in(*footer, stream_id, offset)?),
+        };
+        self.in_stream((stream_id, offset), || self.roots().iter().map(in_part).sum())
     }
 
     fn data_bytes_in(&self, footer: FooterId, stream_id: u64, offset: u64) -> FooterResult<u64> {
         let Some(stream) = self.stream(footer, stream_id)? else { return Ok(0) };
+        if stream.end_offset <= offset {
+            return Ok(stream.data_bytes);
+        }
         let page_refs = self.page_refs(footer, &stream)?;
         let after = page_refs.partition_point(|page| page.first_block.first_offset < offset);
         let Some(number) = after.checked_sub(1) else { return Ok(0) };

@@ -1,27 +1,28 @@
-//! The index of complete segments: finds blocks by offset, time, position, type and subject
-//! through footers, and makes footers and checkpoints in the background. Users get a [`LogIndex`]
+//! The index of complete segments: finds blocks by offset, time, position and attributes through
+//! runs and footers, and makes those and checkpoints in the background. Users get a [`LogIndex`]
 //! from the reader.
 //! It covers segments that have a footer; the database itself knows the blocks of later ones.
-//! The segments decide: a missing or damaged footer is rebuilt from them when it is needed.
+//! The segments decide: a missing or damaged footer or run is rebuilt from them.
 
 pub(crate) mod attribute_filter;
-mod attribute_merge;
 mod attribute_search;
 mod backlog;
-mod cache_warming;
 pub(crate) mod checkpoint_files;
+pub(crate) mod fields;
 pub(crate) mod footer_builder;
 mod footer_cache;
-mod footer_merge;
 mod footer_parts;
 pub(crate) mod footer_reader;
 mod lookup;
 mod rebuild;
 mod recent_list;
 pub(crate) mod recent_search;
+mod run_builder;
+mod run_set;
+mod run_state;
+mod runs;
 pub(crate) mod segment_index;
 pub(crate) mod segment_indexer;
-mod short_stream;
 pub(crate) mod state_machine;
 mod stream_lists;
 mod stream_search;
@@ -34,11 +35,12 @@ use std::sync::Arc;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::format::block_location::BlockLocation;
-use crate::format::footer::{FooterId, PageRef};
 use attribute_filter::{AttributeFilter, Candidates};
 use attribute_search::AttributeSearch;
+use fields::FieldSource;
 use recent_search::RecentSearch;
 use segment_index::SegmentIndex;
+use stream_search::search_streams;
 
 /// The index of a log's complete segments. Cheap to clone; safe to use from every thread.
 #[derive(Clone, Debug)]
@@ -51,11 +53,6 @@ pub struct LogIndex {
 pub struct BlockPage {
     blocks: Arc<Vec<BlockLocation>>,
     stream_id: u64,
-    footer: FooterId,
-    /// All pages that the stream has in this footer.
-    page_refs: Arc<Vec<PageRef>>,
-    /// Which of them this one is.
-    number: usize,
 }
 
 impl BlockPage {
@@ -80,42 +77,28 @@ impl LogIndex {
     }
 
     /// The page with the block that holds an offset of a stream; `None` if no indexed segment has
-    /// it. `near` is a page that the caller has used before: the same page and its neighbours are
-    /// found faster.
+    /// it. `near` is a page that the caller has used before, and which may be the one.
     pub fn page_of(
         &self,
         stream_id: u64,
         offset: u64,
         near: Option<&BlockPage>,
     ) -> Result<Option<BlockPage>, Error> {
-        if let Some(near) = near {
-            if near.holds(stream_id, offset) {
-                return Ok(Some(near.clone()));
-            }
-            if let Some(page) = self.segments.neighbour(near, stream_id, offset) {
-                return Ok(Some(page));
-            }
+        if let Some(near) = near.filter(|near| near.holds(stream_id, offset)) {
+            return Ok(Some(near.clone()));
         }
-        if let Some(page) = self.segments.short_page(stream_id, offset) {
-            return Ok(Some(page));
-        }
-        match self.segments.last_where(stream_id, &|key| key.first_offset <= offset) {
-            Ok(found) => {
-                let page = found.map(|f| f.page).filter(|page| page.holds(stream_id, offset));
-                Ok(page.inspect(|page| self.segments.extend_short_stream(stream_id, &page.blocks)))
-            }
+        match self.segments.page_of(stream_id, offset) {
             Err(error) if error.code == ErrorCode::Corruption => {
                 self.segments.page_beside_damage(stream_id, offset).map(Some).ok_or(error)
             }
-            Err(error) => Err(error),
+            found => found,
         }
     }
 
     /// The last block of a stream that was visible at a position; `None` if no indexed segment has
     /// one.
     pub fn last_at(&self, stream_id: u64, position: u64) -> Result<Option<BlockLocation>, Error> {
-        let found = self.segments.last_where(stream_id, &|key| key.index <= position)?;
-        Ok(found.and_then(|found| found.location()))
+        self.segments.last_where(stream_id, &|key| key.index <= position)
     }
 
     /// The last block of a stream from before a time; `None` if no indexed segment has one.
@@ -124,8 +107,7 @@ impl LogIndex {
         stream_id: u64,
         timestamp_ns: u64,
     ) -> Result<Option<BlockLocation>, Error> {
-        let found = self.segments.last_where(stream_id, &|key| key.timestamp_ns < timestamp_ns)?;
-        Ok(found.and_then(|found| found.location()))
+        self.segments.last_where(stream_id, &|key| key.timestamp_ns < timestamp_ns)
     }
 
     /// One step of a search for the blocks of a stream that may pass a filter, from the start of
@@ -141,7 +123,8 @@ impl LogIndex {
         if offsets.is_empty() || filter.allows_all() {
             return Ok(None);
         }
-        AttributeSearch { index: &self.segments, stream_id, filter, offsets, backwards }.run()
+        let (index, keys) = (&*self.segments, filter.keys(self.segments.hasher));
+        AttributeSearch { index, stream_id, filter, keys, offsets, backwards }.run()
     }
 
     /// Those of `stream_ids`, which ascend, that may have an event which passes a filter, in any
@@ -166,7 +149,41 @@ impl LogIndex {
         positions: RangeInclusive<u64>,
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>> {
-        stream_search::search_streams(&self.segments, stream_ids, filter, positions, may_continue)
+        search_streams(&self.segments, Some(stream_ids), filter, positions, may_continue)
+    }
+
+    /// [`LogIndex::candidate_streams`] among the streams of all tenants, in ascending order. Its
+    /// time does not depend on their number. It is also `None` while a segment lacks its run.
+    pub fn streams_with(
+        &self,
+        filter: &AttributeFilter,
+        position: u64,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>> {
+        search_streams(&self.segments, None, filter, 0..=position, may_continue)
+    }
+
+    /// From now on, runs get the keys of this database's fields. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_field_source(&self, source: Arc<dyn FieldSource>) {
+        let has_fields = source.fields().is_some_and(|(_, fields)| !fields.is_empty());
+        if self.segments.field_source.set(source).is_ok() && has_fields {
+            self.segments.wake_for_runs();
+        }
+    }
+
+    /// Starts updating the runs after a field was added or dropped. A disk without background jobs
+    /// does that at once.
+    #[doc(hidden)]
+    pub fn update_fields(&self) -> Result<(), Error> {
+        self.segments.update_runs()
+    }
+
+    /// Whether all indexed segments have the keys of a field. If not, it makes sure that they get
+    /// them.
+    #[doc(hidden)]
+    pub fn has_field(&self, id: u64) -> bool {
+        self.segments.has_field(id)
     }
 
     /// [`LogIndex::candidates`] in a segment without a footer. `None` if a block cannot be located.

@@ -1,19 +1,18 @@
-//! Builds footers from complete segments, merges them, and rebuilds those that are missing or
-//! damaged.
+//! Builds footers and runs from complete segments, and replaces those that are damaged or outdated.
 
 use std::io;
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::footer_builder::FooterBuilder;
-use super::footer_merge;
-use super::footer_parts::FooterResult;
-use super::footer_reader::{DamagedFooter, FooterReader, ReadAt};
-use super::segment_index::{SegmentIndex, lock};
+use super::footer_builder::{FooterBuilder, SegmentFiles};
+use super::footer_reader::FooterReader;
+use super::segment_index::{CommittedEnd, SegmentIndex, lock};
 use crate::damage::SegmentDamage;
 use crate::disk::atomic_write::{Throttle, unthrottled, write_atomically};
 use crate::disk::replacement::remove_if_present;
+use crate::disk::waits::wait_for_disk;
+use crate::errors::storage;
 use crate::format::entry::{EntryLocation, EntryView};
 use crate::format::file_names;
 use crate::format::footer::{FooterId, FooterRoot, MAX_LEVEL};
@@ -22,7 +21,7 @@ use crate::format::segment_summary::LogCursor;
 use crate::format::sequencer::SequencerPosition;
 use crate::scan::{SegmentScanner, Visit};
 
-/// How many footers a lookup rebuilds before it gives up, beside two for each segment.
+/// How many files a lookup replaces before it gives up, besides three for each segment.
 const MAX_REBUILDS: u64 = 64;
 /// How much of a segment is read between two calls of the throttle.
 pub(super) const SCAN_STEP_BYTES: u64 = 1 << 20;
@@ -32,23 +31,51 @@ const YIELD_BYTES: u64 = 16 << 10;
 /// The most footers that are kept in memory because they could not be written.
 const MAX_UNWRITTEN: usize = 4;
 
+/// Why a lookup could not read the index.
+#[derive(Debug)]
+pub(crate) enum Unreadable {
+    /// The footer is missing or damaged.
+    Footer(FooterId),
+    /// So is the run with this serial number.
+    Run(u64),
+    /// A failure that rebuilding would not fix.
+    Io(io::Error),
+}
+
+pub(crate) type IndexResult<T> = Result<T, Unreadable>;
+
+impl From<FooterId> for Unreadable {
+    fn from(footer: FooterId) -> Unreadable {
+        Unreadable::Footer(footer)
+    }
+}
+
+impl From<io::Error> for Unreadable {
+    fn from(error: io::Error) -> Unreadable {
+        Unreadable::Io(error)
+    }
+}
+
 impl SegmentIndex {
-    /// Runs a lookup. If it finds a damaged footer, rebuilds the footer and runs the lookup again.
-    pub(super) fn with_rebuilds<T>(
-        &self,
-        lookup: impl Fn() -> FooterResult<T>,
-    ) -> Result<T, Error> {
+    /// Runs a lookup, and runs it again after rebuilding a damaged footer or discarding a damaged
+    /// run.
+    pub(super) fn with_rebuilds<T>(&self, lookup: impl Fn() -> IndexResult<T>) -> Result<T, Error> {
         let mut last = None;
-        for _ in 0..MAX_REBUILDS + 2 * self.complete_count() {
-            match lookup() {
+        for _ in 0..MAX_REBUILDS + 3 * self.complete_count() {
+            let failure = match lookup() {
                 Ok(found) => return Ok(found),
-                Err(footer) => {
-                    // A footer that was written but cannot be read is kept in memory instead.
-                    let in_memory = last == Some(footer);
-                    self.rebuild(footer, in_memory)?;
-                    last = Some(footer);
+                Err(failure) => failure,
+            };
+            let handled = wait_for_disk(|| match failure {
+                // A footer that was written but cannot be read is kept in memory instead.
+                Unreadable::Footer(id) => Ok(self.rebuild(id, last.replace(id) == Some(id))),
+                Unreadable::Run(serial) => {
+                    self.discard_run(serial);
+                    Ok(Ok(()))
                 }
-            }
+                Unreadable::Io(error) => Err(error),
+            });
+            handled.map_err(|error| storage("read the index", &error))??;
         }
         let detail = "the index of the log's segments cannot be read, although it was rebuilt";
         Err(Error::new(ErrorCode::Storage, detail))
@@ -57,7 +84,7 @@ impl SegmentIndex {
     pub(crate) fn rebuild(&self, footer: FooterId, in_memory: bool) -> Result<(), Error> {
         if footer.level > 0 {
             tracing::warn!(level = footer.level, number = footer.number, "a footer is damaged");
-            // The footers below it serve as well, until the indexer merges them again.
+            // The footers below it serve as well.
             self.remove_merged(footer);
             return Ok(());
         }
@@ -71,9 +98,8 @@ impl SegmentIndex {
             return Err(damage.error());
         }
         tracing::warn!(segment = footer.number, "rebuilding the footer of a segment");
-        let Some(bytes) = self.build(footer.number, &mut unthrottled, &mut |_, _| Ok(()))? else {
-            return Ok(());
-        };
+        let built = self.build(footer.number, None, &mut unthrottled, &mut |_, _| Ok(()))?;
+        let Some(SegmentFiles { footer: bytes, .. }) = built else { return Ok(()) };
         let is_read_only = self.files.disk().is_read_only();
         if in_memory || is_read_only || !self.write_footer(footer, &bytes, &mut unthrottled) {
             let mut unwritten = lock(&self.unwritten);
@@ -84,20 +110,6 @@ impl SegmentIndex {
             unwritten.insert(footer.number, Arc::new(bytes));
         }
         Ok(())
-    }
-
-    /// Builds a segment's footer again whose writer listed fewer attributes; returns whether it
-    /// did. That is tried once for each footer, and an old one serves as before if it fails.
-    pub(super) fn add_attribute_list(&self, footer: FooterId) -> bool {
-        if self.files.disk().is_read_only() {
-            return false;
-        }
-        let _one_at_a_time = lock(&self.rebuilding);
-        if !lock(&self.renewed).insert(footer.number) {
-            return false;
-        }
-        let built = self.build(footer.number, &mut unthrottled, &mut |_, _| Ok(()));
-        built.ok().flatten().is_some_and(|new| self.write_footer(footer, &new, &mut unthrottled))
     }
 
     /// Whether the footer exists and all of its parts are valid.
@@ -139,15 +151,20 @@ impl SegmentIndex {
         self.with_reader(footer, |reader| self.read_root(footer, reader)).ok()
     }
 
-    /// Builds the footer of a complete segment, and passes each entry to `visit` as well. Returns
-    /// `None` if the throttle has stopped the work.
+    /// Builds the footer and the run of a complete segment, and passes each entry to `visit` as
+    /// well. The digests of a `previous` footer are reused. `None` if the throttle has stopped the
+    /// work.
     pub(super) fn build(
         &self,
         segment: u64,
+        previous: Option<FooterRoot>,
         throttle: Throttle<'_>,
         visit: Visit<'_>,
-    ) -> Result<Option<Vec<u8>>, Error> {
-        let mut builder = FooterBuilder::new(segment, self.sequencer_before(segment));
+    ) -> Result<Option<SegmentFiles>, Error> {
+        let sequencer = self.sequencer_before(segment);
+        let mut builder = FooterBuilder::new(self.identity, segment, sequencer)
+            .replacing(previous)
+            .with_fields(self.fields());
         let completed = self.scan_segment(segment, throttle, &mut |view, location| {
             builder.add(view, location)?;
             visit(view, location)
@@ -156,7 +173,7 @@ impl SegmentIndex {
             lock(&self.unpacked).push_back(segment);
         }
         let summary = self.summary(segment).filter(|_| completed);
-        Ok(summary.map(|summary| builder.finish(&summary, self.identity.log_id)))
+        Ok(summary.map(|summary| builder.finish(&summary)))
     }
 
     pub(crate) fn sequencer_before(&self, segment: u64) -> SequencerPosition {
@@ -208,6 +225,36 @@ impl SegmentIndex {
         Ok(true)
     }
 
+    /// Visits the entries of the active segment up to its committed end, and returns the cursor
+    /// there. `None` if one is void or unreadable.
+    pub(super) fn scan_active(&self, end: CommittedEnd, visit: Visit<'_>) -> Option<LogCursor> {
+        let before = self.summary(end.segment - 1);
+        let start = LogCursor {
+            next_index: before.map_or(0, |before| before.last_index) + 1,
+            last_timestamp_ns: before.map_or(0, |before| before.last_timestamp_ns),
+            sequencer: self.sequencer_before(end.segment),
+        };
+        let mut reached = start;
+        let mut visit = |view: &EntryView<'_>, location: EntryLocation| {
+            let header = view.header();
+            if reached.sequencer.admit_header(header) || view.blocks().is_empty() {
+                visit(view, location)?;
+                (reached.next_index, reached.last_timestamp_ns) =
+                    (header.index + 1, header.timestamp_ns);
+            }
+            // The writer may be changing what follows the end.
+            match reached.next_index == header.index + 1 && reached.next_index < end.next_index {
+                true => Ok(()),
+                false => Err(Error::new(ErrorCode::Closed, "the scan of a segment was stopped")),
+            }
+        };
+        let (identity, cursor) = (self.identity, &mut { start });
+        let file = self.segment_file(end.segment).ok()?;
+        let mut scanner = SegmentScanner { identity, cursor, visit: &mut visit };
+        let _ = scanner.scan(end.segment, &file, SEGMENT_HEADER_BYTES);
+        (reached.next_index == end.next_index).then_some(reached)
+    }
+
     /// Writes a footer. Returns `false` if the throttle has stopped the work or the disk has
     /// failed, which is logged and does no harm.
     pub(crate) fn write_footer(
@@ -228,17 +275,17 @@ impl SegmentIndex {
         }
     }
 
-    /// Replaces a segment by calling `rename`. Its new footer comes first, because it is valid for
-    /// both files. The footers above it list removed subjects, so they are deleted.
+    /// Replaces a segment by calling `rename`. Its new footer and run come first, because they are
+    /// valid for both files. Merged footers list removed subjects, so they are deleted.
     pub(crate) fn replace_segment(
         &self,
         segment: u64,
-        footer: Option<&[u8]>,
+        files: Option<&SegmentFiles>,
         rename: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        let _exclusive = (lock(&self.merging), lock(&self.rebuilding));
+        let (mut runs, _rebuilding) = (self.lock_runs(), lock(&self.rebuilding));
         let (disk, id) = (self.files.disk(), FooterId::of_segment(segment));
-        let replace_footers = |bytes| {
+        let replace_index = |SegmentFiles { footer, run }: &SegmentFiles| {
             self.remove_merged(id);
             for level in (1..=MAX_LEVEL).rev() {
                 let number = segment.div_ceil(*FooterId { level, number: 1 }.segments().end());
@@ -246,39 +293,13 @@ impl SegmentIndex {
                 remove_if_present(disk, &name)?;
                 remove_if_present(disk, &file_names::unfinished(&name))?;
             }
-            write_atomically(disk, &file_names::footer(0, segment), bytes, &mut unthrottled)?;
+            write_atomically(disk, &file_names::footer(0, segment), footer, &mut unthrottled)?;
             lock(&self.unwritten).remove(&segment);
             self.forget_footer(id);
-            Ok(())
+            self.replace_run(&mut runs, segment, run.as_deref())
         };
-        let replaced = footer.map_or(Ok(()), replace_footers).and_then(|()| rename());
+        let replaced = files.map_or(Ok(()), replace_index).and_then(|()| rename());
         self.forget_footer(id);
         replaced
-    }
-
-    /// Merges the footers of the level below. The error names a damaged one; `None` if the
-    /// throttle has stopped the work.
-    pub(super) fn merge(
-        &self,
-        footer: FooterId,
-        throttle: Throttle<'_>,
-    ) -> FooterResult<Option<Vec<u8>>> {
-        let mut files = Vec::new();
-        for child in footer.children() {
-            files.push((child, self.files.footer(child).map_err(|_| child)?));
-        }
-        let reads: Vec<Box<ReadAt<'_>>> = files
-            .iter()
-            .map(|(_, file)| -> Box<ReadAt<'_>> {
-                Box::new(|at, buffer| file.read_at(at, buffer).map_err(|_| DamagedFooter))
-            })
-            .collect();
-        let mut children: Vec<(FooterRoot, FooterReader<'_>)> = Vec::new();
-        for ((child, _), read) in files.iter().zip(&reads) {
-            let reader = FooterReader { read: &**read };
-            let root = self.read_root(*child, &reader).map_err(|DamagedFooter| *child)?;
-            children.push((root, reader));
-        }
-        footer_merge::merge(footer, &children, throttle)
     }
 }

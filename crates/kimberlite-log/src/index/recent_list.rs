@@ -1,4 +1,4 @@
-//! Substitutes for the attribute list in a segment that has no footer yet.
+//! Substitutes for the run of a segment that has no footer yet.
 //!
 //! The first search that passes some blocks lists them, so commits do no work for it. Adjacent lists
 //! of similar sizes are merged, which leaves a few for each stream and segment.
@@ -19,14 +19,6 @@ pub(super) struct RecentList {
 }
 
 impl RecentList {
-    /// The numbers of the postings in a range.
-    pub(super) fn find(&self, wanted: Range<Posting>) -> impl Iterator<Item = u32> {
-        let from = self.postings.partition_point(|posting| *posting < wanted.start);
-        self.postings[from..]
-            .iter()
-            .map_while(move |next| (*next < wanted.end).then_some(*next as u32))
-    }
-
     fn absorbs(&self, other: &RecentList) -> bool {
         let (own, others) = (self.postings.len(), other.postings.len());
         (self.numbers.end == other.numbers.start || other.numbers.end == self.numbers.start)

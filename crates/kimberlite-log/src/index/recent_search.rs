@@ -6,13 +6,14 @@ use std::sync::Arc;
 use kimberlite_wire::block::MAX_BLOCK_BODY_BYTES;
 use kimberlite_wire::stored_block::StoredBlock;
 
-use super::attribute_filter::{AttributeFilter, Candidates, MAX_BLOCKS, shorten};
+use super::attribute_filter::{AttributeFilter, Candidates, MAX_BLOCKS, Searched, shorten};
+use super::fields::{as_candidate, visit_field_keys};
 use super::footer_cache::{CachedPart, FooterPart};
 use super::recent_list::RecentList;
 use super::segment_index::SegmentIndex;
 use super::time_search::SearchedList;
-use crate::format::attribute_key::keys_of_block;
-use crate::format::attribute_list::posting;
+use crate::format::attribute_key::{hash_field_key, id_keys_of_block, keys_of_block};
+use crate::format::attribute_list::{numbers_in, posting};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::FooterId;
 
@@ -52,7 +53,7 @@ impl RecentSearch<'_> {
     pub(super) fn run(&self, index: &SegmentIndex) -> Option<Candidates> {
         let (mut rest, mut found, mut has_read) = (self.numbers.clone(), Vec::new(), false);
         let footer = FooterId::of_segment((self.locate)(rest.clone().next()?)?.segment.into());
-        let part = FooterPart::Recent(self.stream_id);
+        let part = FooterPart::Recent(self.stream_id, self.filter.list_id());
         let mut lists = match index.cache.get(footer, part) {
             Some(CachedPart::Recent(lists)) => lists,
             _ => Arc::default(),
@@ -62,7 +63,9 @@ impl RecentSearch<'_> {
             let around = covering.as_ref().map_or_else(|gap| gap, |list| &list.numbers);
             let mut numbers = around.start.max(rest.start)..around.end.min(rest.end);
             let known = found.len();
-            if let Ok(list) = covering {
+            if let (Ok(list), Searched::Field) = (&covering, self.filter.searched) {
+                found.append(&mut self.select_events(list, &numbers)?);
+            } else if let Ok(list) = covering {
                 for number in self.select(index, Some(footer), list, &mut numbers)? {
                     found.push((self.locate)(number)?);
                 }
@@ -121,13 +124,37 @@ impl RecentSearch<'_> {
             return Some(numbers.clone().collect());
         }
         let find = |wanted, limit: usize, found: &mut Vec<u32>| {
-            found.extend(list.find(wanted).take(limit.saturating_add(1)));
+            found.extend(numbers_in(&list.postings, wanted).take(limit.saturating_add(1)));
             Ok(())
         };
         let time_id = footer.and(Some([list.numbers.start, list.numbers.end]));
         let footer = footer.unwrap_or(FooterId::of_segment(1));
         let list = SearchedList { find: &find, footer, time_id, cache: &index.cache };
         self.filter.select(self.stream_id, (numbers, self.backwards), &list).ok()
+    }
+
+    /// A field's list numbers events instead of blocks, from the stream's first in the segment.
+    fn first_offset(&self) -> Option<u64> {
+        (self.locate)(0).map(|first| first.first_offset)
+    }
+
+    /// The events of these blocks that have a wanted key, in ascending order. Beyond the first
+    /// [`MAX_BLOCKS`] + 1 in the order of the search, some may be missing.
+    fn select_events(&self, list: &RecentList, blocks: &Range<u32>) -> Option<Vec<BlockLocation>> {
+        let base = self.first_offset()?;
+        let start = (self.locate)(blocks.start)?.first_offset.max(self.offsets.start);
+        let end = (self.locate)(blocks.end - 1)?.end_offset().min(self.offsets.end).max(start);
+        let (start, end) = (u32::try_from(start - base).ok()?, u32::try_from(end - base).ok()?);
+        let mut events = Vec::new();
+        for hash in self.filter.selective_hashes() {
+            let place = |event| list.postings.partition_point(|it| *it < posting(*hash, event));
+            let mut places = place(start) as u32..place(end) as u32;
+            shorten(&mut places, MAX_BLOCKS as u32 + 1, self.backwards);
+            events.extend(places.map(|at| base + u64::from(list.postings[at as usize] as u32)));
+        }
+        events.sort_unstable();
+        events.dedup();
+        Some(events.into_iter().map(|offset| as_candidate(offset..offset + 1)).collect())
     }
 
     /// Shortens `numbers` to what one step reads, and returns those blocks in ascending order.
@@ -176,7 +203,17 @@ impl RecentSearch<'_> {
             for block in adjacent {
                 let stored = StoredBlock::parse(&bytes[(block.start - start) as usize..]).ok()?;
                 block.describes(self.stream_id, &stored.header).then_some(())?;
-                keys_of_block(&stored, |key, flag| postings.push(posting(key, number | flag)))?;
+                let mut add = |key, flag| postings.push(posting(key, number | flag));
+                match (&self.filter.field, self.filter.searched) {
+                    (Some((field, _)), _) => {
+                        let end = u32::try_from(block.end_offset() - self.first_offset()?).ok()?;
+                        visit_field_keys(&**field, &stored, |key, event| {
+                            postings.push(posting(hash_field_key(key), end - block.count + event));
+                        })?;
+                    }
+                    (_, Searched::EventIds) => id_keys_of_block(&stored, |key| add(key, 0))?,
+                    _ => keys_of_block(&stored, add)?,
+                }
                 number += 1;
             }
         }

@@ -1,13 +1,16 @@
-//! The complete segments of a log, and which footers cover them.
+//! The complete segments of a log, and which runs and footers cover them.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use kimberlite_wire::Error;
 
+use super::fields::{FieldSource, IndexedField};
 use super::footer_cache::FooterCache;
+use super::run_set::Run;
+use super::run_state::Runs;
 use crate::damage::SegmentDamage;
 use crate::disk::DiskFile;
 use crate::disk::open_files::OpenFiles;
@@ -15,6 +18,7 @@ use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
 use crate::format::footer::{FooterId, MAX_LEVEL};
+use crate::format::run_key::KeyHasher;
 use crate::format::segment::{LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::SegmentSummary;
 use crate::known_damage::{DamageRecord, KnownDamage};
@@ -24,28 +28,44 @@ use crate::maintenance::job::JobKind;
 pub(crate) struct SegmentIndex {
     pub(crate) files: Arc<OpenFiles>,
     pub(crate) identity: LogIdentity,
+    pub(super) hasher: KeyHasher,
     pub(super) cache: FooterCache,
+    pub(super) runs: Runs,
+    pub(super) field_source: OnceLock<Arc<dyn FieldSource>>,
     complete: RwLock<Vec<SegmentSummary>>,
-    /// The existing footers above level 0.
+    /// The footers above level 0 that an earlier release has left.
     merged: Mutex<BTreeSet<FooterId>>,
-    /// The fewest footers that cover all indexed segments, the newest first.
-    roots: RwLock<Arc<Vec<FooterId>>>,
+    /// The files that lookups use. They cover all indexed segments, the newest first.
+    roots: RwLock<Arc<Vec<IndexPart>>>,
     /// The last segment that is indexed.
     indexed: AtomicU64,
-    /// Held while a reader rebuilds a footer.
+    /// Held while a reader rebuilds a footer. It is taken after the lock of the runs.
     pub(super) rebuilding: Mutex<()>,
-    /// Held while footers are merged or replaced. It is taken before `rebuilding`.
-    pub(super) merging: Mutex<()>,
     /// Newly indexed segments with expired blocks, which wait to be packed.
     pub(crate) unpacked: Mutex<VecDeque<u64>>,
     /// Segments that end before this time are compressed when they are rewritten; 0 for none.
     pub(crate) cold_before_ns: AtomicU64,
-    /// The segments whose footers a search has tried to give an attribute list.
-    pub(super) renewed: Mutex<BTreeSet<u64>>,
     /// Segments' footers that could not be written yet.
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
     damage: Mutex<KnownDamage>,
     committed_end: Mutex<CommittedEnd>,
+}
+
+/// The file through which some consecutive segments are searched.
+#[derive(Debug)]
+pub(super) enum IndexPart {
+    Run(Arc<Run>),
+    /// Only where there is no run.
+    Footer(FooterId),
+}
+
+impl IndexPart {
+    pub(super) fn last_segment(&self) -> u64 {
+        match self {
+            IndexPart::Run(run) => run.id.last,
+            IndexPart::Footer(footer) => *footer.segments().end(),
+        }
+    }
 }
 
 /// The frame boundary up to which the log is committed, and therefore immutable.
@@ -80,36 +100,48 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl SegmentIndex {
-    /// An index of these complete segments, of which those up to `indexed` have footers; `merged`
-    /// are the footers above level 0.
+    /// An index of these complete segments, of which those up to `indexed` have footers. `listed`
+    /// are the files of the directory.
     pub(crate) fn new(
         files: Arc<OpenFiles>,
         identity: LogIdentity,
         cache_bytes: usize,
         complete: Vec<SegmentSummary>,
         indexed: u64,
-        merged: BTreeSet<FooterId>,
+        listed: &[String],
     ) -> SegmentIndex {
+        let footers = listed.iter().filter_map(|name| file_names::footer_number(name));
+        let footers = footers.map(|(level, number)| FooterId { level, number });
+        let is_merged = |id: &FooterId| {
+            (1..=MAX_LEVEL).contains(&id.level) && (1..=u32::MAX.into()).contains(&id.number)
+        };
+        let merged = footers.filter(is_merged).collect();
         files.packing().decoder.set_cache_bytes(cache_bytes / 4);
         let index = SegmentIndex {
             files,
             identity,
+            hasher: KeyHasher::new(identity),
             cache: FooterCache::new(cache_bytes),
+            runs: Runs::new(listed),
+            field_source: OnceLock::new(),
             complete: RwLock::new(complete),
             merged: Mutex::new(merged),
             roots: RwLock::default(),
             indexed: AtomicU64::new(indexed),
             rebuilding: Mutex::default(),
-            merging: Mutex::default(),
             unpacked: Mutex::default(),
             cold_before_ns: AtomicU64::new(0),
-            renewed: Mutex::default(),
             unwritten: Mutex::default(),
             damage: Mutex::default(),
             committed_end: Mutex::default(),
         };
         index.rebuild_roots();
         index
+    }
+
+    /// The fields whose keys a new run gets.
+    pub(crate) fn fields(&self) -> Vec<Arc<dyn IndexedField>> {
+        self.field_source.get().and_then(|source| source.fields()).unwrap_or_default().1
     }
 
     /// The file of a segment. CORRUPTION if it was complete and is missing.
@@ -169,6 +201,10 @@ impl SegmentIndex {
         *lock(&self.committed_end) = end;
     }
 
+    pub(super) fn committed_end(&self) -> CommittedEnd {
+        *lock(&self.committed_end)
+    }
+
     pub(crate) fn committed_next_index(&self) -> u64 {
         lock(&self.committed_end).next_index
     }
@@ -199,6 +235,7 @@ impl SegmentIndex {
     pub(crate) fn set_indexed(&self, segment: u64) {
         self.indexed.fetch_max(segment, Ordering::AcqRel);
         self.rebuild_roots();
+        self.note_run_work();
         self.wake_compression();
     }
 
@@ -276,14 +313,11 @@ impl SegmentIndex {
         (before, complete.get(at).map(|summary| (at as u64 + 1, summary.first_index)))
     }
 
-    /// Adds a footer above level 0 that was just written.
-    pub(super) fn add_merged(&self, id: FooterId) {
-        self.forget_footer(id);
-        lock(&self.merged).insert(id);
-        self.rebuild_roots();
+    pub(super) fn merged_footers(&self) -> BTreeSet<FooterId> {
+        lock(&self.merged).clone()
     }
 
-    /// Removes a missing or damaged footer above level 0, and those that lead to it.
+    /// Stops using a footer above level 0, and those that lead to it.
     pub(super) fn remove_merged(&self, id: FooterId) {
         let first = *id.segments().start();
         let leads = |above: &FooterId| above.level >= id.level && above.segments().contains(&first);
@@ -301,40 +335,29 @@ impl SegmentIndex {
         self.files.close_footer(id);
     }
 
-    /// The next footer above level 0 that can be merged and does not exist; lower levels come
-    /// first.
-    pub(super) fn next_merge(&self) -> Option<FooterId> {
-        let indexed = self.indexed();
+    /// Chooses the fewest files that cover all indexed segments.
+    pub(super) fn rebuild_roots(&self) {
         let merged = lock(&self.merged);
-        for level in 1..=MAX_LEVEL {
-            let possible = indexed / FooterId { level, number: 1 }.segments().end();
-            let exists = |id: &&FooterId| id.level == level && id.number <= possible;
-            if (merged.iter().filter(exists).count() as u64) < possible {
-                let mut numbers = 1..=possible;
-                let missing = numbers.find(|n| !merged.contains(&FooterId { level, number: *n }));
-                return missing.map(|number| FooterId { level, number });
-            }
-        }
-        None
-    }
-
-    /// Chooses the fewest footers that cover all indexed segments.
-    fn rebuild_roots(&self) {
-        let merged = lock(&self.merged);
-        let mut roots = Vec::new();
-        let mut last = self.indexed();
+        let (mut roots, mut last) = (Vec::new(), self.indexed());
+        let mut runs = lock(&self.runs.set).outermost(last);
         while last > 0 {
+            while runs.pop_if(|run| run.id.last > last).is_some() {}
+            if let Some(run) = runs.pop_if(|run| run.id.last == last) {
+                last = run.id.first - 1;
+                roots.push(IndexPart::Run(run));
+                continue;
+            }
             let mut id = FooterId::of_segment(last);
             while let Some(parent) = id.completed_parent().filter(|id| merged.contains(id)) {
                 id = parent;
             }
             last = id.segments().start() - 1;
-            roots.push(id);
+            roots.push(IndexPart::Footer(id));
         }
         *self.roots.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(roots);
     }
 
-    pub(super) fn roots(&self) -> Arc<Vec<FooterId>> {
+    pub(super) fn roots(&self) -> Arc<Vec<IndexPart>> {
         Arc::clone(&self.roots.read().unwrap_or_else(PoisonError::into_inner))
     }
 }

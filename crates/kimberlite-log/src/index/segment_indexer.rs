@@ -1,6 +1,6 @@
-//! Indexes complete segments beside the commits: writes and merges their footers, and writes
-//! checkpoints. It works in steps, with pauses, in the thread that prepares segments, or at once on
-//! a disk without that thread.
+//! Indexes complete segments beside the commits: writes their footers, runs and checkpoints, and
+//! merges the runs. It works in steps, with pauses, in the thread that prepares segments, or at
+//! once on a disk without that thread.
 //!
 //! An error here never fails the log: what is missing is made later, or when it is needed.
 
@@ -13,8 +13,9 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::backlog::Backlog;
 use super::checkpoint_files;
+use super::footer_builder::SegmentFiles;
 use super::rebuild::SCAN_STEP_BYTES;
-use super::segment_index::{SegmentIndex, lock};
+use super::segment_index::SegmentIndex;
 use super::state_machine::{Database, StateMachine};
 use crate::disk::atomic_write::Throttle;
 use crate::errors::storage;
@@ -107,9 +108,7 @@ impl SegmentIndexer {
         if work.failed_at == Some(complete) {
             return false;
         }
-        self.index.indexed() < complete
-            || !work.missing.is_empty()
-            || self.index.next_merge().is_some()
+        self.index.indexed() < complete || !work.missing.is_empty() || self.index.has_run_work()
     }
 
     /// Does all work, unless the throttle stops it.
@@ -125,7 +124,7 @@ impl SegmentIndexer {
         });
         match result {
             Ok(true) => work.replica = None,
-            Ok(false) if stopped => {}
+            Ok(false) if stopped => self.index.stop_merge(),
             // A file could not be written, which was logged.
             Ok(false) => work.failed_at = Some(complete),
             Err(error) => {
@@ -158,7 +157,7 @@ impl SegmentIndexer {
                 Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
                 Err(TryLockError::WouldBlock) => return Ok(false),
             };
-            let indexed = self.run_all(&mut work, throttle);
+            let indexed = self.index_segments(&mut work, throttle);
             let written = if is_covered() { Ok(true) } else { self.renew(&mut work, throttle) };
             work.replica = None;
             if !is_covered() {
@@ -170,6 +169,39 @@ impl SegmentIndexer {
         }
         let removed = checkpoint_files::remove_before(disk, position);
         removed.map(|()| true).map_err(|e| storage("delete outdated checkpoints", &e))
+    }
+
+    /// Like [`SegmentIndexer::supersede_checkpoints`] for a position in the active segment, which
+    /// stays active. Returns `false` if the segment has to be completed instead.
+    pub(crate) fn checkpoint_active(&self, position: u64, throttle: Throttle<'_>) -> bool {
+        let Ok(mut work) = self.work.try_lock() else { return false };
+        let (index, end) = (&self.index, self.index.committed_end());
+        let indexed_segments = index.indexed();
+        if end.segment != indexed_segments + 1 || end.next_index <= position {
+            return false;
+        }
+        let mut replica = self.restore_replica(end.next_index - 1);
+        if index.summary(indexed_segments).is_some_and(|last| replica.index < last.last_index) {
+            return false;
+        }
+        let reached = index.scan_active(end, &mut |view, location| replica.apply(view, location));
+        let Some(reached) = reached else { return false };
+        let header = CheckpointHeader {
+            identity: index.identity,
+            index: reached.next_index - 1,
+            last_timestamp_ns: reached.last_timestamp_ns,
+            sequencer: reached.sequencer,
+            segment: end.segment,
+            position: end.position,
+            indexed_segments,
+            complete: index.summaries(indexed_segments),
+        };
+        let body = replica.machine.encode(end.segment);
+        if self.write_and_prune(&header, &body, throttle) != Ok(true) {
+            return false;
+        }
+        work.last_checkpoint = work.last_checkpoint.max(header.index);
+        checkpoint_files::remove_before(index.files.disk(), position).is_ok()
     }
 
     /// Writes the checkpoint of the last indexed segment, which was skipped or has been lost.
@@ -184,31 +216,37 @@ impl SegmentIndexer {
     /// Returns `false` if the throttle has stopped the work or a file could not be written, like
     /// the methods that it calls.
     fn run_all(&self, work: &mut Work, throttle: Throttle<'_>) -> Result<bool, Error> {
-        loop {
-            let next = self.index.indexed() + 1;
-            if next <= self.index.complete_count() {
-                if !self.index_segment(work, next, throttle)? {
-                    return Ok(false);
-                }
-            } else if let Some(footer) = self.index.next_merge() {
-                if !self.merge(footer, throttle)? {
-                    return Ok(false);
-                }
-            } else if let Some(segment) = work.missing.pop() {
+        // New segments come before each step of the other work, because the writer may wait for
+        // them.
+        while self.index_segments(work, throttle)? {
+            if let Some(segment) = work.missing.pop() {
                 let footer = FooterId::of_segment(segment);
                 if !self.index.has_root(footer) {
                     self.index.rebuild(footer, false)?;
                 }
-            } else {
+            } else if !self.index.maintain_runs(throttle)? {
                 return Ok(true);
             }
             if throttle().is_break() {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    fn index_segments(&self, work: &mut Work, throttle: Throttle<'_>) -> Result<bool, Error> {
+        while self.index.indexed() < self.index.complete_count() {
+            if !self.index_segment(work, self.index.indexed() + 1, throttle)?
+                || throttle().is_break()
+            {
                 return Ok(false);
             }
         }
+        Ok(true)
     }
 
-    /// Writes a segment's footer, applies its entries to the replica, and may write a checkpoint.
+    /// Writes a segment's footer and run, applies its entries to the replica, and may write a
+    /// checkpoint.
     fn index_segment(
         &self,
         work: &mut Work,
@@ -224,20 +262,19 @@ impl SegmentIndexer {
             throttle()
         };
         let built =
-            self.index.build(segment, &mut step, &mut |view, location| match &mut replica {
+            self.index.build(segment, None, &mut step, &mut |view, location| match &mut replica {
                 Some(replica) => replica.apply(view, location),
                 None => Ok(()),
             });
         // If the work was stopped, the replica is in the middle of the segment and resumes there.
         work.replica = replica;
-        let Some(bytes) = built? else { return Ok(false) };
+        let Some(SegmentFiles { footer: bytes, run }) = built? else { return Ok(false) };
         let footer = FooterId::of_segment(segment);
         if !self.index.is_intact(footer) && !self.index.write_footer(footer, &bytes, throttle) {
             return Ok(false);
         }
+        self.index.add_run(segment, run.as_deref(), throttle);
         self.index.set_indexed(segment);
-        // A lookup reads the footer itself if this fails.
-        let _ = self.index.cache_new_footer(&bytes);
         self.database.segments_indexed(segment);
         self.update_backlog();
         let Some(replica) = &mut work.replica else { return Ok(true) };
@@ -361,26 +398,6 @@ impl SegmentIndexer {
             );
         }
         Ok(())
-    }
-
-    /// Merges footers into one of the next level.
-    fn merge(&self, footer: FooterId, throttle: Throttle<'_>) -> Result<bool, Error> {
-        let _merging = lock(&self.index.merging);
-        let merged = match self.index.merge(footer, throttle) {
-            Err(damaged) => {
-                self.index.rebuild(damaged, false)?;
-                self.index.merge(footer, throttle)
-            }
-            merged => merged,
-        };
-        // Otherwise the damaged footer was a merged one, which is merged again first, or it could
-        // not be written, or the throttle has stopped the work.
-        let Ok(Some(bytes)) = merged else { return Ok(self.index.next_merge() != Some(footer)) };
-        let written = self.index.write_footer(footer, &bytes, throttle);
-        if written {
-            self.index.add_merged(footer);
-        }
-        Ok(written)
     }
 }
 

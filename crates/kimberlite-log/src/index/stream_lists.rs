@@ -1,7 +1,8 @@
 //! What a search across many streams keeps in the footer cache.
 
+use super::fields::{FieldLister, visit_field_keys};
 use super::footer_reader::{DamagedFooter, FooterReader};
-use crate::format::attribute_key::hashes_of_block;
+use crate::format::attribute_key::{hash_field_key, hashes_of_block};
 use crate::format::attribute_list::{ListRef, Posting, StreamAttributes, key_of, posting};
 use crate::format::entry::EntryView;
 use crate::format::footer::{Covered, FooterRoot};
@@ -27,7 +28,8 @@ impl ListCoverage {
         let mut coverage = ListCoverage::default();
         for chunk in 0..root.streams.chunks.len() {
             for stream in reader.streams(root, chunk)? {
-                coverage.lacks_times |= !stream.covered.includes(Covered::TIMES);
+                coverage.lacks_times |= stream.attributes != StreamAttributes::Unknown
+                    && !stream.covered.includes(Covered::TIMES);
                 match stream.attributes {
                     StreamAttributes::Absent => {}
                     StreamAttributes::Listed(list) => coverage.list = Some(list),
@@ -65,12 +67,14 @@ impl TailList {
         !self.is_sealed && self.end - self.start < TAIL_LIST_BYTES && self.next_index <= last_index
     }
 
-    /// Adds frames up to a committed entry. `None` if one cannot be read.
+    /// Adds frames up to a committed entry. `None` if one cannot be read. A list has either the
+    /// keys of one field or the attributes.
     pub(super) fn extend(
         &mut self,
         file: &mut FileWindow,
         identity: LogIdentity,
         last_index: u64,
+        mut field: Option<FieldLister>,
     ) -> Option<()> {
         while self.lacks(last_index) {
             let (start, frame) = file.next_frame(self.end, identity).ok()??;
@@ -78,10 +82,11 @@ impl TailList {
             let mut content = file.bytes(start + FRAME_BYTES, length).ok()??;
             self.is_sealed = Seal::is_seal(content);
             while !self.is_sealed && !content.is_empty() {
-                content = &content[self.add_entry(content)?..];
+                content = &content[self.add_entry(content, field.as_mut())?..];
             }
             self.end = start + FRAME_BYTES + length;
         }
+        field.is_none_or(|field| field.complete_ids().next().is_some()).then_some(())?;
         self.postings.sort_unstable();
         self.postings.dedup();
         self.postings.shrink_to_fit();
@@ -89,11 +94,17 @@ impl TailList {
     }
 
     /// Adds the entry at the start of `bytes`, and returns its length.
-    fn add_entry(&mut self, bytes: &[u8]) -> Option<usize> {
+    fn add_entry(&mut self, bytes: &[u8], mut field: Option<&mut FieldLister>) -> Option<usize> {
         let mut is_complete = true;
         let parsed = EntryView::parse_visiting(bytes, |block| {
             let listed = u32::try_from(block.header.stream_id).ok().and_then(|stream_id| {
-                hashes_of_block(block, |hash, _| self.postings.push(posting(hash, stream_id)))
+                let mut add = |hash| self.postings.push(posting(hash, stream_id));
+                let Some(lister) = &mut field else {
+                    return hashes_of_block(block, |hash, _| add(hash));
+                };
+                lister.fields_of(block.header.tenant_id, stream_id.into()).try_for_each(|field| {
+                    visit_field_keys(field, block, |key, _| add(hash_field_key(key)))
+                })
             });
             is_complete &= listed.is_some();
         });

@@ -1,21 +1,27 @@
 //! Finds which of many streams may contain a type, subject or time, without searching each.
 //!
-//! A footer's keys depend on the stream, so the keys of all streams are sorted and merged with its
-//! attribute list. Segments without a footer are read once, sequentially, into cached lists.
+//! In a run, the streams that have a value are adjacent. Segments without a footer are read once,
+//! sequentially, into cached lists. In the footers of earlier releases, keys depend on the stream,
+//! so the keys of all streams are sorted and merged with the attribute list.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{OnceCell, RefCell};
 use std::ops::RangeInclusive;
 use std::slice;
 use std::sync::Arc;
 
-use super::attribute_filter::AttributeFilter;
+use super::attribute_filter::{AttributeFilter, Searched};
+use super::fields::FieldLister;
 use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_parts::FooterResult;
-use super::segment_index::SegmentIndex;
+use super::rebuild::IndexResult;
+use super::runs::reader::RunReader;
+use super::segment_index::{IndexPart, SegmentIndex};
 use super::stream_lists::TailList;
+use crate::bounded_cache::NumberMap;
 use crate::format::attribute_key::key_in;
 use crate::format::attribute_list::{ListRef, Posting, TIME_FLAG, key_of, posting};
 use crate::format::footer::FooterId;
+use crate::format::run_key::{KeyKind, RunKey};
 use crate::format::segment::SEGMENT_HEADER_BYTES;
 use crate::scan::FileWindow;
 
@@ -24,10 +30,11 @@ const MAX_KEYS: usize = 2 << 20;
 /// The keys that share a prefix bit. For a longer range, about 52 days, each stream is searched.
 const MAX_PERIODS: u32 = 1 << 10;
 
-/// The streams that may pass a filter; `None` if the index cannot tell.
+/// Those of `stream_ids`, or else of all streams, that may pass a filter; `None` if the index
+/// cannot tell.
 pub(super) fn search_streams(
     index: &SegmentIndex,
-    stream_ids: &[u64],
+    stream_ids: Option<&[u64]>,
     filter: &AttributeFilter,
     positions: RangeInclusive<u64>,
     may_continue: &dyn Fn() -> bool,
@@ -36,17 +43,33 @@ pub(super) fn search_streams(
     let periods = periods.filter(|range| range.end() - range.start() < MAX_PERIODS);
     let hashes = periods.map_or(filter.selective_hashes(), |range| slice::from_ref(range.start()));
     let later_periods = periods.map(|range| range.end() - range.start());
-    let key_count = stream_ids.len().saturating_mul(hashes.len());
-    (!hashes.is_empty() && key_count <= MAX_KEYS && stream_ids.is_sorted()).then_some(())?;
-    let keys = OnceCell::new();
-    let found = vec![Cell::new(false); stream_ids.len()];
-    let search =
-        StreamSearch { index, stream_ids, hashes, later_periods, keys, found, may_continue };
+    (!hashes.is_empty() && filter.searched != Searched::EventIds).then_some(())?;
+    stream_ids.is_none_or(<[u64]>::is_sorted).then_some(())?;
+    let majors = match periods {
+        Some(range) => {
+            vec![[range.start(), range.end()].map(|at| KeyKind::Period.major((*at).into()))]
+        }
+        None => filter.keys(index.hasher).selective.into_iter().map(|major| [major; 2]).collect(),
+    };
+    let (keys, found) = Default::default();
+    let search = StreamSearch {
+        index,
+        filter,
+        stream_ids,
+        majors,
+        hashes,
+        later_periods,
+        keys,
+        found,
+        may_continue,
+    };
     let first_segment = index.segment_to_search(*positions.start());
-    let indexed = index.with_rebuilds(|| search.in_roots(first_segment)).ok()?;
+    let indexed = index.with_rebuilds(|| search.in_roots(first_segment)).ok()??;
     search.in_tail(indexed, *positions.end())?;
-    let found = stream_ids.iter().zip(&search.found).filter(|(_, found)| found.get());
-    Some(found.map(|(id, _)| *id).collect())
+    let mut found = Vec::from_iter(search.found.into_inner().into_keys());
+    found.retain(|id| stream_ids.is_none_or(|ids| ids.binary_search(id).is_ok()));
+    found.sort_unstable();
+    Some(found)
 }
 
 /// The key of each value in each stream.
@@ -93,31 +116,65 @@ fn between(sorted: &[Posting], first: u32, last: u32) -> &[Posting] {
 
 struct StreamSearch<'a> {
     index: &'a SegmentIndex,
-    stream_ids: &'a [u64],
+    filter: &'a AttributeFilter,
+    stream_ids: Option<&'a [u64]>,
+    /// Inclusive ranges of the major parts of keys in runs.
+    majors: Vec<[u64; 2]>,
     hashes: &'a [u32],
     /// Set if the only hash is the first period of a range.
     later_periods: Option<u32>,
     keys: OnceCell<StreamKeys>,
-    found: Vec<Cell<bool>>,
+    found: RefCell<NumberMap<u64, ()>>,
     may_continue: &'a dyn Fn() -> bool,
 }
 
 impl StreamSearch<'_> {
     fn mark(&self, stream_id: u64) {
-        if let Ok(at) = self.stream_ids.binary_search(&stream_id) {
-            self.found[at].set(true);
-        }
+        self.found.borrow_mut().insert(stream_id, ());
+    }
+
+    /// The streams to search in footers.
+    fn stream_ids(&self) -> &[u64] {
+        self.stream_ids.unwrap_or_default()
+    }
+
+    fn mark_all(&self) {
+        self.stream_ids().iter().for_each(|id| self.mark(*id));
     }
 
     fn mark_keys(&self, keys: &[Posting]) {
-        keys.iter().for_each(|key| self.found[*key as u32 as usize].set(true));
+        keys.iter().for_each(|key| self.mark(self.stream_ids()[*key as u32 as usize]));
     }
 
-    /// Searches the footers from a segment on, and returns the last segment that they cover.
-    fn in_roots(&self, first_segment: u64) -> FooterResult<u64> {
+    /// Searches the indexed segments from one on, and returns the last of them. `None` if it gives
+    /// up.
+    fn in_roots(&self, first_segment: u64) -> IndexResult<Option<u64>> {
         let roots = self.index.roots();
-        roots.iter().try_for_each(|footer| self.in_footer_from(*footer, first_segment))?;
-        Ok(roots.first().map_or(0, |newest| *newest.segments().end()))
+        let has_keys = self.stream_ids.is_some_and(|ids| ids.len() * self.hashes.len() <= MAX_KEYS);
+        let field_id = self.filter.field.as_ref().map(|(field, _)| field.id());
+        for part in roots.iter().take_while(|part| part.last_segment() >= first_segment) {
+            let has_field = |id| part.reader(self.index).map_or(Ok(false), |run| run.has_field(id));
+            match part {
+                _ if !(self.may_continue)() || !field_id.map_or(Ok(true), has_field)? => {
+                    return Ok(None);
+                }
+                IndexPart::Run(run) => self.in_run(RunReader { index: self.index, run })?,
+                IndexPart::Footer(id) if has_keys => self.in_footer_from(*id, first_segment)?,
+                IndexPart::Footer(_) => return Ok(None),
+            }
+        }
+        Ok(Some(roots.first().map_or(0, IndexPart::last_segment)))
+    }
+
+    fn in_run(&self, reader: RunReader<'_>) -> IndexResult<()> {
+        let (least, most) = match self.stream_ids {
+            Some(&[least, .., most]) => (least, most),
+            _ => (0, u64::MAX),
+        };
+        self.majors.iter().try_for_each(|&[first, last]| {
+            let keys = RunKey { major: first, minor: least }..=RunKey { major: last, minor: most };
+            reader.visit_keys(keys, true, &mut |postings| self.mark(postings.key.minor))
+        })
     }
 
     /// Opens the children of a merged footer only if that skips at least half of its segments.
@@ -134,16 +191,16 @@ impl StreamSearch<'_> {
 
     fn in_footer(&self, footer: FooterId) -> FooterResult<()> {
         if !(self.may_continue)() {
-            self.found.iter().for_each(|found| found.set(true));
+            self.mark_all();
             return Ok(());
         }
         let coverage = self.index.coverage(footer)?;
-        let is_searched = |id: &u64| self.stream_ids.binary_search(id).is_ok();
+        let is_searched = |id: &u64| self.stream_ids().binary_search(id).is_ok();
         let lacks_times = self.later_periods.is_some() && coverage.lacks_times;
         if footer.level > 0 && (lacks_times || coverage.unlisted.iter().any(is_searched)) {
             return footer.children().try_for_each(|child| self.in_footer(child));
         } else if lacks_times {
-            self.found.iter().for_each(|found| found.set(true));
+            self.mark_all();
             return Ok(());
         }
         coverage.unlisted.iter().for_each(|id| self.mark(*id));
@@ -152,7 +209,7 @@ impl StreamSearch<'_> {
 
     fn in_list(&self, footer: FooterId, list: ListRef) -> FooterResult<()> {
         let (span, flag) = self.later_periods.map_or((0, 0), |span| (span, TIME_FLAG));
-        let keys = self.keys.get_or_init(|| StreamKeys::new(self.stream_ids, self.hashes, span));
+        let keys = self.keys.get_or_init(|| StreamKeys::new(self.stream_ids(), self.hashes, span));
         let pages = self.index.posting_pages(footer, list)?;
         // The ranges of these streams may wrap around.
         self.mark_keys(between(&keys.sorted, u32::MAX - span, u32::MAX));
@@ -162,16 +219,13 @@ impl StreamSearch<'_> {
             if wanted.is_empty() {
                 continue;
             }
-            let mut listed = Vec::new();
-            let note = |posting: Posting| {
-                if keys.may_contain(key_of(posting)) & (posting as u32 & TIME_FLAG == flag) {
-                    listed.push(key_of(posting));
-                }
-            };
             // A search may pass every page, which would displace everything else in the cache.
-            let read = self.index.with_reader(footer, |reader| reader.visit_postings(page, note));
-            read.map_err(|_| footer)?;
-            for key in listed {
+            let mut listed = self
+                .index
+                .with_reader(footer, |reader| reader.postings(page))
+                .map_err(|_| footer)?;
+            listed.retain(|it| keys.may_contain(key_of(*it)) && *it as u32 & TIME_FLAG == flag);
+            for key in listed.into_iter().map(key_of) {
                 self.mark_keys(between(wanted, key.saturating_sub(span), key));
             }
         }
@@ -195,13 +249,15 @@ impl StreamSearch<'_> {
         let (mut start, mut is_sealed) = (SEGMENT_HEADER_BYTES, false);
         while !is_sealed && next_index <= position {
             (self.may_continue)().then_some(())?;
-            let part = FooterPart::Tail(start);
+            let part = FooterPart::Tail(start, self.filter.list_id());
             let mut list = match index.cache.get(footer, part) {
                 Some(CachedPart::Tail(list)) => list,
                 _ => Arc::new(TailList::new(start, next_index)),
             };
             if list.lacks(position) {
-                Arc::make_mut(&mut list).extend(&mut file, index.identity, position)?;
+                let field = self.filter.field.as_ref();
+                let field = field.map(|(field, _)| FieldLister::new(vec![field.clone()]));
+                Arc::make_mut(&mut list).extend(&mut file, index.identity, position, field)?;
                 index.cache.insert(footer, part, CachedPart::Tail(Arc::clone(&list)));
             }
             for hash in self.hashes {

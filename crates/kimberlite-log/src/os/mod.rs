@@ -84,6 +84,14 @@ pub fn long_path(path: &Path) -> io::Result<PathBuf> {
     system::long_path(path)
 }
 
+/// How many files this process may have open; `None` if there is no limit.
+pub(crate) fn descriptor_limit() -> Option<u64> {
+    #[cfg(unix)]
+    return rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    #[cfg(not(unix))]
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write;

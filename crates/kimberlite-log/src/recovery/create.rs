@@ -1,6 +1,5 @@
 //! Creates a new log.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -33,8 +32,8 @@ pub(super) fn create(
     let mut active = WritableSegment::existing(files, options, 1, file, len);
     active.end = SEGMENT_HEADER_BYTES;
     active.first_index = 1;
-    let (cache_bytes, merged) = (options.index_cache_bytes, BTreeSet::new());
-    let segments = SegmentIndex::new(files.clone(), identity, cache_bytes, Vec::new(), 0, merged);
+    let cache_bytes = options.index_cache_bytes;
+    let segments = SegmentIndex::new(files.clone(), identity, cache_bytes, Vec::new(), 0, &[]);
     let index = LogIndex { segments: Arc::new(segments) };
     Ok(Recovered {
         tail: UncommittedTail::ALONE,

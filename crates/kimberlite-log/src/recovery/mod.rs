@@ -26,7 +26,6 @@ use crate::disk::open_files::OpenFiles;
 use crate::disk::{DiskFile, Preallocation};
 use crate::errors::{WriteError, corruption, storage};
 use crate::format::file_names;
-use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
 use crate::format::segment_summary::LogCursor;
 use crate::format::vote::VoteRecord;
@@ -322,14 +321,12 @@ impl<'a> Recovery<'a> {
 
     /// The index of the segments that the checkpoint knows.
     fn index(&self, identity: LogIdentity, checkpoint: Option<&RestoredCheckpoint>) -> LogIndex {
-        let footers = self.listed.iter().filter_map(|name| file_names::footer_number(name));
-        let footers = footers.map(|(level, number)| FooterId { level, number });
-        let merged = footers.filter(|id| (1..=MAX_LEVEL).contains(&id.level)).collect();
         let (complete, indexed) = checkpoint.map_or((Vec::new(), 0), |restored| {
             (restored.header.complete.clone(), restored.header.indexed_segments)
         });
         let (files, cache_bytes) = (self.files.clone(), self.options.index_cache_bytes);
-        let segments = SegmentIndex::new(files, identity, cache_bytes, complete, indexed, merged);
+        let segments =
+            SegmentIndex::new(files, identity, cache_bytes, complete, indexed, self.listed);
         for damage in checkpoint.iter().flat_map(|restored| &restored.lost) {
             segments.note_damage(damage.clone());
         }

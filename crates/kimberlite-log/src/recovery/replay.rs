@@ -13,7 +13,7 @@ use crate::format::footer::FooterId;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
 use crate::format::segment_summary::{LogCursor, SegmentSummary};
 use crate::index::checkpoint_files;
-use crate::index::footer_builder::FooterBuilder;
+use crate::index::footer_builder::{FooterBuilder, SegmentFiles};
 use crate::index::segment_index::SegmentIndex;
 use crate::index::state_machine::StateMachine;
 use crate::scan::SegmentScanner;
@@ -81,7 +81,8 @@ impl Replay<'_> {
             && last - number > SEGMENTS_LEFT_TO_INDEXER
             && self.index.indexed() + 1 == number;
         let sequencer = self.cursor.sequencer;
-        let mut builder = builds_footer.then(|| FooterBuilder::new(number, sequencer));
+        let mut builder =
+            builds_footer.then(|| FooterBuilder::new(self.identity, number, sequencer));
         let (machine, tail, mut before) = (&mut *self.machine, &mut *self.tail, *self.cursor);
         let mut scanner = SegmentScanner {
             identity: self.identity,
@@ -118,10 +119,11 @@ impl Replay<'_> {
     /// Writes the footer of a segment that was just read anyway, so that the blocks of a log
     /// without footers need not fit into memory. If this fails, the footer is made later.
     fn write_footer(&mut self, segment: u64, builder: FooterBuilder, summary: &SegmentSummary) {
-        let bytes = builder.finish(summary, self.identity.log_id);
+        let SegmentFiles { footer: bytes, run } = builder.finish(summary);
         let footer = FooterId::of_segment(segment);
         if self.index.is_intact(footer) || self.index.write_footer(footer, &bytes, &mut unthrottled)
         {
+            self.index.add_run(segment, run.as_deref(), &mut unthrottled);
             self.index.set_indexed(segment);
             self.machine.drop_block_locations(segment);
         }

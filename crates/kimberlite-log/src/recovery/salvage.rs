@@ -209,7 +209,7 @@ impl Recovery<'_> {
             let footer = file_names::footer_number(name).filter(|(level, _)| *level <= MAX_LEVEL);
             footer.is_some_and(|(level, number)| {
                 number > complete / FooterId { level, number: 1 }.segments().end()
-            })
+            }) || file_names::run_id(name).is_some_and(|run| run.last > complete)
         };
         let mut names: Vec<String> = self.listed.iter().filter(is_later).cloned().collect();
         names.sort_unstable();

@@ -1,7 +1,6 @@
 //! Indexes the segments of a log that is being restored, while the system still has them in
 //! memory. Otherwise the first opening would read the whole log again, on one core.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -18,8 +17,8 @@ use crate::options::LogOptions;
 /// With more segments than this left to index, the writer waits.
 const MAX_WAITING_SEGMENTS: u64 = 8;
 
-/// Writes footers and checkpoints. Nothing here fails: opening the log applies every entry after
-/// the last checkpoint, and reports what is wrong with it. Dropping it waits for its thread.
+/// Writes footers, runs and checkpoints. Nothing here fails: opening the log applies every entry
+/// after the last checkpoint, and reports what is wrong with it. Dropping it waits for its thread.
 #[derive(Debug)]
 pub(super) struct EarlyIndex {
     index: Arc<SegmentIndex>,
@@ -34,8 +33,8 @@ impl EarlyIndex {
         database: Arc<dyn Database>,
     ) -> EarlyIndex {
         let LogOptions { index_cache_bytes, segment_bytes, .. } = LogOptions::DEFAULT;
-        let (files, merged) = (Arc::new(OpenFiles::new(Arc::new(disk.clone()))), BTreeSet::new());
-        let index = SegmentIndex::new(files, identity, index_cache_bytes, Vec::new(), 0, merged);
+        let files = Arc::new(OpenFiles::new(Arc::new(disk.clone())));
+        let index = SegmentIndex::new(files, identity, index_cache_bytes, Vec::new(), 0, &[]);
         let index = Arc::new(index);
         let indexer = SegmentIndexer::new(index.clone(), database, Vec::new(), 0, segment_bytes);
         EarlyIndex { index, indexer: Arc::new(indexer), thread: None }

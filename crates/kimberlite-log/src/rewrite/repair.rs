@@ -15,6 +15,7 @@ use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
 use crate::format::footer::{FooterId, FooterRoot, MAX_LEVEL};
 use crate::format::log_entry::LogEntry;
+use crate::format::run::RunId;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::LogCursor;
 use crate::index::checkpoint_files;
@@ -427,6 +428,7 @@ impl LogRepair {
             *level <= MAX_LEVEL && (1..=self.last_segment).contains(number)
         });
         let covered = footer.map(|(level, number)| FooterId { level, number }.segments());
+        let covered = covered.or(file_names::run_id(name).map(RunId::segments));
         self.rewritten.iter().any(|(segment, entry_before)| {
             // A checkpoint at the entry before may lie after the segment, if that is empty.
             file_names::checkpoint_index(name).is_some_and(|index| index >= *entry_before)

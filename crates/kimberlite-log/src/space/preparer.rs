@@ -172,7 +172,9 @@ impl Shared {
         if state.stop {
             return JobStep::IDLE;
         }
-        if std::mem::take(&mut state.index_due) {
+        // A reader that finds a damaged run also wakes the job.
+        let has_work = || self.indexer.as_ref().is_some_and(|indexer| indexer.has_work());
+        if std::mem::take(&mut state.index_due) || has_work() {
             drop(state);
             self.index_segments();
             state = self.lock();

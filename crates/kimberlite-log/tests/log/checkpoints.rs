@@ -137,8 +137,8 @@ fn a_start_reads_only_what_comes_after_the_checkpoint() {
     assert!(machine.applied < 4, "{} entries were read again", machine.applied);
 }
 
-/// Damaging any byte of a checkpoint or footer, or truncating the file there, changes nothing: each
-/// block is found through the index or known to the state machine, and the log goes on.
+/// Damaging any byte of a checkpoint, footer or run, or truncating the file there, changes nothing:
+/// each block is found through the index or known to the state machine, and the log goes on.
 #[test]
 fn every_byte_of_checkpoints_and_footers_may_be_lost() {
     let disk = FaultyDisk::new(0);
@@ -151,9 +151,13 @@ fn every_byte_of_checkpoints_and_footers_may_be_lost() {
     }
     writer.close_with_checkpoint(Some(&machine)).expect("the disk works");
     let indexed = count(&disk, "footer-0-");
-    assert!(indexed >= 3 && count(&disk, "state-") >= 1, "{indexed} footers");
+    assert!(
+        indexed >= 3 && count(&disk, "state-") >= 1 && count(&disk, "index-") >= 1,
+        "{indexed} footers"
+    );
     let names = disk.list().expect("the disk works");
-    let beside = names.iter().filter(|n| n.starts_with("footer-") || n.starts_with("state-"));
+    let beside =
+        names.iter().filter(|n| ["footer-", "index-", "state-"].iter().any(|p| n.starts_with(p)));
     for name in beside {
         let whole = disk.content(name).expect("it is listed");
         for (at, cut) in (0..whole.len()).flat_map(|at| [(at, false), (at, true)]) {
@@ -178,8 +182,8 @@ fn every_byte_of_checkpoints_and_footers_may_be_lost() {
     }
 }
 
-/// Four thousand segments get merged footers of three levels, through which every block is found by
-/// offset, position and time.
+/// Four thousand segments are merged into one run, through which every block is found by offset,
+/// position and time.
 #[test]
 #[ignore = "takes minutes"]
 fn three_levels_are_merged() {
@@ -188,9 +192,7 @@ fn three_levels_are_merged() {
     write(&mut writer, 0, 8300);
     let index = reader.index();
     assert!(index.indexed_segments() > 4096, "{} segments", index.indexed_segments());
-    for (level, least) in [(1, 256), (2, 16), (3, 1)] {
-        assert!(count(&disk, &format!("footer-{level}-")) >= least, "level {level}");
-    }
+    assert_eq!(count(&disk, &format!("index-{:010}-{:010}", 1, 4096)), 1);
     let mut near = None;
     for offset in 1..8000u64 {
         let page = index.page_of(2, offset, near.as_ref()).expect("it works").expect("a block");

@@ -183,25 +183,22 @@ fn memory_is_compacted() {
     log.assert_clean();
 }
 
-/// Footers of all levels lose the erased subject, and unaffected segments are not rewritten.
+/// A merged run loses the erased subject, and unaffected segments are not rewritten.
 #[test]
-fn footers_forget_erased_subjects() {
+fn runs_forget_erased_subjects() {
     let disk = FaultyDisk::new(1);
     let log = RemovingLog::open(disk.clone(), SMALL, &Arc::default());
     (0..20).for_each(|n| log.append(2 * n..2 * n + 2, 1500));
     let found = |offset| {
-        // With this many subjects, a step ends after the first segment that it enters.
-        let subjects = Vec::from_iter((100..140).chain([offset]).map(marker));
-        let filter = AttributeFilter::new(&[""; 0], &subjects);
+        let filter = AttributeFilter::new(&[""; 0], &[marker(offset)]);
         let found = log.reader.index().candidates(STREAM, &filter, 0..32, false).unwrap().unwrap();
         (found.blocks.len(), found.rest.start)
     };
     let unaffected = disk.content(&segment_file(2));
-    assert_eq!([4, 5].map(found), [(1, 6); 2]);
+    assert_eq!([4, 5].map(found), [(1, 32); 2]);
     log.remove(4..5, false);
     log.compact().unwrap();
-    // The merged footer rules out all sixteen segments at once.
-    assert_eq!([4, 5].map(found), [(0, 32), (1, 6)]);
+    assert_eq!([4, 5].map(found), [(0, 32), (1, 32)]);
     assert_eq!(disk.content(&segment_file(2)), unaffected);
     log.assert_clean();
 }

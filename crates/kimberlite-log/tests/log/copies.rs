@@ -74,7 +74,7 @@ fn check_entries(reader: &LogReader, last_index: u64, about: &str) {
 /// leaves a torn write where it is, and refuses commits.
 #[test]
 fn reading_changes_nothing() {
-    for removed in [&[][..], &["footer-"], &["state-"], &["footer-", "state-"]] {
+    for removed in [&[][..], &["footer-"], &["index-"], &["state-"], &["footer-", "state-"]] {
         let disk = written();
         removed.iter().for_each(|prefix| remove_all(&disk, prefix));
         let last = files(&disk).into_keys().rfind(|name| name.starts_with("segment-")).unwrap();

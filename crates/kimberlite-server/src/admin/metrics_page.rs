@@ -12,6 +12,7 @@ use super::prometheus::MetricsPage;
 use super::reader_metrics::{self, ListedReaders};
 use crate::log_output::lost_lines;
 use crate::metrics::ServerLimit;
+use crate::net::disk_waits::wait_count;
 use crate::process::{ProcessStats, descriptor_limit};
 use crate::state::SharedState;
 
@@ -62,6 +63,8 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     page.value(&[("error", "none")], metrics.lost.get());
     let help = "Failed accepts, for example for lack of file descriptors.";
     page.counter("kimberlite_accept_errors_total", help, metrics.accept_errors.get());
+    let help = "Times that a request has needed data which was not in memory.";
+    page.counter("kimberlite_disk_waits_total", help, wait_count());
     let help = "Logins with a wrong token.";
     page.counter("kimberlite_auth_failures_total", help, metrics.wrong_tokens.get());
     let help = "Failed attempts to fetch the OIDC provider's keys.";
@@ -167,11 +170,14 @@ fn memory(page: &mut MetricsPage, shared: &SharedState) {
     page.value(&[("held_by", "buffers")], shared.buffers.used());
     page.value(&[("held_by", "commit_queue")], load.queued_bytes);
     page.value(&[("held_by", "queries")], load.query_bytes);
+    let (unsent_bytes, max_unsent_bytes) = shared.engine.unsent_bytes();
+    page.value(&[("held_by", "unsent_events")], unsent_bytes);
     let help = "Limits of the accounted memory.";
     page.metric("kimberlite_memory_limit_bytes", MetricType::GAUGE, help);
     page.value(&[("held_by", "requests")], shared.limits.total_queue_bytes);
     page.value(&[("held_by", "buffers")], shared.buffers.total());
     page.value(&[("held_by", "queries")], shared.query_total_bytes);
+    page.value(&[("held_by", "unsent_events")], max_unsent_bytes);
 }
 
 fn log(page: &mut MetricsPage, shared: &SharedState) {

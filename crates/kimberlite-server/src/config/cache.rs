@@ -6,14 +6,14 @@ use super::problems::Problems;
 
 const MIN_INDEX_BYTES: u64 = 16 << 20;
 
-/// The sizes of caches.
+/// The sizes of caches. One that keeps its default follows the memory budget.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CacheConfig {
-    /// The memory for the index. The layouts of large blocks can take as much again.
+    /// The memory for the index. Four other caches together can take 2.5 times as much.
     pub index_bytes: u64,
-    /// The memory for a single node's newest small blocks.
+    /// The memory for a single node's newest and repeatedly read small blocks.
     pub block_bytes: u64,
 }
 

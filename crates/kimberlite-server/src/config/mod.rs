@@ -19,8 +19,10 @@ mod paths;
 mod preflight;
 mod problems;
 mod removal;
+mod resources;
 mod settings;
 mod signing;
+mod sizing;
 mod text;
 pub(crate) mod tls;
 mod token_options;
@@ -47,8 +49,10 @@ pub use oidc::OidcConfig;
 pub use preflight::Purpose;
 pub(crate) use problems::Problems;
 pub use removal::RemovalConfig;
+pub use resources::ResourcesConfig;
 pub use settings::ServerSettings;
 pub use signing::SigningConfig;
+pub(crate) use sizing::RESERVED_FILES;
 pub use text::ConfigText;
 
 /// Where a server listens, where it keeps its data, who may do what, and every limit.

@@ -16,6 +16,7 @@ use super::encryption::EncryptionConfig;
 use super::oidc::{self, OidcConfig};
 use super::problems::Problems;
 use super::removal::RemovalConfig;
+use super::resources::{ResourcesConfig, StatedOptions};
 use super::token_options::TokenOptions;
 use super::{ServerConfig, SigningConfig, TokenConfig};
 
@@ -43,6 +44,10 @@ pub struct ServerSettings {
     /// Additional providers, by the name that their principals include.
     #[serde(rename = "oidc_provider")]
     pub oidc_providers: BTreeMap<String, OidcConfig>,
+    /// The budgets for memory and files. Changes need a restart.
+    pub resources: ResourcesConfig,
+    #[serde(skip)]
+    pub(crate) stated: StatedOptions,
     /// Cache sizes. Changes need a restart.
     pub cache: CacheConfig,
     /// Compression of cold segments. Changes need a restart.
@@ -80,7 +85,9 @@ impl ServerSettings {
         }
         let flagged = base.tokens.iter().zip(options).filter(|(_, options)| options.allow_removal);
         let wants_encryption = table.get_ref().contains_key("encryption");
+        let stated = StatedOptions::of(table.get_ref());
         let mut settings = ServerSettings::deserialize(Deserializer::from(table))?;
+        settings.stated = stated;
         settings.removal_tokens = flagged.map(|(token, _)| token.clone()).collect();
         settings.base = base;
         // An unset variable in a template must not leave the data in plaintext.
@@ -108,6 +115,7 @@ impl ServerSettings {
         oidc::find_problems(&self.oidc, &self.oidc_providers, &self.base, problems);
         self.base.find_problems(problems);
         self.console.find_problems(self.oidc.is_on(), problems);
+        self.resources.find_problems(problems);
         self.cache.find_problems(problems);
         self.removal.find_problems(problems);
         self.encryption.find_problems(&self.base, problems);

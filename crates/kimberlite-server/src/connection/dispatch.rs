@@ -10,14 +10,16 @@ use kimberlite_wire::codec::Reader;
 use kimberlite_wire::constant::SUBSCRIPTION_RESERVE_DIVISOR;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
 use kimberlite_wire::{
-    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, Tagged, limit, older_peers,
+    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, SentTwice, Tagged, limit,
+    older_peers,
 };
 
 use super::inflight::{InflightRequest, RequestState};
-use super::response_stream::panic_error;
+use super::payload_source::panic_error;
 use super::{Connection, ConnectionPhase};
 use crate::budget::BudgetExceeded;
 use crate::metrics::ServerLimit;
+use crate::net::disk_waits::{ReadTask, is_disk_slow};
 use crate::net::threads::BlockedThread;
 use crate::state::{Permit, ResponseFuture};
 
@@ -191,10 +193,15 @@ impl Connection {
         };
         // It is held through the first poll, in which a read commits its audit record.
         let blocked = self.try_block(operation);
-        let future = match actor.map(|actor| self.caller.acting_for(Arc::new(actor))).transpose() {
-            Ok(caller) => self.submit(caller, request, payload, timeout, blocked.is_some())?,
-            Err(e) => self.shared.engine.reject(&self.caller, &request.body, e, Some(timeout)),
-        };
+        let mut future =
+            match actor.map(|actor| self.caller.acting_for(Arc::new(actor))).transpose() {
+                Ok(caller) => self.submit(caller, request, payload, timeout, blocked.is_some())?,
+                Err(e) => self.shared.engine.reject(&self.caller, &request.body, e, Some(timeout)),
+            };
+        if operation.sent_twice() == SentTwice::Read && blocked.is_none() && is_disk_slow() {
+            let task = ReadTask::spawn(future);
+            future = Box::pin(async { task.await.unwrap_or_else(|_| Err(panic_error())) });
+        }
         let started = Instant::now();
         let deadline = started + timeout;
         self.next_deadline = Some(self.next_deadline.map_or(deadline, |next| next.min(deadline)));

@@ -4,6 +4,7 @@
 
 mod dispatch;
 mod inflight;
+mod payload_source;
 mod receive;
 mod response_stream;
 mod responses;

@@ -10,6 +10,7 @@ use kimberlite_wire::{
     Error, ErrorCode, FrameKind, Operation, Response, Tagged, limit, older_peers,
 };
 
+use super::payload_source::{PayloadSource, panic_error};
 use crate::net::outbound::OutboundBuffer;
 
 /// Maximum payload of one frame.
@@ -64,7 +65,7 @@ pub(super) enum StreamStep {
 
 /// A response whose payload is being sent.
 pub(super) struct ResponseStream {
-    source: Box<dyn PayloadStream>,
+    source: PayloadSource,
     /// The body, until the first frame has carried it.
     body: Option<Tagged<Response>>,
     /// Fetched bytes that have not been sent; never empty.
@@ -73,7 +74,7 @@ pub(super) struct ResponseStream {
 
 impl ResponseStream {
     pub(super) fn new(body: Tagged<Response>, source: Box<dyn PayloadStream>) -> ResponseStream {
-        ResponseStream { source, body: Some(body), held: None }
+        ResponseStream { source: PayloadSource::new(source), body: Some(body), held: None }
     }
 
     /// Bytes that are fetched but not sent, to be subtracted from the connection's sum on drop.
@@ -93,6 +94,7 @@ impl ResponseStream {
         if self.held.is_none() {
             match self.fetch(*credit, limit, cx) {
                 FetchOutcome::Ready => {}
+                FetchOutcome::Pending if self.source.is_fetching() => return StreamStep::Blocked,
                 FetchOutcome::Pending => {
                     self.send_body(to, outbound);
                     return StreamStep::Blocked;
@@ -195,12 +197,4 @@ enum FetchOutcome {
     Pending,
     End,
     Failed(Error),
-}
-
-/// The error for a caught panic.
-pub(super) fn panic_error() -> Error {
-    Error::new(
-        ErrorCode::Internal,
-        "the request failed because of a server bug; the server's log has the details",
-    )
 }

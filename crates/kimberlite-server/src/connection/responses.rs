@@ -10,7 +10,8 @@ use kimberlite_wire::frame::flag;
 use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation, older_peers};
 
 use super::inflight::{InflightRequest, RequestState};
-use super::response_stream::{FetchLimit, FrameTarget, ResponseStream, StreamStep, panic_error};
+use super::payload_source::panic_error;
+use super::response_stream::{FetchLimit, FrameTarget, ResponseStream, StreamStep};
 use super::{Connection, ConnectionPhase};
 
 /// No more payload is queued while this much waits to be sent, so that a small response never waits

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tracing::warn;
 
+use super::disk_waits::{self, MAX_WAITING_THREADS};
 use crate::config::ServerConfig;
 
 /// The highest default number of threads.
@@ -64,6 +65,8 @@ impl IoRuntimes {
             Builder::new_multi_thread()
                 .worker_threads(1)
                 .thread_name("kimberlite-net")
+                .max_blocking_threads(MAX_WAITING_THREADS)
+                .on_thread_start(disk_waits::thread_setup())
                 .event_interval(TASKS_PER_IO_CHECK)
                 .enable_all()
                 .build()

@@ -71,6 +71,20 @@ fn a_hanging_disk_blocks_only_its_writer() {
     writer.appended(id).unwrap();
 }
 
+/// A read that waits for the disk does not delay the other connections of its thread.
+#[test]
+fn a_cold_read_blocks_no_other_connection() {
+    let (server, stub) = Stub::server(|config| config.io_threads = 1);
+    let [mut other, mut readers @ ..] =
+        [0; 4].map(|_| RawClient::open(server.local_addr(), 1, TOKEN));
+    let disk = stub.disk.lock().unwrap();
+    let ids = readers.each_mut().map(|reader| reader.send(&read(stream::COLD, 0, 1), &[]));
+    wait_until("the reads wait for the disk together", || stub.started() == 3);
+    other.call(&small(1)).unwrap();
+    drop(disk);
+    readers.iter_mut().zip(ids).for_each(|(reader, id)| _ = reader.answer(id).unwrap());
+}
+
 /// A response sends exactly as much as its credit allows, while other requests are served; more
 /// credit lets it continue.
 #[test]

@@ -51,6 +51,8 @@ mod stream {
     pub(super) const FAIL_AMID: u64 = 7;
     /// Completes after [`super::Stub::release`].
     pub(super) const HELD: u64 = 8;
+    /// Is not cached, and waits for [`super::Stub::disk`].
+    pub(super) const COLD: u64 = 9;
 }
 
 /// Records what the stub was asked to do.
@@ -131,6 +133,10 @@ impl Stub {
                     let _counted = counted;
                     std::future::pending().await
                 });
+            }
+            stream::COLD => {
+                kimberlite_log::wait_for_disk(|| Ok(self.disk.lock().is_ok())).unwrap();
+                return answer(body);
             }
             stream::PANIC_AT_ONCE => panic!("on command"),
             stream::PANIC_LATER => return Box::pin(async { panic!("on command") }),

@@ -385,6 +385,7 @@ fn lost_segments_are_reported() {
     assert!(text(&output.stderr).contains("segment 1"), "{}", text(&output.stderr));
     remove("state-");
     remove("footer-");
+    remove("index-");
     let process = ServerProcess::start(folder.path(), &args);
     process.wait_for_log(warning);
     RawClient::open(process.address, 1, TOKEN).create_stream("visits");

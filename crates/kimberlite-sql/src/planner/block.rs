@@ -6,6 +6,9 @@ use super::text::Mention;
 use crate::interface::{Comparison, Index};
 use crate::syntax::balanced;
 
+/// The start of a condition that passes the keys of a field to its table.
+pub(super) const HINT: &str = "kimberlite_seek(";
+
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
 pub(crate) enum Join {
     #[default]
@@ -64,7 +67,7 @@ pub(crate) struct SourceColumn {
 }
 
 /// A table in a FROM clause.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Source {
     pub(crate) join: Join,
     pub(crate) sql: String,
@@ -78,7 +81,7 @@ pub(crate) struct Source {
 }
 
 /// The FROM and WHERE clauses of one SELECT.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Block {
     pub(crate) sources: Vec<Source>,
     pub(crate) filter: Vec<String>,
@@ -130,11 +133,40 @@ pub(crate) struct Membership {
     pub(crate) query: Option<String>,
 }
 
+/// Leads from a JSON value to the index on it.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct IndexedField {
+    /// Any column of the value's table, possibly through subqueries.
+    pub(crate) column: String,
+    /// The number of the JSON path.
+    pub(crate) path: usize,
+    /// Whether a value that is not an integer is an error.
+    pub(crate) is_integer: bool,
+}
+
+#[derive(Clone)]
+pub(crate) enum Sought {
+    Values(Vec<String>),
+    /// An expression for each row of what follows FROM.
+    Query {
+        value: String,
+        from: String,
+    },
+}
+
+/// A condition that holds only if an indexed field has one of the sought values.
+#[derive(Clone)]
+pub(crate) struct Seek {
+    pub(crate) field: IndexedField,
+    pub(crate) sought: Sought,
+}
+
 /// The meaning of the names in a block.
 pub(crate) struct Context<'a> {
     /// Every comparison, by its SQL.
     pub(crate) comparisons: &'a HashMap<String, Compared>,
     pub(crate) memberships: &'a HashMap<String, Membership>,
+    pub(crate) seeks: &'a HashMap<String, Vec<Seek>>,
     /// The expression of a result column's alias, which conditions may use.
     pub(crate) result: &'a dyn Fn(&str) -> Option<String>,
     /// Whether an enclosing query defines this table or alias.

@@ -1,6 +1,6 @@
 //! Finds which tables each condition reads, and the keys by which each table can be probed.
 
-use super::block::{Block, Compared, Context, Estimate, Evaluation, Join, Source};
+use super::block::{Block, Compared, Context, Estimate, Evaluation, HINT, Join, Source};
 use super::text::{Conjunct, conjuncts, mentions, replace};
 use crate::interface::Comparison::{Equal, Is};
 use crate::interface::Index;
@@ -230,7 +230,7 @@ impl<'a> Graph<'a> {
     }
 
     /// The node that has all these tables, if a condition with this owner restricts it.
-    fn node_of(&self, tables: Tables, owner: Option<usize>) -> Option<usize> {
+    pub(super) fn node_of(&self, tables: Tables, owner: Option<usize>) -> Option<usize> {
         self.nodes.iter().position(|n| tables != 0 && tables & !n.tables == 0 && n.owner == owner)
     }
 
@@ -242,7 +242,8 @@ impl<'a> Graph<'a> {
         self.is_repeated |= reads & OUTER != 0;
         let keeps_all_rows = owner.is_some_and(|at| self.block.sources[at].join > Join::Left);
         let filters = self.node_of(reads, owner).filter(|_| !is_costly && !keeps_all_rows);
-        let mut index = Index::None;
+        let is_hint = sql.starts_with(HINT);
+        let mut index = if is_hint { Index::Selective } else { Index::None };
         for mention in mentions(&sql) {
             let Some(node) = self.node_of(self.table_named(mention.name), owner) else { continue };
             let found = self.block.column(&mention).facts.index;
@@ -250,7 +251,7 @@ impl<'a> Graph<'a> {
             index = index.max(found);
         }
         if let Some(node) = filters {
-            let share = match (is_equality, index) {
+            let share = match (is_equality || is_hint, index) {
                 (true, Index::Selective | Index::Unique) => 0.001,
                 (true, _) => 0.1,
                 (false, _) => 0.4,

@@ -10,16 +10,18 @@
 mod alternatives;
 mod block;
 mod graph;
+mod index_hints;
 mod order;
 mod render;
 mod text;
 
 pub(crate) use alternatives::MAX_ALTERNATIVES;
 pub(crate) use block::{
-    Block, ColumnFacts, Compared, Context, Estimate, Evaluation, Join, Membership, Source,
-    SourceColumn,
+    Block, ColumnFacts, Compared, Context, Estimate, Evaluation, IndexedField, Join, Membership,
+    Seek, Sought, Source, SourceColumn,
 };
 pub(crate) use graph::Graph;
+pub(crate) use index_hints::with_index_hints;
 pub(crate) use order::choose_order;
 pub(crate) use render::{Rendered, render};
 pub(crate) use text::{has_constant_part, mentions};

@@ -170,6 +170,28 @@ pub(super) fn is_date_prefix(constant: &Operand) -> bool {
     time.is_some_and(|time| time.precision < TimePrecision::Day)
 }
 
+/// All that matters about a string when it is tested for equality with a JSON value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StringForm {
+    /// It is neither a number nor a time.
+    Plain,
+    /// It is a time with a dash.
+    Date,
+    /// Anything else, which is compared by value.
+    Other,
+}
+
+impl StringForm {
+    /// The form of a string.
+    pub fn of(text: &str) -> StringForm {
+        match is_plain(text) {
+            _ if text.contains('-') && ParsedTime::parse(text.as_bytes()).is_some() => Self::Date,
+            true => Self::Plain,
+            false => Self::Other,
+        }
+    }
+}
+
 fn is_plain(text: &str) -> bool {
     let text = Scalar::Text(text.as_bytes());
     text.number().is_none() && text.time() == Err(TimeError::NotATime)

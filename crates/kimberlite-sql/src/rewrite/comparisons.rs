@@ -8,11 +8,12 @@ use sqlite3_parser::ast::Expr;
 
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
+use super::field_indexes::keeps_key;
 use super::operand::{Kind, Operand};
 use super::state::{Relation, Rewriter, Usage};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison::{self, *};
-use crate::planner::{Compared, MAX_ALTERNATIVES, Membership};
+use crate::planner::{Compared, MAX_ALTERNATIVES, Membership, Sought};
 use crate::syntax::balanced;
 
 fn render(Pair { left, right, method }: &Pair, comparison: Comparison) -> String {
@@ -73,6 +74,10 @@ impl<'a> Rewriter<'a> {
         }
         let sql = render(&pair, comparison);
         if !matches!(pair.method, Method::Range(_)) {
+            if comparison == Equal {
+                self.note_seek(&sql, left, &pair.left, Sought::Values(vec![pair.right.clone()]));
+                self.note_seek(&sql, right, &pair.right, Sought::Values(vec![pair.left.clone()]));
+            }
             let (sides, is_direct) = ([pair.left, pair.right], pair.method == Method::Direct);
             let is_by_value = !is_direct || left.kind.is_numeric() && right.kind.is_numeric();
             self.charge(sql.len())?;
@@ -187,13 +192,17 @@ impl<'a> Rewriter<'a> {
         // Items that convert the left operand in the same way share one list.
         let (mut lists, mut terms) = (BTreeMap::<_, Vec<String>>::new(), Vec::new());
         let (mut pairs, mut may_join) = (Vec::new(), false);
+        let mut sought = left.field.as_ref().map(|_| Vec::new());
         for item in items {
             let item = self.expr(item)?;
             if items.len() == 1 && !item.is_constant {
                 return self.compare(&left, Equal, &item);
             }
             self.note_plain_string(&left, &item);
+            self.note_sought_string(&left, &item);
             let pair = self.pair(&left, Equal, &item)?;
+            sought.take_if(|_| !keeps_key(&left, &pair.left));
+            sought.iter_mut().for_each(|values| values.push(pair.right.clone()));
             if items.len() <= MAX_ALTERNATIVES && !matches!(pair.method, Method::Range(_)) {
                 pairs.push([pair.left.clone(), pair.right.clone()]);
                 may_join |= !item.is_constant;
@@ -220,6 +229,9 @@ impl<'a> Rewriter<'a> {
         }
         let sql =
             if terms.is_empty() { format!("({} IN ())", left.sql) } else { balanced(&terms, "OR") };
+        if let Some(values) = sought.filter(|values| !values.is_empty()) {
+            self.note_seek(&sql, &left, &left.sql, Sought::Values(values));
+        }
         if may_join && pairs.len() == items.len() {
             self.charge(sql.len())?;
             self.memberships.insert(sql.clone(), Membership { pairs, query: None });
@@ -256,7 +268,7 @@ impl<'a> Rewriter<'a> {
                 .map(|(pair, (a, b))| collated(pair, a, b))
                 .collect();
         }
-        let (left, right) = sides(&pairs);
+        let (operand, (left, right)) = (left, sides(&pairs));
         let sql = match pairs.iter().zip(&columns).all(|(pair, column)| pair.right == column.sql) {
             _ if is_by_value => self.in_set(&left, &right, &query.sql),
             true => format!("(({left}) IN ({}))", query.sql),
@@ -264,6 +276,11 @@ impl<'a> Rewriter<'a> {
         };
         if expected == 1 && !query.estimate.is_volatile {
             self.charge(sql.len())?;
+            if operand.field.is_some() {
+                let sought =
+                    Sought::Query { value: right.clone(), from: format!("({})", query.sql) };
+                self.note_seek(&sql, operand, &left, sought);
+            }
             let membership = Membership { pairs: vec![[left, right]], query: Some(query.sql) };
             self.memberships.insert(sql.clone(), membership);
         }

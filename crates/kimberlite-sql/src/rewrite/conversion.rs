@@ -4,6 +4,7 @@
 use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType;
 use crate::column_type::ColumnType;
+use crate::planner::IndexedField;
 use crate::syntax::{Declaration, string_literal};
 
 #[derive(Clone, Debug)]
@@ -58,7 +59,15 @@ impl Conversion {
         };
         // A condition on the date of a time column becomes a range of that column.
         let nanos_sql = value.nanos_sql.filter(|_| self.to == ColumnType::Date);
+        let field = value.field.and_then(|field| match self.to {
+            ColumnType::Text => Some(field),
+            ColumnType::Integer => {
+                Some(IndexedField { is_integer: field.is_integer || self.label != "NULL", ..field })
+            }
+            _ => None,
+        });
         Operand {
+            field,
             value_type,
             declared_type,
             column_collation,

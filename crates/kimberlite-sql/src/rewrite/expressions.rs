@@ -106,6 +106,9 @@ impl<'a> Rewriter<'a> {
             if let Some(membership) = self.memberships.remove(&sql) {
                 self.memberships.insert(test.clone(), membership);
             }
+            if let Some(seeks) = self.seeks.remove(&sql) {
+                self.seeks.insert(test.clone(), seeks);
+            }
             Ok(test)
         });
         Ok(balanced(&terms.collect::<Result<Vec<_>>>()?, "AND"))
@@ -129,7 +132,7 @@ impl<'a> Rewriter<'a> {
                 let name = self.collation_name(name)?;
                 self.expr(inner).map(|inner| {
                     let sql = format!("({} COLLATE {name})", inner.sql);
-                    Operand { sql, explicit_collation: Some(name), ..inner }
+                    Operand { sql, explicit_collation: Some(name), data_of: None, ..inner }
                 })
             }
             Expr::Cast { expr, type_name } => self.cast(expr, type_name.as_ref()),
@@ -243,15 +246,21 @@ impl<'a> Rewriter<'a> {
         if let Some(comparison) = comparison_of(operator) {
             self.note_plain_string(&left, &right);
             self.note_plain_string(&right, &left);
+            if comparison == Comparison::Equal {
+                self.note_sought_string(&left, &right);
+                self.note_sought_string(&right, &left);
+            }
             return Ok(Operand::new(self.compare(&left, comparison, &right)?, NUMBER));
         }
-        if operator == Operator::ArrowRightShift
+        let is_extraction = operator == Operator::ArrowRightShift;
+        let field = is_extraction.then(|| self.indexed_field(&left, &right)).flatten();
+        if is_extraction
             && let (Some(prefix), Some(path)) = (&left.path_prefix, &right.string)
             && let Some(number) =
                 self.catalog.path_column(path).filter(|_| self.collation.is_none())
         {
             // The table finds the value without copying the event. The sign removes the affinity.
-            return Ok(Operand::new(format!("+{prefix}{number}"), Kind::Any));
+            return Ok(Operand { field, ..Operand::new(format!("+{prefix}{number}"), Kind::Any) });
         }
         let sql = || format!("({} {} {})", left.sql, keywords(&operator), right.sql);
         let (symbol, result) = match operator {
@@ -265,7 +274,7 @@ impl<'a> Rewriter<'a> {
             }
             Operator::ArrowRight => return Ok(Operand::new(sql(), Kind::Json)),
             Operator::ArrowRightShift | Operator::Concat => {
-                return Ok(Operand::new(sql(), Kind::Any));
+                return Ok(Operand { field, ..Operand::new(sql(), Kind::Any) });
             }
             _ => return Ok(Operand::new(sql(), NUMBER)),
         };
@@ -308,7 +317,8 @@ impl<'a> Rewriter<'a> {
         let value_type =
             if kind.is_numeric() { inner.value_type.cast() } else { ValueType::Unknown };
         let cast = Operand { value_type, ..cast.scaled_like([&inner]) };
-        Ok(Operand { declared_type, column_collation: inner.column_collation, ..cast })
+        let field = inner.field.filter(|_| declared_type == "TEXT" && !name.contains("BOOL"));
+        Ok(Operand { declared_type, column_collation: inner.column_collation, field, ..cast })
     }
 
     fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
@@ -340,7 +350,7 @@ fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
     let sql = format!("({} {})", keywords(&operator), inner.sql);
     match (operator, inner.kind) {
         (UnaryOperator::Positive, kind) if kind != Kind::Integer => {
-            Operand { sql, declared_type: "", ..inner }
+            Operand { sql, declared_type: "", data_of: None, ..inner }
         }
         _ => Operand {
             is_constant: inner.is_constant,

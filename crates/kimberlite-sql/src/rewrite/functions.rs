@@ -44,6 +44,14 @@ impl<'a> Rewriter<'a> {
         let nanos_sql = nanos_of_date(&name, &values);
         let has_constant_arguments = values.iter().all(|value| value.is_constant);
         let value_type = result_type(&name, kind, &values);
+        let field = match &values[..] {
+            [data, path]
+                if name == "json_extract" && path.string.iter().any(|it| it.starts_with('$')) =>
+            {
+                self.indexed_field(data, path)
+            }
+            _ => None,
+        };
         convert_arguments(&name, &mut values)?;
         let distinct = if distinctness == Some(Distinctness::Distinct) { "DISTINCT " } else { "" };
         let mut sql = format!("/*{at}*/{}({distinct}{}", quote(&name), comma_separated(&values));
@@ -71,6 +79,7 @@ impl<'a> Rewriter<'a> {
         Ok(Operand {
             has_constant_arguments,
             nanos_sql,
+            field,
             label: format!("{name}(…)"),
             value_type,
             ..Operand::new(sql, kind).scaled_like(&values)

@@ -13,6 +13,7 @@ mod conversion;
 mod days;
 mod describe;
 mod expressions;
+mod field_indexes;
 mod functions;
 mod joins;
 mod names;
@@ -30,6 +31,7 @@ use std::thread;
 use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use sqlite3_parser::Bump;
 
+pub use self::coercion::StringForm;
 use self::state::{Hints, Rewriter, Usage};
 use crate::interface::{Catalog, Plan};
 use crate::syntax::{Statement, unquote};

@@ -1,8 +1,11 @@
 //! A rewritten expression, and what is known about its values.
 
+use std::rc::Rc;
+
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::types::ValueType;
+use crate::planner::IndexedField;
 use crate::syntax::is_volatile;
 use crate::time::{ParsedTime, TimeForm, TimeScale};
 
@@ -77,6 +80,10 @@ pub(super) struct Operand {
     pub(super) table_column: Option<&'static str>,
     /// For a table's `data`, the prefix of its columns for JSON paths.
     pub(super) path_prefix: Option<String>,
+    /// For the `data` of tables, also through subqueries, their names in lower case.
+    pub(super) data_of: Option<Rc<[String]>>,
+    /// Set if it has the key of an indexed JSON field.
+    pub(super) field: Option<IndexedField>,
     /// For a time in seconds or its `date`, the column with the same time in nanoseconds.
     pub(super) nanos_sql: Option<String>,
     /// Set if it is computed from a time.
@@ -105,6 +112,11 @@ impl Operand {
         let types = all.clone().filter(|choice| choice.kind != Kind::Null).map(|c| c.value_type);
         let value_type = types.reduce(ValueType::or).unwrap_or_default();
         Operand { value_type, ..Operand::new(sql, kind).scaled_like(all) }
+    }
+
+    /// Notes that conditions on it cannot reach a table's index on a field.
+    pub(super) fn forget_index(&mut self) {
+        (self.data_of, self.field) = (None, None);
     }
 
     /// Its type as an operand of arithmetic.

@@ -5,8 +5,8 @@ use super::state::{Column, Relation, Rewriter, Scope};
 use crate::errors::Result;
 use crate::interface::{Comparison, Index};
 use crate::planner::{
-    ColumnFacts, Context, Evaluation, Graph, Rendered, SourceColumn, choose_order,
-    has_constant_part, mentions, render,
+    Block, ColumnFacts, Context, Evaluation, Graph, Rendered, SourceColumn, choose_order,
+    has_constant_part, mentions, render, with_index_hints,
 };
 use crate::syntax::is_volatile;
 
@@ -57,7 +57,7 @@ impl Rewriter<'_> {
         clauses: &mut [String],
     ) -> Result<Relation> {
         let (sql, tables) = (scope.block.sql(), scope.block.sources.len());
-        if tables == 0 || tables == 1 && self.queries == 1 {
+        if tables == 0 || tables == 1 && self.queries == 1 && self.seeks.is_empty() {
             return Ok(Relation { sql, ..Relation::default() });
         }
         let mut uses = clauses.to_vec();
@@ -75,11 +75,14 @@ impl Rewriter<'_> {
         let context = Context {
             comparisons: &self.comparisons,
             memberships: &self.memberships,
+            seeks: &self.seeks,
             result: &|name| result(name).cloned(),
             is_outer: &|name| self.scopes.iter().any(|outer| outer.defines(name)),
             varying_ctes: &self.varying_ctes,
         };
-        let graph = Graph::new(&scope.block, &context);
+        let hinted = with_index_hints(&scope.block, &context, &mut self.hint_count);
+        let sql = hinted.as_ref().map_or(sql, Block::sql);
+        let graph = Graph::new(hinted.as_ref().unwrap_or(&scope.block), &context);
         let (mut estimate, order) = (graph.estimate(), choose_order(&graph));
         estimate.is_ordered |= !order.steps.is_empty();
         let Rendered { sql, outer_probes } = match &order.steps[..] {
@@ -93,6 +96,10 @@ impl Rewriter<'_> {
             *facts = scope.facts(&value.sql);
             if !starts.iter().any(|table| value.sql.starts_with(table)) {
                 facts.index = Index::None;
+            }
+            let column = value.field.as_ref().map_or(&value.sql, |field| &field.column);
+            if !starts.iter().any(|table| column.starts_with(table)) {
+                value.forget_index();
             }
             value.sql = std::mem::take(&mut new[0]);
             value.nanos_sql = Some(std::mem::take(&mut new[1])).filter(|sql| !sql.is_empty());

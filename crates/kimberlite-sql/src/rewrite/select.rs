@@ -6,6 +6,7 @@ use sqlite3_parser::ast::{
 };
 
 use super::expressions::{direction, keywords, unparenthesized};
+use super::field_indexes::exported_data;
 use super::operand::{Kind, Operand, comma_separated};
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
 use crate::errors::{Result, syntax_error, unknown_table};
@@ -160,6 +161,9 @@ impl<'a> Rewriter<'a> {
         let mut planned = self.plan_scope(&arm.scope, &mut arm.columns, order)?;
         arm.tail = std::mem::take(&mut planned.sql) + &order.pop().unwrap_or_default();
         arm.hidden = arm.columns.split_off(width);
+        if is_grouped || !matches!(usage, Usage::Table(_)) {
+            arm.columns.iter_mut().chain(&mut arm.hidden).for_each(|it| it.value.forget_index());
+        }
         let estimate = &mut planned.estimate;
         if is_grouped {
             (estimate.read, estimate.kept) = (estimate.read / 4.0, estimate.kept / 4.0);
@@ -179,6 +183,9 @@ impl<'a> Rewriter<'a> {
         let is_table = matches!(usage, Usage::Table(_));
         for column in arms.iter_mut().flat_map(|arm| &mut arm.columns) {
             column.value.nanos_sql.take_if(|_| !keeps_duplicates);
+            if !keeps_duplicates {
+                column.value.forget_index();
+            }
         }
         let (mut lists, mut extras) = (vec![Vec::new(); arms.len()], vec![Vec::new(); arms.len()]);
         let mut columns = Vec::new();
@@ -244,11 +251,13 @@ impl<'a> Rewriter<'a> {
         let values = || parts.iter().map(|part| &part.value);
         let has_nanos = self.hints.needs_nanos && values().all(|value| value.nanos_sql.is_some());
         let nanos_sql = has_nanos.then(|| quote(&format!("nanos#{id}")));
-        for (Column { value, alias, .. }, list) in parts.iter().zip(lists) {
+        for (Column { value, alias, .. }, list) in parts.iter().zip(&mut *lists) {
             list.push(format!("{} AS {alias}", value.sql));
             let nanos = value.nanos_sql.iter().zip(&nanos_sql);
             list.extend(nanos.map(|(sql, alias)| format!("{sql} AS {alias}")));
         }
+        let operands = Vec::from_iter(values());
+        let (field, data_of) = (self.export_field(&operands, lists), exported_data(&operands));
         let agrees = values().all(|value| value.declared_type == first.declared_type);
         let merged = Operand::one_of(parts[0].alias.clone(), values());
         let has_one_kind = values().all(|value| value.kind == first.kind);
@@ -260,6 +269,8 @@ impl<'a> Rewriter<'a> {
                 .or(first.column_collation)
                 .or(Some("BINARY")),
             is_exported: true,
+            field,
+            data_of,
             nanos_sql,
             ..merged
         }
@@ -370,6 +381,7 @@ impl<'a> Rewriter<'a> {
                         value: Operand {
                             sql: alias.clone(),
                             table_column: None,
+                            data_of: None,
                             is_constant: false,
                             fields: Vec::new(),
                             ..value.clone()

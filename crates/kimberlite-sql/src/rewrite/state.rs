@@ -12,7 +12,7 @@ use super::conversion::Conversion;
 use super::operand::Operand;
 use crate::errors::Result;
 use crate::interface::{Catalog, Condition, Plan};
-use crate::planner::{Block, ColumnFacts, Compared, Estimate, Membership};
+use crate::planner::{Block, ColumnFacts, Compared, Estimate, Membership, Seek};
 use crate::syntax::{MAX_DEPTH, Statement, quote, too_deep};
 
 /// Bounds time and memory. A unit is one byte copied or one name compared.
@@ -196,12 +196,16 @@ pub(super) struct Rewriter<'a> {
     pub(super) comparisons: HashMap<String, Compared>,
     /// Every IN that may join tables, by its SQL.
     pub(super) memberships: HashMap<String, Membership>,
+    /// The conditions that an index on a field could serve, by their SQL.
+    pub(super) seeks: HashMap<String, Vec<Seek>>,
     /// The aliases of common table expressions that are correlated or still being resolved.
     pub(super) varying_ctes: Vec<String>,
     /// The current condition of ON or WHERE.
     pub(super) condition: Option<&'a Expr<'a>>,
     /// The left operands of the open [`Usage::Membership`] subqueries.
     pub(super) sought: Vec<Operand>,
+    /// Numbers the aliases in hints for indexes.
+    pub(super) hint_count: usize,
     last_id: usize,
     depth: usize,
     work: usize,
@@ -233,9 +237,11 @@ impl<'a> Rewriter<'a> {
             table_aliases: HashSet::new(),
             comparisons: HashMap::new(),
             memberships: HashMap::new(),
+            seeks: HashMap::new(),
             varying_ctes: Vec::new(),
             condition: None,
             sought: Vec::new(),
+            hint_count: 0,
             last_id: 0,
             depth: 0,
             work: 0,

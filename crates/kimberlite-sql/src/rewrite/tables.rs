@@ -85,6 +85,7 @@ impl<'a> Rewriter<'a> {
                 column_collation: Some("BINARY"),
                 table_column: Some(name),
                 path_prefix: has_paths.then(|| "kimberlite_".to_string()),
+                data_of: has_paths.then(|| [table.to_ascii_lowercase()].into()),
                 ..Operand::new(stored.to_string(), kind)
             };
             let rank = match stored.starts_with(ATTRIBUTE_PREFIX) {
@@ -156,7 +157,8 @@ impl<'a> Rewriter<'a> {
         self.charge(columns.len() * name.map_or(0, str::len))?;
         for Column { table, value, .. } in columns.iter_mut() {
             name.inspect(|name| *table = name.to_string());
-            let optional = [&mut value.nanos_sql, &mut value.path_prefix];
+            let field = value.field.as_mut().map(|field| &mut field.column);
+            let optional = [value.nanos_sql.as_mut(), value.path_prefix.as_mut(), field];
             for sql in optional.into_iter().flatten().chain([&mut value.sql]) {
                 if !sql.is_empty() {
                     *sql = format!("{alias}.{sql}");

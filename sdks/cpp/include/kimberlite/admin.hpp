@@ -558,6 +558,14 @@ struct RewindResult {
   Position position{};
 };
 
+/// The result of creating or dropping an index.
+struct IndexChange : private internal::Extensible {
+  /// Whether this call created or dropped the index.
+  bool changed{};
+  /// The position that the result reflects.
+  Position position{};
+};
+
 /// The result of saving a view.
 struct CreateViewResult {
   /// Whether this call created or replaced the view.
@@ -867,6 +875,13 @@ inline ParkedResult read_parked_result(RecordReader r) {
 
 inline RewindResult read_rewind_result(RecordReader r) {
   RewindResult result;
+  result.position = r.number();
+  return result;
+}
+
+inline IndexChange read_index_change(RecordReader r) {
+  IndexChange result;
+  result.changed = r.number() != 0;
   result.position = r.number();
   return result;
 }
@@ -1357,6 +1372,33 @@ class AdminCalls {
     internal::RecordWriter arguments;
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_LIST_VIEWS, arguments, options.timeout, internal::read_view_list);
+  }
+
+  /// Indexes a JSON field, so that queries find its values without a scan. Existing events are
+  /// indexed in the background; the table `_indexes` shows when that is done.
+  /// @param streams A stream's name, or a prefix followed by `*`.
+  /// @param path The field, as in `mrn` or `$.patient.mrn`.
+  /// @param options The options.
+  /// @return `IndexChange`
+  auto create_index(std::string_view streams, std::string_view path, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("streams", streams);
+    arguments.add("path", path);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_CREATE_INDEX, arguments, options.timeout, internal::read_index_change);
+  }
+
+  /// Drops the index on a JSON field, if it exists.
+  /// @param streams The name or prefix with which it was created.
+  /// @param path The field.
+  /// @param options The options.
+  /// @return `IndexChange`
+  auto drop_index(std::string_view streams, std::string_view path, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("streams", streams);
+    arguments.add("path", path);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_DROP_INDEX, arguments, options.timeout, internal::read_index_change);
   }
 
   /// Limits the stored size of a tenant's retained events; requires the admin role on all tenants.

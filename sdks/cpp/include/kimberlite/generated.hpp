@@ -370,6 +370,8 @@ inline constexpr std::uint64_t list_elements = 65536;
 inline constexpr std::uint64_t retention_rules = 65536;
 /// Saved views per tenant.
 inline constexpr std::uint64_t views_per_tenant = 1024;
+/// Indexes on JSON fields per tenant.
+inline constexpr std::uint64_t indexes_per_tenant = 64;
 /// A view's query and column declarations, together.
 inline constexpr std::uint64_t view_bytes = 32768;
 /// The longest retention period: 200 years.

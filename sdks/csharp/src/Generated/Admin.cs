@@ -605,6 +605,48 @@ namespace Kimberlite.Client
                 r => ViewList.Read(r),
                 cancellationToken);
 
+        /// <summary>Indexes a JSON field, so that queries find its values without a scan. Existing
+        /// events are indexed in the background; the table <c>_indexes</c> shows when that is
+        /// done.</summary>
+        /// <param name="streams">A stream's name, or a prefix followed by <c>*</c>.</param>
+        /// <param name="path">The field, as in <c>mrn</c> or <c>$.patient.mrn</c>.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IndexChange> CreateIndexAsync(
+            string streams,
+            string path,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("create_index"),
+                75,
+                call =>
+                {
+                    call.Add("streams", streams);
+                    call.Add("path", path);
+                },
+                r => IndexChange.Read(r),
+                cancellationToken);
+
+        /// <summary>Drops the index on a JSON field, if it exists.</summary>
+        /// <param name="streams">The name or prefix with which it was created.</param>
+        /// <param name="path">The field.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IndexChange> DropIndexAsync(
+            string streams,
+            string path,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("drop_index"),
+                76,
+                call =>
+                {
+                    call.Add("streams", streams);
+                    call.Add("path", path);
+                },
+                r => IndexChange.Read(r),
+                cancellationToken);
+
         /// <summary>Limits the stored size of a tenant's retained events; requires the admin role
         /// on all tenants. Writes that would exceed the quota fail with
         /// <c>LIMIT_EXCEEDED</c>.</summary>
@@ -2137,6 +2179,22 @@ namespace Kimberlite.Client
 
         internal static RewindResult Read(RecordReader r) => new RewindResult
         {
+            Position = r.Number(),
+        };
+    }
+
+    /// <summary>The result of creating or dropping an index.</summary>
+    public sealed class IndexChange
+    {
+        /// <summary>Whether this call created or dropped the index.</summary>
+        public bool Changed { get; init; }
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        internal static IndexChange Read(RecordReader r) => new IndexChange
+        {
+            Changed = r.Number() != 0,
             Position = r.Number(),
         };
     }

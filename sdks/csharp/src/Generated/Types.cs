@@ -219,6 +219,9 @@ namespace Kimberlite.Client
         /// <summary>Saved views per tenant.</summary>
         public const int ViewsPerTenant = 1024;
 
+        /// <summary>Indexes on JSON fields per tenant.</summary>
+        public const int IndexesPerTenant = 64;
+
         /// <summary>A view's query and column declarations, together.</summary>
         public const int ViewBytes = 32768;
 

@@ -41,6 +41,8 @@ namespace Kimberlite.Client.Tests.Scenarios
             "CreateViewAsync",
             "DropViewAsync",
             "ListViewsAsync",
+            "CreateIndexAsync",
+            "DropIndexAsync",
             "SetQuotaAsync",
             "TenantUsageAsync",
         };
@@ -258,6 +260,16 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.ListViewsAsync();
                 return result;
             }
+            if (op == "create_index")
+            {
+                var result = await client.CreateIndexAsync(a.Text("streams"), a.Text("path"));
+                return result;
+            }
+            if (op == "drop_index")
+            {
+                var result = await client.DropIndexAsync(a.Text("streams"), a.Text("path"));
+                return result;
+            }
             if (op == "set_quota")
             {
                 var result = await client.SetQuotaAsync(a.Number("tenant"), a.Number("quota_bytes"));
@@ -346,6 +358,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             GroupStatus r => new object[] { r.Name, r.Principal, r.Workers, r.RemovalNotices, r.LagEvents, r.LagMs, r.Partitions, r.Parked, r.Position },
             ParkedResult r => new object[] { r.Events, r.Position },
             RewindResult r => new object[] { r.Position },
+            IndexChange r => new object[] { r.Changed, r.Position },
             CreateViewResult r => new object[] { r.Changed, r.Position },
             DropViewResult r => new object[] { r.Dropped, r.Position },
             ViewInfo r => new object[] { r.Name, r.Sql, r.Columns, r.Version, r.CreatedBy, r.CreatedNs },

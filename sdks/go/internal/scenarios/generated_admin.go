@@ -230,6 +230,12 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 	case "list_views":
 		result, err := client.ListViews(ctx)
 		return result, err
+	case "create_index":
+		result, err := client.CreateIndex(ctx, a.text("streams"), a.text("path"))
+		return result, err
+	case "drop_index":
+		result, err := client.DropIndex(ctx, a.text("streams"), a.text("path"))
+		return result, err
 	case "set_quota":
 		result, err := client.SetQuota(ctx, a.number("tenant"), a.number("quota_bytes"))
 		return result, err

@@ -104,6 +104,7 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
+        IndexChange,
         IssuedProof,
         MemberRemoval,
         ParkedEvent,
@@ -145,10 +146,11 @@ else:
         "admin": """
             BlockingEvent BlockingEvents ClockConfirmation ClockStatus CreateViewResult
             DeleteStreamResult DropViewResult ErasureReaders ErasureReceipt ErasureSettlement
-            EventRange ExpireResult GroupStatus HistoryReport IssuedProof MemberRemoval ParkedEvent
-            ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
-            RemovalStatus RewindResult SetPolicyResult TenantUsage TokenIdentity VerifiedCheckpoint
-            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
+            EventRange ExpireResult GroupStatus HistoryReport IndexChange IssuedProof MemberRemoval
+            ParkedEvent ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult
+            RemovalNotice RemovalStatus RewindResult SetPolicyResult TenantUsage TokenIdentity
+            VerifiedCheckpoint ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint
+            verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -214,6 +216,7 @@ __all__ = [
     "ForkedError",
     "GroupStatus",
     "HistoryReport",
+    "IndexChange",
     "InternalError",
     "InvalidArgumentError",
     "InvalidDataClassError",

@@ -841,6 +841,9 @@ class Limit:
     VIEWS_PER_TENANT: Final = 1024
     """Saved views per tenant."""
 
+    INDEXES_PER_TENANT: Final = 64
+    """Indexes on JSON fields per tenant."""
+
     VIEW_BYTES: Final = 32768
     """A view's query and column declarations, together."""
 

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
+        IndexChange,
         IssuedProof,
         ParkedResult,
         PlaceHoldResult,
@@ -823,6 +824,53 @@ class AdminMethods:
         call = Invocation(72)
         operation = call.operation("list_views", self._handle, timeout_ms)
         return read_view_list(self._queue.run(operation))
+
+    def create_index(
+        self: Any,
+        streams: str,
+        path: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> IndexChange:
+        """Indexes a JSON field, so that queries find its values without a scan. Existing events are
+        indexed in the background; the table `_indexes` shows when that is done.
+
+        :param streams:
+            A stream's name, or a prefix followed by `*`.
+        :param path:
+            The field, as in `mrn` or `$.patient.mrn`.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_index_change
+
+        call = Invocation(75)
+        call.text("streams", streams)
+        call.text("path", path)
+        operation = call.operation("create_index", self._handle, timeout_ms)
+        return read_index_change(self._queue.run(operation))
+
+    def drop_index(
+        self: Any,
+        streams: str,
+        path: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> IndexChange:
+        """Drops the index on a JSON field, if it exists.
+
+        :param streams:
+            The name or prefix with which it was created.
+        :param path:
+            The field.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_index_change
+
+        call = Invocation(76)
+        call.text("streams", streams)
+        call.text("path", path)
+        operation = call.operation("drop_index", self._handle, timeout_ms)
+        return read_index_change(self._queue.run(operation))
 
     def set_quota(
         self: Any,

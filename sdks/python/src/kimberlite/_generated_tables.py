@@ -82,6 +82,13 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
         ],
         [],
     ),
+    "_indexes": (
+        [
+            "*",
+            "created_ns",
+        ],
+        ["streams", "path"],
+    ),
     "_policies": (
         [
             "*",

@@ -776,6 +776,36 @@ def read_rewind_result(r: Reader) -> RewindResult:
     )
 
 
+@dataclasses.dataclass(frozen=True, init=False)
+class IndexChange:
+    """The result of creating or dropping an index."""
+
+    changed: bool
+    """Whether this call created or dropped the index."""
+    position: Position
+    """The position that the result reflects."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        changed: bool,
+        position: Position,
+    ) -> None:
+        vars(self).update(
+            changed=changed,
+            position=position,
+        )
+
+
+def read_index_change(r: Reader) -> IndexChange:
+    return IndexChange(
+        changed=bool(r.number()),
+        position=Position(r.number()),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class CreateViewResult:
     """The result of saving a view."""
@@ -950,6 +980,7 @@ __all__ = [
     "ExpireResult",
     "GroupStatus",
     "HistoryReport",
+    "IndexChange",
     "IssuedProof",
     "MemberRemoval",
     "ParkedEvent",

@@ -331,6 +331,26 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'create_index': {
+      const result = await client.createIndex(
+        a.text('streams'),
+        a.text('path'),
+        {
+          ...a.call,
+        },
+      );
+      return result;
+    }
+    case 'drop_index': {
+      const result = await client.dropIndex(
+        a.text('streams'),
+        a.text('path'),
+        {
+          ...a.call,
+        },
+      );
+      return result;
+    }
     case 'set_quota': {
       const result = await client.setQuota(
         a.number('tenant'),

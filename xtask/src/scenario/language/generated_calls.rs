@@ -380,6 +380,20 @@ pub const CALLS: &[Shape] = &[
         results: &[("views", List(&Record))],
     },
     Shape {
+        name: "create_index",
+        shows: "",
+        required: 2,
+        arguments: &[("streams", Text), ("path", Text)],
+        results: &[("changed", Bool), ("position", Number)],
+    },
+    Shape {
+        name: "drop_index",
+        shows: "",
+        required: 2,
+        arguments: &[("streams", Text), ("path", Text)],
+        results: &[("changed", Bool), ("position", Number)],
+    },
+    Shape {
         name: "set_quota",
         shows: "",
         required: 2,

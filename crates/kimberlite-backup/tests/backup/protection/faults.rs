@@ -54,7 +54,7 @@ impl World {
         self.node.engine.close();
         let disk = self.node.disk.restart();
         for name in disk.list().unwrap() {
-            if kind == 1 && (name.starts_with("state-") || name.starts_with("footer-")) {
+            if kind == 1 && ["state-", "footer-", "index-"].iter().any(|it| name.starts_with(it)) {
                 disk.remove(&name).unwrap();
             }
         }

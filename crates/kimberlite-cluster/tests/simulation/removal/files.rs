@@ -106,7 +106,8 @@ pub fn check_members(world: &World, model: &mut Model) {
 
 fn without_derived_files(machine: &Machine) -> Arc<dyn Disk> {
     let copy = machine.disk.faulty.duplicate().power_cycle(UnsyncedWrites::Lose);
-    let is_derived = |name: &&String| name.starts_with("state-") || name.starts_with("footer-");
+    let is_derived =
+        |name: &&String| ["state-", "footer-", "index-"].iter().any(|it| name.starts_with(it));
     copy.list().unwrap().iter().filter(is_derived).for_each(|name| copy.remove(name).unwrap());
     decrypting(SimulatedDisk::copy(copy))
 }

@@ -205,18 +205,24 @@ impl BlockMerge {
         }
         let (followed, mut runs) = (&self.followed, WrittenRuns::default());
         let is_followed = |stream: &Stream| followed.includes(stream, filter);
-        Some(notices.step(reads, round.upto, &is_followed, &mut runs.bytes).map(|written| {
-            let (Some(timestamp_ns), Followed::Tenant(..)) = (written, followed) else {
-                return (runs, None);
-            };
-            // The entry of a removal has no other events that a subscription could receive.
-            let place = Place::before(position + 1);
-            write_progress_at(&mut runs.bytes, place, timestamp_ns);
-            if let Some(scan) = &mut round.scan {
-                scan.place = scan.place.max(place);
-            }
-            (runs, Some(place))
-        }))
+        let prefix = match followed {
+            Followed::Stream(stream) => &stream.identity.name,
+            Followed::Tenant(..) => &filter.stream_prefix,
+        };
+        Some(notices.step(reads, round.upto, (prefix, &is_followed), &mut runs.bytes).map(
+            |written| {
+                let (Some(timestamp_ns), Followed::Tenant(..)) = (written, followed) else {
+                    return (runs, None);
+                };
+                // The entry of a removal has no other events that a subscription could receive.
+                let place = Place::before(position + 1);
+                write_progress_at(&mut runs.bytes, place, timestamp_ns);
+                if let Some(scan) = &mut round.scan {
+                    scan.place = scan.place.max(place);
+                }
+                (runs, Some(place))
+            },
+        ))
     }
 
     /// The place after all that it has given, between two rounds.
@@ -295,6 +301,7 @@ impl BlockMerge {
                     && from.position.max(1) <= changes.last_deleted.load(Ordering::SeqCst)
                 {
                     StreamFinder::new(&reads.applied, &reads.loader, caller.tenant_id())
+                        .within(&filter.stream_prefix)
                         .check_retained(from, &|stream| self.followed.includes(stream, filter))?;
                 }
                 Round::of_tenant(reads, (from, upto), streams, self.skips_expired)

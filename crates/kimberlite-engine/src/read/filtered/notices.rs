@@ -32,6 +32,9 @@ struct Notice {
     offsets: OffsetSet,
 }
 
+/// The prefix that their names have, and the exact test.
+type FollowedStreams<'a> = (&'a str, &'a dyn Fn(&Stream) -> bool);
+
 /// A subscription's progress through its tenant's removals.
 pub(super) struct NoticeCursor {
     tenant_id: u64,
@@ -74,10 +77,10 @@ impl NoticeCursor {
         &mut self,
         reads: &ReadPath,
         upto: u64,
-        is_followed: &dyn Fn(&Stream) -> bool,
+        followed: FollowedStreams<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<u64>, Error> {
-        let (notices, next_position) = self.search(reads, upto, is_followed)?;
+        let (notices, next_position) = self.search(reads, upto, followed)?;
         let mut timestamp_ns = None;
         for notice in notices.values() {
             let place = notice_place(reads, &notice.stream, self.next.position)?;
@@ -95,12 +98,15 @@ impl NoticeCursor {
         &self,
         reads: &ReadPath,
         upto: u64,
-        is_followed: &dyn Fn(&Stream) -> bool,
+        (prefix, is_followed): FollowedStreams<'_>,
     ) -> Result<(BTreeMap<u64, Notice>, u64), Error> {
         let (mut notices, mut next_position, mut visited) = (BTreeMap::new(), upto + 1, 0);
         let ledger = reads.applied.catalogue().ledger(self.tenant_id).cloned();
-        let Some(ledger) = ledger else { return Ok((notices, next_position)) };
-        let mut finder = StreamFinder::new(&reads.applied, &reads.loader, self.tenant_id);
+        let mut finder =
+            StreamFinder::new(&reads.applied, &reads.loader, self.tenant_id).within(prefix);
+        let Some(ledger) = ledger.filter(|_| finder.may_have_removals()) else {
+            return Ok((notices, next_position));
+        };
         let mut failure = None;
         visit_removals(&reads.loader, &ledger, self.next.position..upto + 1, None, |removal| {
             let (stream_id, reference) = match &removal.record {

@@ -13,6 +13,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, Operation, Place, limit};
 use super::excerpts;
 use super::merge::BlockMerge;
 use super::runs::{MergedBlocks, RunWriter, WrittenRuns};
+use super::unsent::{Recipe, SMALL_BYTES, UnsentRuns};
 use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess};
 use crate::caller::Caller;
 use crate::queue::Deadline;
@@ -46,7 +47,7 @@ pub(super) struct RunsPayload {
     /// The runs of earlier steps, which have no audit record yet.
     gathered: WrittenRuns,
     may_block: bool,
-    unsent: Bytes,
+    unsent: UnsentRuns,
     /// The audit records that must be durable before `unsent` leaves.
     recording: Option<BoxFuture<'static, Result<Tickets, Error>>>,
     tickets: Tickets,
@@ -75,7 +76,7 @@ impl RunsPayload {
             told: None,
             gathered: WrittenRuns::default(),
             may_block: false,
-            unsent: Bytes::new(),
+            unsent: UnsentRuns::default(),
             recording: None,
             tickets: HashMap::new(),
             end: None,
@@ -151,7 +152,7 @@ impl RunsPayload {
             match due {
                 Ok((runs, place)) => {
                     (self.told, self.must_yield) = (place.or(self.told), runs.bytes.is_empty());
-                    self.release(runs);
+                    self.release(runs, None);
                 }
                 Err(error) => self.end = Some(Err(error)),
             }
@@ -162,7 +163,7 @@ impl RunsPayload {
         {
             self.told = if runs.bytes.is_empty() { self.told } else { Some(place) };
             self.must_yield = runs.count == 0;
-            return self.release(runs);
+            return self.release(runs, None);
         }
         let mut runs = WrittenRuns::default();
         let mut result = Ok(());
@@ -173,10 +174,12 @@ impl RunsPayload {
                 excerpts::narrow(&self.reads.loader, &self.writer, &mut self.blocks);
             }
         }
+        let mut recipe = self.recipe();
         if !self.blocks.queue.is_empty() {
             // A search that has failed fails again after the blocks before it.
             result = self.writer.write(&self.reads, &mut self.blocks, &mut runs);
         }
+        recipe.iter_mut().for_each(|recipe| recipe.bytes.end += runs.bytes.len());
         self.must_yield = runs.bytes.is_empty();
         let is_through = result.is_ok() && self.blocks.queue.is_empty() && !self.writer.is_full();
         if self.writer.before_offset.is_none() {
@@ -195,11 +198,21 @@ impl RunsPayload {
             Err(error) => Some(Err(error)),
             Ok(()) => (self.is_read() && is_done).then_some(Ok(())),
         };
-        self.gather(runs);
+        self.gather(runs, recipe);
+    }
+
+    /// How the runs of the current blocks can be written again, if they may be large.
+    fn recipe(&self) -> Option<Recipe> {
+        let (MergedBlocks { queue, scanned }, start) = (&self.blocks, self.gathered.bytes.len());
+        let bytes: usize = queue.iter().map(|block| block.location.len()).sum();
+        (scanned.is_none() && bytes >= SMALL_BYTES).then(|| {
+            let blocks = queue.iter().cloned().collect();
+            Recipe { blocks, progress: self.writer.progress(), bytes: start..start }
+        })
     }
 
     /// Releases runs for sending, unless more can share their audit record.
-    fn gather(&mut self, mut runs: WrittenRuns) {
+    fn gather(&mut self, mut runs: WrittenRuns, recipe: Option<Recipe>) {
         if !self.gathered.bytes.is_empty() {
             self.gathered.bytes.append(&mut runs.bytes);
             self.gathered.audited.append(&mut runs.audited);
@@ -209,16 +222,12 @@ impl RunsPayload {
             self.gathered = runs;
             return;
         }
-        self.release(runs);
+        self.release(runs, recipe);
     }
 
-    fn release(&mut self, mut runs: WrittenRuns) {
-        if runs.bytes.len() < runs.bytes.capacity() / 4 {
-            // Flow control counts only the length of what a slow subscriber holds.
-            runs.bytes.shrink_to_fit();
-        }
+    fn release(&mut self, runs: WrittenRuns, recipe: Option<Recipe>) {
         self.record(runs.audited);
-        self.unsent = runs.bytes.into();
+        self.unsent = UnsentRuns::new(&self.reads, runs.bytes, recipe);
     }
 
     fn write_progress(&mut self, runs: &mut WrittenRuns, is_through: bool) {
@@ -302,13 +311,13 @@ impl PayloadStream for RunsPayload {
         if self.unsent.is_empty() && self.end == Some(Ok(())) {
             return Poll::Ready(None);
         }
-        self.poll_unsent(cx).map(|has_more| match has_more {
-            Ok(true) => Some(Ok(self.unsent.split_to(self.unsent.len().min(max_bytes.max(1))))),
-            Ok(false) => None,
-            Err(error) => {
-                (self.unsent, self.recording, self.end) = (Bytes::new(), None, Some(Ok(())));
-                Some(Err(error))
-            }
-        })
+        let chunk = ready!(self.poll_unsent(cx)).and_then(|has_more| {
+            let take = || self.unsent.take(&self.reads, &mut self.writer, max_bytes.max(1));
+            has_more.then(take).transpose()
+        });
+        if chunk.is_err() {
+            (self.unsent, self.recording, self.end) = (UnsentRuns::default(), None, Some(Ok(())));
+        }
+        Poll::Ready(chunk.transpose())
     }
 }

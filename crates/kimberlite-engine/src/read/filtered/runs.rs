@@ -16,6 +16,7 @@ use crate::read::read_path::ReadPath;
 use crate::state::Stream;
 
 /// A block that may have events which pass, from an offset on.
+#[derive(Clone)]
 pub(super) struct MergedBlock {
     pub(super) stream: Arc<Stream>,
     pub(super) location: BlockLocation,
@@ -31,6 +32,7 @@ pub(super) struct MergedBlocks {
 }
 
 /// How much may still be sent.
+#[derive(Clone, Copy)]
 pub(super) struct RunBounds {
     pub(super) events: u64,
     pub(super) bytes: u64,
@@ -147,6 +149,15 @@ impl RunWriter {
         self.has_written
     }
 
+    /// What writing changes. With the same progress, the same blocks give the same runs.
+    pub(super) fn progress(&self) -> (RunBounds, bool) {
+        (self.bounds, self.has_written)
+    }
+
+    pub(super) fn set_progress(&mut self, progress: (RunBounds, bool)) {
+        (self.bounds, self.has_written) = progress;
+    }
+
     /// The memory to reserve for the runs of so many stored bytes.
     pub(super) fn estimate_bytes(&self, stored_bytes: usize) -> usize {
         if self.wanted.is_empty() && self.partitions.is_none() { stored_bytes } else { 0 }
@@ -171,7 +182,9 @@ impl RunWriter {
         let mut stored: Vec<usize> = (0..count).collect();
         stored.sort_by_key(|at| (blocks[*at].location.segment, blocks[*at].location.start));
         let locations: Vec<_> = stored.iter().map(|at| blocks[*at].location).collect();
-        let bytes = BlockBatch::read(&reads.cached_loader, &locations)?;
+        let is_only = |stream: &&Arc<Stream>| blocks.iter().all(|b| Arc::ptr_eq(&b.stream, stream));
+        let stream = blocks.front().map(|block| &block.stream).filter(is_only);
+        let bytes = BlockBatch::read_from(&reads.cached_loader, &locations, stream.map(|s| &**s))?;
         let (mut starts, mut start) = (vec![0; count], 0);
         for (at, location) in stored.into_iter().zip(&locations) {
             starts[at] = start;

@@ -12,7 +12,7 @@ use kimberlite_wire::{Place, limit};
 
 use super::density::ScanAllowance;
 use super::runs::{RunWriter, WrittenRuns};
-use crate::blocks::{ScannedBlock, ScannedBlocks};
+use crate::blocks::{MAX_ENTRY_BYTES, ScannedBlock, ScannedBlocks};
 use crate::read::read_path::ReadPath;
 use crate::state::Stream;
 
@@ -74,6 +74,8 @@ impl LogScan {
         upto: u64,
         previous_offsets: &mut Vec<(usize, u64)>,
     ) -> Option<WrittenRuns> {
+        // The runs of a scan cannot be written again, so they must fit into the shared memory.
+        (reads.loader.held.available_permits() >= MAX_ENTRY_BYTES).then_some(())?;
         let source = (&reads.loader, &*reads.applied);
         let scanned = ScannedBlocks::read(source, &mut self.log, &self.stream_ids, upto)?;
         self.prefetch(&scanned.blocks);

@@ -5,9 +5,10 @@ use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
+use crate::sql::field_keys::wanted_keys;
 use crate::sql::running::extend_key;
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 10] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 12] = [
     function(c"kimberlite_order", 2, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
     }),
@@ -25,6 +26,12 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 10] = [
             (0..call.values.len())
                 .try_fold(0, |key, at| Some(extend_key(key, Some(scalar(call, at)?)))),
         )
+    }),
+    // Tables use it as a hint; see `tables::field_probe`.
+    function(c"kimberlite_seek", 2, |_| FunctionResult::Integer(1)),
+    function(c"kimberlite_field_keys", 2, |call| {
+        let keys = wanted_keys(scalar(call, 0), call.integer(1) == 1);
+        call.return_text(Vec::from_iter(keys.map(|key| key.to_string())).join(",").as_bytes())
     }),
     function(c"kimberlite_collate", 2, collate),
     function(c"kimberlite_not_date", 2, not_date),

@@ -31,6 +31,10 @@ impl PathColumn {
         &self.path
     }
 
+    pub(crate) fn steps(&self) -> &[PathStep] {
+        &self.steps
+    }
+
     /// Finds the value in an event; `None` if the event is not strict JSON. One that is known to be
     /// strict is not checked again.
     pub(crate) fn find(&self, text: &[u8], is_strict: bool) -> Option<FoundValue> {

@@ -17,7 +17,7 @@ use crate::sql::RetentionRows;
 use crate::sql::json::PathColumn;
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::{QuerySpace, TemporaryFile};
-use crate::sql::{QueryLimits, Snapshot};
+use crate::sql::{IndexedPath, QueryLimits, Snapshot};
 
 /// How long to wait before a retry when other queries hold all the memory.
 const RETRY_AFTER_MS: u32 = 200;
@@ -43,6 +43,8 @@ pub(crate) struct QueryState {
     current_event: CurrentEvent,
     /// The JSON paths that the compiled statement reads as columns.
     paths: OnceLock<Vec<PathColumn>>,
+    /// The indexes with which it was compiled, if any could matter.
+    pub(crate) indexes: OnceLock<Vec<Arc<IndexedPath>>>,
     /// Whether tables may count the rows of each group.
     may_group: AtomicBool,
     /// Whether tables may ask the index of attributes.
@@ -80,6 +82,7 @@ impl QueryState {
             short: AtomicBool::new(false),
             current_event: CurrentEvent::default(),
             paths: OnceLock::new(),
+            indexes: OnceLock::new(),
             may_group: AtomicBool::new(false),
             may_search: AtomicBool::new(false),
         }
@@ -142,6 +145,10 @@ impl QueryState {
         let Some(position) = position else { return Err(error) };
         lookups.deferred.push((position, error.detail + &self.current_event.advice()));
         Ok(())
+    }
+
+    pub(crate) fn indexes(&self) -> &[Arc<IndexedPath>] {
+        self.indexes.get().map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {

@@ -5,7 +5,7 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_sql::{Condition, Scalar, TimeForm};
+use kimberlite_sql::{Condition, Scalar, StringForm, TimeForm};
 use kimberlite_wire::{Column, Error, ErrorCode, Value};
 
 use super::bound_stream::BoundStream;
@@ -15,7 +15,7 @@ use super::connection::{SqliteConnection, start_sqlite};
 use super::sqlite_statement::SqliteStatement;
 use crate::sql::running::{QueryScope, QueryState};
 use crate::sql::tables::KeyBounds;
-use crate::sql::{ALL_EVENTS, EventTable, QueryLimits, Snapshot, TableRead};
+use crate::sql::{ALL_EVENTS, EventTable, IndexedPath, QueryLimits, Snapshot, TableRead};
 use crate::state::View;
 
 /// A statement is not cached if its connection holds more than this after a query.
@@ -32,8 +32,8 @@ const SHORT_TIME: Duration = Duration::from_millis(1);
 /// A compiled statement.
 pub(super) struct CompiledStatement {
     sql: String,
-    /// The types of its parameters, and what numbers mean as times.
-    param_types: Vec<(Discriminant<Value>, TimeForm)>,
+    /// The types of its parameters, what numbers mean as times, and how strings compare.
+    param_types: Vec<(Discriminant<Value>, TimeForm, StringForm)>,
     /// Whether it is valid only for the values that its string parameters had.
     depends_on_strings: bool,
     pub(super) columns: Vec<Column>,
@@ -136,7 +136,12 @@ impl CompiledStatement {
         self.state.begin(Arc::clone(snapshot), limits);
         let is_current =
             |view: &Arc<View>| snapshot.view(&view.name).is_some_and(|now| Arc::ptr_eq(&now, view));
+        let has_same_indexes = |known: &Vec<Arc<IndexedPath>>| {
+            let id = |index: &Arc<IndexedPath>| index.declared.id;
+            snapshot.indexes().iter().map(id).eq(known.iter().map(id))
+        };
         self.views.iter().all(is_current)
+            && self.state.indexes.get().is_none_or(has_same_indexes)
             && self.streams.iter().all(|stream| stream.bind(&**snapshot))
     }
 
@@ -153,8 +158,10 @@ impl CompiledStatement {
     }
 }
 
-fn type_of(param: &Value) -> (Discriminant<Value>, TimeForm) {
-    (discriminant(param), Scalar::of(param).map_or(TimeForm::Other, Scalar::time_form))
+fn type_of(param: &Value) -> (Discriminant<Value>, TimeForm, StringForm) {
+    let string =
+        if let Value::String(text) = param { StringForm::of(text) } else { StringForm::Plain };
+    (discriminant(param), Scalar::of(param).map_or(TimeForm::Other, Scalar::time_form), string)
 }
 
 fn tables_of(streams: &[Arc<BoundStream>]) -> Vec<TableRead> {

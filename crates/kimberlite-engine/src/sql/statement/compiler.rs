@@ -22,7 +22,7 @@ use crate::sql::tables::{
     ErasuresTable, MAX_PATHS, REMOVALS_TABLE, RemovalsTable, RetentionRow, RetentionTable,
     StreamListTable, StreamTable, VIEWS_TABLE, ViewsTable,
 };
-use crate::sql::{ALL_EVENTS, EventTable, HoldRow, PolicyRow, STREAM_LIST};
+use crate::sql::{ALL_EVENTS, EventTable, HoldRow, IndexRow, PolicyRow, STREAM_LIST};
 use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
@@ -99,6 +99,8 @@ impl<'a> Compiler<'a> {
             self.add(name, RetentionTable::<HoldRow>::new(state)?);
         } else if name.eq_ignore_ascii_case(PolicyRow::TABLE) {
             self.add(name, RetentionTable::<PolicyRow>::new(state)?);
+        } else if name.eq_ignore_ascii_case(IndexRow::TABLE) {
+            self.add(name, RetentionTable::<IndexRow>::new(state)?);
         } else if name.eq_ignore_ascii_case(VIEWS_TABLE) {
             self.add(name, ViewsTable(state));
         } else if name.eq_ignore_ascii_case(REMOVALS_TABLE) {
@@ -172,6 +174,15 @@ impl Catalog for Compiler<'_> {
         }
         self.paths.push(PathColumn::new(path.as_bytes())?);
         Some(self.paths.len() - 1)
+    }
+
+    fn has_field_index(&mut self, table: &str, path: &str) -> bool {
+        let of_snapshot = || self.state.snapshot().map(|it| it.indexes()).unwrap_or_default();
+        let indexes = self.state.indexes.get_or_init(of_snapshot).iter();
+        let mut usable = indexes.filter(|it| table == ALL_EVENTS || it.declared.includes(table));
+        usable.any(|index| {
+            PathColumn::new(path.as_bytes()).is_some_and(|it| index.has_steps(it.steps()))
+        })
     }
 
     fn view(&self, name: &str) -> Option<ViewDefinition> {

@@ -17,6 +17,7 @@ use super::bounds::{Comparison, KeyColumn, narrow_range};
 use super::columns::{
     COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE, extra_paths,
 };
+use super::field_probe::{FieldProbe, is_seek};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
 use super::position_merge::TieOrder;
@@ -67,6 +68,7 @@ enum Condition {
     NamePattern(&'static [char]),
     Type,
     Subject,
+    Field,
 }
 
 impl Condition {
@@ -74,6 +76,7 @@ impl Condition {
         use Comparison::{Above, AtLeast, AtMost, Below, Equal};
         let comparison = comparison_of(operator);
         Some(match column {
+            _ if is_seek(operator) => Condition::Field,
             COLUMN_STREAM => match (c_int::from(operator), comparison) {
                 (ffi::SQLITE_INDEX_CONSTRAINT_LIKE, _) => Condition::NamePattern(&['%', '_']),
                 (ffi::SQLITE_INDEX_CONSTRAINT_GLOB, _) => Condition::NamePattern(&['*', '?', '[']),
@@ -100,7 +103,7 @@ impl Condition {
         match self {
             Condition::Name => (ASSUMED_STREAMS, ASSUMED_STREAMS),
             Condition::NamePattern(_) => (16.0, 16.0),
-            Condition::Subject => (16.0, 1e5),
+            Condition::Subject | Condition::Field => (16.0, 1e5),
             // A type may be in every block.
             Condition::Type => (1.0, 1.5),
             // The index is coarse, and times may be in any order.
@@ -165,6 +168,11 @@ impl VirtualTable for AllEventsTable {
                     request.consume(index, operand);
                     true
                 }
+                Condition::Field if taken.contains(&condition) => false,
+                Condition::Field => {
+                    request.consume(index, operand);
+                    true
+                }
                 Condition::Name | Condition::Type | Condition::Subject if !may_search => false,
                 _ => !taken.contains(&condition) && request.observe(index, operand),
             };
@@ -177,7 +185,8 @@ impl VirtualTable for AllEventsTable {
         }
         request.set_plan_text(&text);
         // A subject has few events, and a hash join on it would not keep their order.
-        let order = merged_order(request).filter(|_| !taken.contains(&Condition::Subject));
+        let is_few = taken.iter().any(|it| matches!(it, Condition::Subject | Condition::Field));
+        let order = merged_order(request).filter(|_| !is_few);
         if order.is_some() {
             request.consume_order();
         }
@@ -220,7 +229,7 @@ impl TableCursor for AllEventsCursor {
     ) -> Result<(), Error> {
         let plan = operands.plan_text().and_then(parse_plan);
         let (columns, conditions) = plan.ok_or_else(|| self.state().memory_exceeded())?;
-        let (mut scope, mut searched) = (EventScope::default(), [None; 2]);
+        let (mut scope, mut searched, mut field) = (EventScope::default(), [None; 2], None);
         for (number, condition) in conditions.into_iter().enumerate() {
             let (key, string) = (|| operands.key(number), || operands.short_string(number));
             match condition {
@@ -238,9 +247,11 @@ impl TableCursor for AllEventsCursor {
                 }
                 Condition::Type => searched[0] = Some(number),
                 Condition::Subject => searched[1] = Some(number),
+                Condition::Field => field = FieldProbe::new(self.state(), operands, number),
             }
         }
-        let (wanted, columns) = (WantedValues::new(operands, searched, scope.times), Some(columns));
+        let (wanted, columns) =
+            (WantedValues::new(operands, searched, scope.times, field), Some(columns));
         let ties = if order & THEN_BY_NAME == 0 { TieOrder::Creation } else { TieOrder::Name };
         scope.order = (order & BY_POSITION != 0).then_some(ties);
         let backwards = order & DESCENDING != 0;

@@ -19,7 +19,7 @@ use super::name_conditions::{NameConditions, NameFinder};
 use super::position_merge::{PositionMerge, TieOrder};
 use super::wanted::EventMatcher;
 use crate::sql::running::QueryState;
-use crate::sql::{PositionedTable, StreamDirectory};
+use crate::sql::{FEW_STREAMS, PositionedTable, StreamDirectory};
 
 pub(super) const COLUMN_STREAM: c_int = 0;
 pub(super) const COLUMN_POSITION: c_int = 1;
@@ -29,8 +29,6 @@ pub(super) const FIRST_EVENT_COLUMN: c_int = 2;
 /// SQLite needs unique row ids for OR and RIGHT JOIN. These low bits hold the event's offset, and
 /// the others the stream's id.
 const OFFSET_BITS: u32 = 37;
-/// Up to this many streams are searched one by one, without first asking which of them can match.
-const FEW_STREAMS: usize = 64;
 /// The cost of listing a stream and including it in a search.
 const LISTING_COST: u64 = 256;
 const EVENTS_BETWEEN_CHECKS: u64 = 256;
@@ -155,6 +153,37 @@ impl AllEventsScan {
         self.directory.clone().ok_or_else(missing)
     }
 
+    /// The ascending ids of the streams that may have a matching event.
+    fn find_streams(
+        &mut self,
+        directory: &dyn StreamDirectory,
+        names: &NameConditions,
+        matcher: Option<&EventMatcher>,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<Vec<u64>, Error> {
+        // An index can name the streams only if it includes all that the names allow.
+        let fields = matcher.and_then(|matcher| matcher.field.as_ref());
+        let mut filters =
+            fields.iter().flat_map(|field| &field.indexes).filter_map(|(index, filter)| {
+                names.implies_prefix(index.declared.prefix()?).then_some(filter)
+            });
+        let found = filters.next().and_then(|it| directory.streams_with(it, may_continue));
+        if let Some(ids) = found {
+            self.cost += READ_COST + LISTING_COST * ids.len() as u64;
+            return Ok(ids);
+        }
+        let filter = matcher.map(|matcher| &matcher.filter).filter(|it| !it.allows_all());
+        let of_any_name = filter.filter(|_| *names == NameConditions::default());
+        if let Some(ids) = of_any_name.and_then(|it| directory.streams_with(it, may_continue)) {
+            self.cost += READ_COST + LISTING_COST * ids.len() as u64;
+            return Ok(ids);
+        }
+        let ids = self.finder.find(directory, names)?;
+        self.cost += LISTING_COST * ids.len() as u64;
+        let filter = filter.filter(|_| ids.len() > FEW_STREAMS);
+        Ok(filter.and_then(|it| directory.candidates(&ids, it, may_continue)).unwrap_or(ids))
+    }
+
     /// Starts reading a stream, if it has events within the scope. `slot` is its number in the merge.
     fn enter(
         &mut self,
@@ -221,11 +250,8 @@ impl RowSource for AllEventsScan {
         // The work depends on the number of streams, so it does not belong on the caller's thread.
         check(!self.state.is_short())?;
         let directory = self.directory()?;
-        let mut ids = self.finder.find(&*directory, &scope.names)?;
-        self.cost += LISTING_COST * ids.len() as u64;
-        if let Some(matcher) = matcher.as_ref().filter(|_| ids.len() > FEW_STREAMS) {
-            ids = directory.candidates(&ids, &matcher.filter, may_continue).unwrap_or(ids);
-        }
+        let mut ids =
+            self.find_streams(&*directory, &scope.names, matcher.as_deref(), may_continue)?;
         self.merge = scope.order.map(|ties| {
             let spans = directory.spans(&std::mem::take(&mut ids), ties == TieOrder::Name);
             PositionMerge::new(spans, &scope.positions, backwards)

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_log::BlockLocation;
+use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::block_reader::{BlockReader, READ_COST};
@@ -17,12 +17,18 @@ use crate::blocks::PartialReads;
 
 /// With a smaller gap between two candidates, reading its blocks is cheaper than another read.
 const MAX_GAP_BYTES: u64 = 2 << 10;
+/// A field's candidates with at most so many events between them are read together.
+const MAX_GAP_EVENTS: u64 = 16;
 /// How long a short run may search for its next rows.
 const SHORT_SEARCH: Duration = Duration::from_millis(1);
 
 /// A search that is under way.
 pub(super) struct AttributeScan {
     matcher: Arc<EventMatcher>,
+    /// The filter for the stream's index on a field, and the least that a step should cover.
+    field: Option<(Arc<AttributeFilter>, u64)>,
+    /// How many events to scan before the next step, because the last one found too many.
+    unsearched_events: u64,
     backwards: bool,
     /// The ids that the index was asked about last, and the blocks that are left of its answer.
     asked: Range<u64>,
@@ -35,14 +41,30 @@ pub(super) struct AttributeScan {
 impl AttributeScan {
     pub(super) fn new(
         matcher: Arc<EventMatcher>,
+        stream: &str,
         ids: Range<u64>,
         backwards: bool,
     ) -> AttributeScan {
         let blocks = Vec::new().into_iter().peekable();
         // A long list costs more to look up in each of many short streams than they cost to read.
         let is_short = matcher.values > 16 * (ids.end - ids.start);
+        let field = matcher.field.as_ref();
+        let field = field.and_then(|it| Some((it.filter_for(stream)?.clone(), it.step_events)));
+        let is_short = match &field {
+            Some((_, step_events)) => *step_events > ids.end - ids.start,
+            None => is_short || matcher.filter.allows_all(),
+        };
         let (rest, candidates) = if is_short { (0..0, ids) } else { (ids, 0..0) };
-        AttributeScan { matcher, backwards, asked: 0..0, blocks, rest, candidates }
+        AttributeScan {
+            matcher,
+            field,
+            unsearched_events: 0,
+            backwards,
+            asked: 0..0,
+            blocks,
+            rest,
+            candidates,
+        }
     }
 
     /// The next consecutive events in the direction of the scan; `None` at its end.
@@ -66,6 +88,14 @@ impl AttributeScan {
                 continue;
             } else if self.rest.is_empty() {
                 return Ok(None);
+            } else if self.unsearched_events > 0 {
+                let Range { start, end } = self.rest;
+                let count = std::mem::take(&mut self.unsearched_events).min(end - start);
+                (self.candidates, self.rest) = match self.backwards {
+                    false => (start..start + count, start + count..end),
+                    true => (end - count..end, start..end - count),
+                };
+                reader.expect_events(count);
             } else {
                 self.ask_index(reader)?;
             }
@@ -77,8 +107,13 @@ impl AttributeScan {
     fn ask_index(&mut self, reader: &mut BlockReader) -> Result<(), Error> {
         self.asked = std::mem::take(&mut self.rest);
         reader.effort.cost += READ_COST;
-        match reader.table().candidates(&self.matcher.filter, self.asked.clone(), self.backwards)? {
+        let filter = self.field.as_ref().map_or(&self.matcher.filter, |(filter, _)| filter);
+        match reader.table().candidates(filter, self.asked.clone(), self.backwards)? {
             Some(found) => {
+                let covered =
+                    (self.asked.end - self.asked.start) - (found.rest.end - found.rest.start);
+                let least = self.field.as_ref().map_or(0, |(_, step_events)| *step_events);
+                self.unsearched_events = least.saturating_sub(covered);
                 (self.blocks, self.rest) = (found.blocks.into_iter().peekable(), found.rest);
             }
             None => self.candidates = self.asked.clone(),
@@ -88,6 +123,10 @@ impl AttributeScan {
 
     /// Continues with a block and, unless it is read in part, the candidates close to it.
     fn take_blocks(&mut self, first: BlockLocation, reader: &mut BlockReader) -> Result<(), Error> {
+        if self.field.is_some() {
+            self.take_events(first.first_offset..first.end_offset(), reader);
+            return Ok(());
+        }
         let (mut low, mut high) = (first, first);
         if self.matcher.subjects.is_some() && PartialReads::suits(&first) {
             reader.open_in_part(&first)?;
@@ -104,6 +143,18 @@ impl AttributeScan {
             low.first_offset.max(self.asked.start)..high.end_offset().min(self.asked.end);
         reader.expect_bytes((high.start - low.start) as usize + high.len());
         Ok(())
+    }
+
+    /// Continues with a field's candidates, and those close to them.
+    fn take_events(&mut self, mut ids: Range<u64>, reader: &mut BlockReader) {
+        while let Some(next) = self.blocks.next_if(|next| {
+            next.first_offset <= ids.end + MAX_GAP_EVENTS
+                && ids.start <= next.end_offset() + MAX_GAP_EVENTS
+        }) {
+            ids = ids.start.min(next.first_offset)..ids.end.max(next.end_offset());
+        }
+        self.candidates = ids.start.max(self.asked.start)..ids.end.min(self.asked.end);
+        reader.expect_events(ids.end - ids.start);
     }
 }
 

@@ -23,6 +23,8 @@ use crate::state::OffsetSet;
 /// long scan takes few reads.
 const FIRST_LOAD_BYTES: usize = 32 << 10;
 const LARGEST_LOAD_BYTES: usize = 256 << 10;
+/// For so few events, only parts of a large block are read.
+const MAX_LOOKUP_EVENTS: u64 = 32;
 
 /// The cost of a system call or an index step. The unit is the cost of reading one byte.
 pub(super) const READ_COST: u64 = 4 << 10;
@@ -157,6 +159,11 @@ impl BlockReader {
     pub(crate) fn expect_bytes(&mut self, bytes: usize) {
         self.is_lookup = false;
         self.next_load_bytes = bytes.min(FIRST_LOAD_BYTES);
+    }
+
+    /// Goes on with so many consecutive events. What follows them is not needed.
+    pub(super) fn expect_events(&mut self, events: u64) {
+        self.start(if events <= MAX_LOOKUP_EVENTS { 1 } else { events }, self.backwards);
     }
 
     /// The timestamp of the event.

@@ -96,7 +96,8 @@ impl RowSource for EventScan {
         self.step = if backwards { u64::MAX } else { 1 };
         self.scan(ids);
         self.reader.start(self.left, backwards);
-        self.search = matcher.map(|matcher| AttributeScan::new(matcher, ids.clone(), backwards));
+        let name = self.reader.table().name();
+        self.search = matcher.map(|it| AttributeScan::new(it, name, ids.clone(), backwards));
         self.find_more(may_continue)
     }
 

@@ -16,6 +16,7 @@ mod cell;
 mod columns;
 mod erasures;
 mod event_scan;
+mod field_probe;
 mod groups;
 mod join_scan;
 mod join_table;
@@ -57,7 +58,7 @@ mod tests {
 
     use super::virtual_table::VirtualTable;
     use super::*;
-    use crate::sql::snapshot::{HoldRow, PolicyRow};
+    use crate::sql::snapshot::{HoldRow, IndexRow, PolicyRow};
 
     fn columns_of<T: VirtualTable>() -> BTreeSet<&'static str> {
         let (_, definitions) = T::schema().to_str().unwrap().split_once('(').unwrap();
@@ -77,6 +78,7 @@ mod tests {
             ("_erasures", columns_of::<ErasuresTable>()),
             ("_events", columns_of::<AllEventsTable>()),
             ("_holds", columns_of::<RetentionTable<HoldRow>>()),
+            ("_indexes", columns_of::<RetentionTable<IndexRow>>()),
             ("_policies", columns_of::<RetentionTable<PolicyRow>>()),
             ("_removals", columns_of::<RemovalsTable>()),
             ("_streams", columns_of::<StreamListTable>()),

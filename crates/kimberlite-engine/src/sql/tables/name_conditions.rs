@@ -33,6 +33,11 @@ impl NameConditions {
         }
     }
 
+    /// Whether every name that fulfils them begins like this, whatever its case.
+    pub(super) fn implies_prefix(&self, prefix: &str) -> bool {
+        self.prefix.starts_with(&prefix.to_ascii_lowercase())
+    }
+
     fn is_within_bounds(&self, name: &str) -> bool {
         let excludes = |(bound, side): &(String, Ordering)| {
             let lower = |byte: u8| byte.to_ascii_lowercase();

@@ -37,6 +37,11 @@ impl<'a> Operands<'a> {
         Operands { values, plan_text }
     }
 
+    /// The number of the last operand.
+    pub(super) fn last(&self) -> usize {
+        self.values.len().saturating_sub(1)
+    }
+
     /// The string stored with the plan; `None` if there is none, or was no memory for it.
     pub(super) fn plan_text(&self) -> Option<&'a str> {
         self.plan_text?.to_str().ok()

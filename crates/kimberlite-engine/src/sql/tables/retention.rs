@@ -1,4 +1,4 @@
-//! The tables `_holds` and `_policies`.
+//! The tables `_holds`, `_indexes` and `_policies`.
 
 use std::ffi::{CStr, c_int};
 use std::marker::PhantomData;
@@ -10,7 +10,7 @@ use super::cell::Cell;
 use super::operands::Operands;
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::running::QueryState;
-use crate::sql::snapshot::{HoldRow, PolicyRow, RetentionRows};
+use crate::sql::snapshot::{HoldRow, IndexRow, PolicyRow, RetentionRows};
 
 /// A row of one of these tables.
 pub(crate) trait RetentionRow: Sized + 'static {
@@ -65,6 +65,28 @@ impl RetentionRow for PolicyRow {
             5 => Cell::Integer(self.policy.whole_stream.into()),
             6 => Cell::Integer(self.policy.pack_blocks.into()),
             7 => Cell::Integer(self.policy.delete_empty.into()),
+            _ => Cell::Null,
+        }
+    }
+}
+
+impl RetentionRow for IndexRow {
+    const TABLE: &'static str = "_indexes";
+    const SCHEMA: &'static CStr = c"CREATE TABLE x(streams TEXT, path TEXT, ready INTEGER, \
+        created_by TEXT, created INTEGER, created_ns INTEGER HIDDEN)";
+
+    fn all(rows: &RetentionRows) -> &[IndexRow] {
+        &rows.indexes
+    }
+
+    fn cell(&self, column: c_int) -> Cell<'_> {
+        match column {
+            0 => Cell::Text(self.index.streams.as_bytes()),
+            1 => Cell::Text(self.index.path.as_bytes()),
+            2 => Cell::Integer(self.is_ready.into()),
+            3 => Cell::Text(self.index.created_by.as_bytes()),
+            4 => Cell::unsigned(self.index.created_ns / 1_000_000_000),
+            5 => Cell::unsigned(self.index.created_ns),
             _ => Cell::Null,
         }
     }

@@ -8,8 +8,11 @@ use std::sync::Arc;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::bounds::{Comparison, KeyBounds};
-use super::columns::{self, COLUMN_ID, COLUMN_PATH, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS};
+use super::columns::{
+    self, COLUMN_ID, COLUMN_PATH, COLUMN_SUBJECT, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS,
+};
 use super::event_scan::EventScan;
+use super::field_probe::{FieldProbe, is_seek};
 use super::groups::{GroupCounter, GroupedRows};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
@@ -25,6 +28,8 @@ use crate::sql::running::QueryState;
 
 /// The columns whose conditions become a range of ids.
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
+/// Ends the text of a plan whose last operand has the keys of a field.
+const FIELD_WORD: &str = " field";
 /// How many events a short run may count.
 const SHORT_EVENTS: u64 = 1_000;
 /// How many events are counted between two checks whether the query may continue.
@@ -74,10 +79,18 @@ impl VirtualTable for StreamTable {
             plan_search(request, &mut plan, &mut estimate);
             times = plan_times(request, plan.time_operand(), &mut estimate);
         }
+        let seek = request.conditions().iter().position(|&(_, op, usable)| usable && is_seek(op));
+        let seek = seek.filter(|_| !estimate.is_one_row);
+        if let Some(index) = seek {
+            request.consume(index, request.operand_count());
+            estimate.search(COLUMN_SUBJECT);
+            times += FIELD_WORD;
+        }
         if let Some(descends) = direction_of(&request.order()) {
             request.consume_order();
             plan.backwards = descends;
         } else if self.state.may_group()
+            && seek.is_none()
             && request.used() & KEY_BITS & !consumed == 0
             && let Some((COLUMN_PATH, descends)) = request.grouped(KEY_BITS)
         {
@@ -136,12 +149,16 @@ impl TableCursor for StreamCursor {
         }
         let ids = bounds.ids(self.rows.source.reader.table())?;
         let searched = [0, 1].map(|at| plan.searched[at].then(|| plan.searched_operand(at)));
-        let mut words = operands.plan_text().unwrap_or_default().split(' ');
+        let text = operands.plan_text().unwrap_or_default();
+        let before_field = text.strip_suffix(FIELD_WORD);
+        let field =
+            before_field.and_then(|_| FieldProbe::new(self.state(), operands, operands.last()));
+        let mut words = before_field.unwrap_or(text).split(' ');
         let columns = words.next().and_then(|used| used.parse().ok());
         let times = planned_times(words, plan.time_operand(), operands);
         let request = ScanRequest {
             scope: ids.clone(),
-            wanted: WantedValues::new(operands, searched, times),
+            wanted: WantedValues::new(operands, searched, times, field),
             backwards: plan.backwards && !plan.groups,
             columns,
         };

@@ -132,6 +132,14 @@ impl PlanRequest<'_> {
         usage.omit = 1;
     }
 
+    /// How many conditions have become operands.
+    pub(crate) fn operand_count(&self) -> c_int {
+        let count = usize::try_from(self.0.nConstraint).unwrap_or(0);
+        // SAFETY: there are as many usages as constraints.
+        let operand = |index| unsafe { (*self.0.aConstraintUsage.add(index)).argvIndex };
+        (0..count).map(operand).max().unwrap_or(0)
+    }
+
     /// Asks for the value of condition `index` as operand number `operand`, and for all values of
     /// an IN at once. SQLite still checks the condition. False if it would pass them one by one.
     pub(crate) fn observe(&mut self, index: usize, operand: c_int) -> bool {
@@ -312,7 +320,7 @@ impl<T: VirtualTable> Callbacks<T> {
         xSync: None,
         xCommit: None,
         xRollback: None,
-        xFindFunction: None,
+        xFindFunction: Some(find_function),
         xRename: None,
         xSavepoint: None,
         xRelease: None,
@@ -320,6 +328,34 @@ impl<T: VirtualTable> Callbacks<T> {
         xShadowName: None,
         xIntegrity: None,
     };
+}
+
+/// Makes SQLite offer `kimberlite_seek(column, keys)` to the table as a condition.
+unsafe extern "C" fn find_function(
+    _table: *mut ffi::sqlite3_vtab,
+    _arguments: c_int,
+    name: *const c_char,
+    function: *mut Option<
+        unsafe extern "C" fn(*mut ffi::sqlite3_context, c_int, *mut *mut ffi::sqlite3_value),
+    >,
+    _data: *mut *mut c_void,
+) -> c_int {
+    unsafe extern "C" fn is_true(
+        context: *mut ffi::sqlite3_context,
+        _: c_int,
+        _: *mut *mut ffi::sqlite3_value,
+    ) {
+        // SAFETY: the context is valid for the length of the callback.
+        unsafe { ffi::sqlite3_result_int(context, 1) }
+    }
+    // SAFETY: SQLite passes a C string, and a place for the function.
+    unsafe {
+        if CStr::from_ptr(name) != c"kimberlite_seek" {
+            return 0;
+        }
+        *function = Some(is_true);
+    }
+    ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION
 }
 
 /// Runs the body of a callback. Notes an error or panic and returns SQLITE_ERROR.

@@ -1,12 +1,14 @@
-//! The types, subjects and times that a scan looks for.
+//! The types, subjects, times and fields that a scan looks for.
 //!
 //! SQLite rechecks these conditions, so a match may be too loose but never too strict.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
 
 use super::bounds::EventTimeBounds;
+use super::field_probe::FieldProbe;
 use super::operands::Operands;
 
 /// The values of `=` and IN conditions. An empty list allows every event.
@@ -15,6 +17,7 @@ pub(super) struct WantedValues {
     pub(super) types: Vec<Vec<u8>>,
     pub(super) subjects: Vec<Vec<u8>>,
     times: Option<RangeInclusive<i64>>,
+    field: Option<Arc<FieldProbe>>,
 }
 
 impl WantedValues {
@@ -24,6 +27,7 @@ impl WantedValues {
         operands: &Operands<'_>,
         numbers: [Option<usize>; 2],
         times: EventTimeBounds,
+        field: Option<FieldProbe>,
     ) -> Option<Self> {
         let [types, subjects] =
             numbers.map(|number| match number.and_then(|number| operands.texts(number)) {
@@ -32,7 +36,9 @@ impl WantedValues {
             });
         let times = times.range();
         let is_possible = times.as_ref().is_none_or(|times| !times.is_empty());
-        is_possible.then_some(WantedValues { types: types?, subjects: subjects?, times })
+        let (types, subjects) = (types?, subjects?);
+        let field = field.filter(|_| subjects.is_empty()).map(Arc::new);
+        is_possible.then_some(WantedValues { types, subjects, times, field })
     }
 
     /// `None` if every event is wanted.
@@ -43,7 +49,13 @@ impl WantedValues {
             filter = filter.with_times(times.clone());
         }
         let subjects = SubjectMatcher::new(&self.subjects);
-        (!filter.allows_all()).then_some(EventMatcher { filter, subjects, values })
+        let field = self.field.clone();
+        (!filter.allows_all() || field.is_some()).then_some(EventMatcher {
+            filter,
+            subjects,
+            values,
+            field,
+        })
     }
 }
 
@@ -53,6 +65,8 @@ pub(super) struct EventMatcher {
     pub(super) subjects: Option<SubjectMatcher>,
     /// How many values the index has to look up.
     pub(super) values: u64,
+    /// It replaces the rest in the streams that have an index on the field.
+    pub(super) field: Option<Arc<FieldProbe>>,
 }
 
 pub(super) enum SubjectMatcher {

@@ -24,10 +24,11 @@ pub fn note(site: &Site, text: &str) {
 }
 
 pub fn wait_for_footers(disk: &FaultyDisk) {
-    wait_until("every complete segment has a footer", || {
+    wait_until("every complete segment has a footer and a merged run", || {
         let count = |prefix| names(disk, prefix).iter().filter(|n| !n.contains('.')).count();
         let complete = count("segment-") - 1;
-        count("footer-0-") >= complete && count("footer-1-") >= complete / 16
+        let merged = (0..8).map(|digit| complete >> (2 * digit) & 3).sum::<usize>();
+        count("footer-0-") >= complete && count("index-") == merged
     });
 }
 
@@ -74,7 +75,7 @@ fn compare_with_scan(officer: &Client, subjects: impl IntoIterator<Item = String
     total
 }
 
-/// Texts in any case, script and quoting are found in recent segments, footers and merged footers.
+/// Texts in any case, script and quoting are found in recent segments and in runs.
 #[test]
 fn the_index_finds_what_a_scan_finds() {
     const WORDS: [&str; 10] = ["a", "B", "7", "n", "é", "患", "/", "'", "\\", "-"];
@@ -94,7 +95,7 @@ fn the_index_finds_what_a_scan_finds() {
         let long = "a/b/c/d/e/f/g/h/i/j/k/7";
         note(&site, long);
         wait_for_footers(&site.disk);
-        assert!(!names(&site.disk, "footer-1-").is_empty());
+        assert!(names(&site.disk, "segment-").len() > 17);
         let subjects = (0..60).map(|_| text(&WORDS, 3)).chain([long.to_string()]);
         assert!(compare_with_scan(&site, subjects) > 400);
     }

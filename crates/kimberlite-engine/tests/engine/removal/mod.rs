@@ -3,6 +3,7 @@
 mod access_report;
 mod clocks;
 mod compression;
+mod costs;
 mod crashes;
 mod deletion;
 mod expiry;
@@ -15,7 +16,7 @@ mod reads;
 mod report_files;
 mod requests;
 mod resent;
-mod residue;
+pub mod residue;
 mod selection;
 pub mod site;
 mod stale_writes;

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use kimberlite_engine::KeyRing;
 use kimberlite_log::{
-    AttributeFilter, Disk, EncryptedDisk, EntryDraft, EntryKind, FaultyDisk, LogOptions, LogWriter,
-    segment_file,
+    Disk, EncryptedDisk, EntryDraft, EntryKind, FaultyDisk, LogOptions, LogWriter, segment_file,
 };
 use kimberlite_testbed::with_decompressed;
 use kimberlite_wire::block::{BlockDraft, content_hash, write_block};
+use kimberlite_wire::sha256::Sha256;
 use kimberlite_wire::*;
+use siphasher::sip::SipHasher13;
 
 use super::mentions::{note, wait_for_footers};
 use super::site::*;
@@ -26,32 +27,55 @@ fn number(bytes: &[u8], at: usize, len: usize) -> usize {
     bytes[at..at + len].iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte))
 }
 
-/// The keys in a footer's attribute list.
-fn footer_keys(footer: &[u8]) -> Vec<u32> {
-    let directory = number(footer, 112, 4);
-    if directory == 0 {
-        return Vec::new();
+fn varint(bytes: &mut &[u8]) -> u64 {
+    let number = bytes.split_off(..=bytes.iter().position(|byte| *byte < 0x80).unwrap()).unwrap();
+    number.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f))
+}
+
+/// The keys in a run, each with a major and a minor part.
+pub fn run_keys(run: &[u8]) -> Vec<(u64, u64)> {
+    let part = |entry: &[u8], at| &run[number(entry, at, 8)..][..number(entry, at + 8, 4)];
+    let parts_in = |directory| <[u8]>::chunks(directory, 40).map(|entry| part(entry, 24));
+    let mut keys = Vec::new();
+    for mut page in parts_in(part(run, 80)).flat_map(parts_in) {
+        let (mut major, mut minor) = (0, 0);
+        while !page.is_empty() {
+            let [step, next, len] = [0; 3].map(|_| varint(&mut page));
+            (major, minor) = (major + step, if step == 0 { minor + next } else { next });
+            keys.push((major, minor));
+            page = &page[len as usize..];
+        }
     }
-    assert_eq!(number(footer, directory, 4), 1, "the list has one page");
-    let page = &footer[directory - number(footer, directory + 12, 4)..directory];
-    let varints = page.split_inclusive(|byte| *byte < 0x80);
-    let values = varints.map(|v| v.iter().rev().fold(0, |n, byte| n << 7 | u32::from(byte & 0x7f)));
-    let mut keys = vec![number(footer, directory + 8, 4) as u32];
-    values.step_by(2).skip(1).for_each(|step| keys.push(keys[keys.len() - 1] + step));
     keys
 }
 
-fn key_in(stream_id: u64, hash: u32) -> u32 {
-    const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
-    let product = u128::from(stream_id ^ MULTIPLIER.rotate_left(32)) * u128::from(MULTIPLIER);
-    hash.wrapping_add((product ^ product >> 64) as u32)
+fn content(disk: &dyn Disk, name: &str) -> Vec<u8> {
+    let file = disk.open_for_reading(name).unwrap();
+    let mut bytes = vec![0; file.len().unwrap() as usize];
+    file.read_at(0, &mut bytes).unwrap();
+    bytes
 }
 
-/// The keys of the subject and of the period of its time.
-fn secret_keys(stream_id: u64) -> [(&'static str, u32); 2] {
-    let period = (TIME_NS.abs_diff(i64::MIN) >> 42) as u32;
-    [("hash", AttributeFilter::hash_subject(SUBJECT.as_bytes())), ("period", period)]
-        .map(|(what, hash)| (what, key_in(stream_id, hash)))
+/// The major part of a key. The hash's secret comes from the header of the last segment.
+fn major(disk: &dyn Disk, kind: u64, value: &[u8]) -> u64 {
+    let last = disk.list().unwrap().into_iter().filter(|name| name.starts_with("segment-")).max();
+    let (header, mut digest) = (content(disk, &last.unwrap()), Sha256::new());
+    [&header[16..32], &header[12..16]].iter().for_each(|part| digest.update(part));
+    kind << 56 | SipHasher13::new_with_key(digest.finish().first_chunk().unwrap()).hash(value) >> 24
+}
+
+/// The keys of the secret event's attributes.
+fn secret_keys(disk: &dyn Disk, stream_id: u64) -> [(&'static str, (u64, u64)); 5] {
+    let (period, key) = (TIME_NS.abs_diff(i64::MIN) >> 42, |kind, value: &str| {
+        (major(disk, kind, value.as_bytes()), stream_id)
+    });
+    [
+        ("subject", key(2, SUBJECT)),
+        ("type", key(3, "secret-type")),
+        ("id", key(4, "secret-id")),
+        ("period", (6 << 56 | period, stream_id)),
+        ("stream's period", (7 << 56 | stream_id, period)),
+    ]
 }
 
 fn decrypted(disk: FaultyDisk, keys: Option<&KeyRing>) -> Arc<dyn Disk> {
@@ -83,14 +107,15 @@ fn search(
 ) -> BTreeSet<String> {
     let (mut files, mut found) = (Vec::new(), BTreeSet::new());
     for name in disk.list().unwrap() {
-        let file = disk.open_for_reading(&name).unwrap();
-        let mut bytes = vec![0; file.len().unwrap() as usize];
-        file.read_at(0, &mut bytes).unwrap();
-        if name.starts_with("footer-") {
-            for (id, keys) in streams.map(|id| (id, secret_keys(id))) {
-                let listed = keys.iter().filter(|(_, key)| footer_keys(&bytes).contains(key));
-                found.extend(listed.map(|(what, _)| format!("{what} {id} in {}", &name[..8])));
+        let bytes = content(&*disk, &name);
+        if name.starts_with("index-") {
+            let keys = run_keys(&bytes);
+            for id in streams {
+                let listed = secret_keys(&*disk, id).into_iter().filter(|it| keys.contains(&it.1));
+                found.extend(listed.map(|(what, _)| format!("{what} {id} in index")));
             }
+            // Only the secret event has the indexed field.
+            found.extend(keys.iter().find(|key| key.0 >> 56 == 8).map(|_| "field in index".into()));
         }
         files.push((name.split('-').next().unwrap().to_string(), with_decompressed(&bytes)));
     }
@@ -129,9 +154,9 @@ fn write_void_entry(disk: Arc<dyn Disk>, stream_id: u64) {
 /// Appends the subject's events, and returns the bytes that betray them.
 fn plant(site: &Site, streams: [u64; 2]) -> Vec<(String, Vec<u8>)> {
     let mut needles = Vec::from(MARKERS.map(|marker| (marker.to_string(), marker.into())));
-    let secret = event(SUBJECT, "secret-data").event_type("secret-type").event_id("secret-id");
-    let both =
-        [secret.time_ns(TIME_NS).metadata(r#"{"secret-meta":1}"#), event("other", "survivor")];
+    let secret =
+        event(SUBJECT, r#"{"mrn":"secret-data"}"#).event_type("secret-type").event_id("secret-id");
+    let both = [secret.time_ns(TIME_NS).metadata(r#"{"secret-meta":1}"#), event("other", "[]")];
     let (batch, producer) =
         (EventBatch::from_events(&both).unwrap(), site.open_producer().unwrap());
     needles.push(("payload CRC".into(), [2, batch.crc()].map(u32::to_le_bytes).concat()));
@@ -152,8 +177,11 @@ fn an_erasure_leaves_nothing_in_any_file() {
         let site = Site::open(FaultyDisk::new(1), START_NS, keys);
         let (streams, filler) =
             ([site.stream("separate"), site.packed_stream("packed")], site.stream("filler"));
+        ["separate", "packed"]
+            .iter()
+            .for_each(|name| _ = site.set_index(name, "mrn", false).unwrap());
         let needles = plant(&site, streams);
-        // Enough segments for a footer of the second level, and one apart for the void entry.
+        // Enough segments for a merged run, and one apart for the void entry.
         (0..36).for_each(|_| site.write(filler, &[NewEvent::new([b'x'; 40_000])]));
         site.engine.close();
         write_void_entry(decrypted(site.disk.clone(), keys), streams[0]);
@@ -169,12 +197,12 @@ fn an_erasure_leaves_nothing_in_any_file() {
         let stored = needles
             .iter()
             .flat_map(|(what, _)| ["segment", "entries"].map(|kind| format!("{what} in {kind}")));
-        let hashes = streams
-            .iter()
-            .flat_map(|id| [0, 1].map(|level| format!("{id} in footer-{level}")))
-            .flat_map(|place| ["hash", "period"].map(|what| format!("{what} {place}")));
+        let hashes = streams.iter().flat_map(|id| {
+            let kinds = ["subject", "type", "id", "period", "stream's period"];
+            kinds.map(|what| format!("{what} {id} in index"))
+        });
         let mut expected = BTreeSet::from_iter(stored.chain(hashes));
-        expected.insert("payload CRC in state".into());
+        expected.extend(["payload CRC in state".into(), "field in index".into()]);
         // Next to an encrypted segment's padding, request rows are coded, and found only in entries.
         expected.retain(|what| !(compresses && keys.is_some() && what == "payload CRC in segment"));
         assert_eq!(residue(), expected);
@@ -184,15 +212,15 @@ fn an_erasure_leaves_nothing_in_any_file() {
         assert_eq!((done.erased, done.shared, done.unsalted), (2, 1, 0));
         site.compact();
         assert_eq!(residue(), BTreeSet::new());
-        assert_eq!([site.texts("separate"), site.texts("packed")], ["-survivor"; 2]);
+        assert_eq!([site.texts("separate"), site.texts("packed")], ["-[]"; 2]);
         site.engine.close();
         assert_eq!(residue(), BTreeSet::new());
     }
 }
 
-/// Footers list the words of an audit record only as long as the record itself is stored.
+/// Runs list the words of an audit record only as long as the record itself is stored.
 #[test]
-fn words_leave_the_footers_with_their_records() {
+fn words_leave_the_index_with_their_records() {
     /// The hash of the words `patient` and `7` in sequence.
     const PAIR: u32 = 1_213_841_235;
     let site = Site::new(1);
@@ -201,11 +229,11 @@ fn words_leave_the_footers_with_their_records() {
     (0..40).for_each(|_| _ = site.append(filler, &[&[0; 30_000]]).unwrap());
     let listing = || {
         wait_for_footers(&site.disk);
-        let footers =
-            names(&site.disk, "footer-").into_iter().filter_map(|n| site.disk.content(&n));
-        footers.filter(|footer| footer_keys(footer).contains(&key_in(stream_id, PAIR))).count()
+        let key = (major(&site.disk, 5, &PAIR.to_le_bytes()), stream_id);
+        let runs = names(&site.disk, "index-").into_iter().filter_map(|n| site.disk.content(&n));
+        runs.filter(|run| run_keys(run).contains(&key)).count()
     };
-    assert_eq!(listing(), 2);
+    assert_eq!(listing(), 1);
     site.policy(SetPolicyRequest { stream_id, ..expiring("", 1) });
     site.pass_hours(2);
     site.expire().unwrap();

@@ -182,8 +182,9 @@ fn the_format_of_notes_does_not_change() {
 pub fn save(site: &Site, fixture: &Path) {
     fs::create_dir_all(fixture.join("database")).unwrap();
     site.engine.close();
-    for name in
-        ["segment-", "footer-", "state-", ".compacted"].iter().flat_map(|k| names(&site.disk, k))
+    for name in ["segment-", "footer-", "index-", "state-", ".compacted"]
+        .iter()
+        .flat_map(|k| names(&site.disk, k))
     {
         let file = fs::File::create(fixture.join(format!("database/{name}.gz"))).unwrap();
         let mut packed = GzEncoder::new(file, Compression::best());

@@ -71,6 +71,10 @@ pub(crate) fn finish(header: &PackedHeader, mut rows: Vec<u8>) -> Vec<u8> {
 }
 
 impl ChunkTable {
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of::<ChunkTable>() + self.rows.len() + size_of_val(self.starts.as_slice())
+    }
+
     /// `None` if the table is damaged.
     pub(crate) fn decode(header: PackedHeader, bytes: &[u8]) -> Option<ChunkTable> {
         let (rows, crc) = bytes.split_last_chunk()?;

@@ -89,6 +89,7 @@ fn engine() {
         ("Engine::caller", "the backend has checked the caller; handle checks the request"),
         ("Engine::set_signing_keys", "takes keys that were already parsed"),
         ("Engine::set_block_cache_bytes", "every number is a valid limit"),
+        ("Engine::set_max_open_files", "every number is a valid limit"),
         ("Engine::tenant_exists", "compares every number"),
         ("Engine::tenant_was_deleted", "compares every number"),
         ("sql::PreparedStatement::run", "runs what prepare has judged"),

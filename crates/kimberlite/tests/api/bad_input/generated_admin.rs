@@ -464,6 +464,14 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(t, "Client::drop_view", "name", block_on(client.drop_view("")));
     rejects(t, "blocking::Client::drop_view", "name", blocking.drop_view(""));
+    rejects(t, "Client::create_index", "streams", block_on(client.create_index("", "x")));
+    rejects(t, "blocking::Client::create_index", "streams", blocking.create_index("", "x"));
+    rejects(t, "Client::create_index", "path", block_on(client.create_index("x", "")));
+    rejects(t, "blocking::Client::create_index", "path", blocking.create_index("x", ""));
+    rejects(t, "Client::drop_index", "streams", block_on(client.drop_index("", "x")));
+    rejects(t, "blocking::Client::drop_index", "streams", blocking.drop_index("", "x"));
+    rejects(t, "Client::drop_index", "path", block_on(client.drop_index("x", "")));
+    rejects(t, "blocking::Client::drop_index", "path", blocking.drop_index("x", ""));
 }
 
 pub fn of_client(t: &mut Table) {
@@ -1025,6 +1033,14 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(t, "Client::drop_view", "name", block_on(client.drop_view("", &call)));
     rejects(t, "blocking::Client::drop_view", "name", blocking.drop_view("", &call));
+    rejects(t, "Client::create_index", "streams", block_on(client.create_index("", "x", &call)));
+    rejects(t, "blocking::Client::create_index", "streams", blocking.create_index("", "x", &call));
+    rejects(t, "Client::create_index", "path", block_on(client.create_index("x", "", &call)));
+    rejects(t, "blocking::Client::create_index", "path", blocking.create_index("x", "", &call));
+    rejects(t, "Client::drop_index", "streams", block_on(client.drop_index("", "x", &call)));
+    rejects(t, "blocking::Client::drop_index", "streams", blocking.drop_index("", "x", &call));
+    rejects(t, "Client::drop_index", "path", block_on(client.drop_index("x", "", &call)));
+    rejects(t, "blocking::Client::drop_index", "path", blocking.drop_index("x", "", &call));
 
     rejects(t, "verify_proof", "proof", verify_proof("", "x", "x"));
     rejects(t, "verify_proof", "public_key", verify_proof("x", "", "x"));
@@ -1160,7 +1176,7 @@ fn records(t: &mut Table, client: &Client) {
     }
     for number in [
         6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33, 34,
-        35, 36, 37, 38, 70, 71, 72, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        35, 36, 37, 38, 70, 71, 72, 75, 76, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

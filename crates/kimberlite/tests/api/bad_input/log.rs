@@ -105,6 +105,8 @@ fn log() {
         ("Compactor::run", "takes every function"),
         ("Compactor::run_in_background", "takes every function"),
         ("Compactor::set_rate", "takes every number"),
+        ("LogReader::set_max_open_files", "takes every number"),
+        ("LogReader::read_together", "only prefetches the blocks; its work reports errors"),
         ("DamagedRange::with_removals", "takes every compactor"),
         ("Redactor::redact", "takes every entry, and parses those that it changes"),
         ("LogEntry::is_copy_of", "compares every entry"),
@@ -390,6 +392,12 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
     });
     t.holds("LogIndex::candidate_streams_in", "positions beyond the end", || {
         index.candidate_streams_in(&[1], &filter, u64::MAX..=u64::MAX, &|| true).is_none()
+    });
+    t.holds("AttributeFilter::for_event_ids", "an impossible id", || {
+        !AttributeFilter::for_event_ids(&[&[0xff; 1000][..]]).allows_all()
+    });
+    t.holds("LogIndex::streams_with", "a position beyond the end", || {
+        index.streams_with(&filter, u64::MAX, &|| true).is_none()
     });
     t.holds("LogIndex::candidate_streams", "unsorted ids, and a position beyond the end", || {
         index.candidate_streams(&[2, 1], &filter, 0, &|| true).is_none()

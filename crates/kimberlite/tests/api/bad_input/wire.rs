@@ -116,6 +116,8 @@ fn messages(table: &mut Table) {
         PendingReadersRequest: [1; 7], "reference";
         SetViewRequest: [1; 7], "name";
         SetViewResponse: [1; 7], "position";
+        SetIndexRequest: [1; 7], "streams";
+        SetIndexResponse: [1; 7], "position";
         SetQuotaRequest: [1; 7], "tenant_id";
         SetQuotaResponse: [1; 7], "used_bytes";
         TenantUsageRequest: [1; 7], "tenant_id";

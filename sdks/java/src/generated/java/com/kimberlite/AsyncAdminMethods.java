@@ -710,6 +710,49 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * Indexes a JSON field, so that queries find its values without a scan. Existing events are
+     * indexed in the background; the table {@code _indexes} shows when that is done.
+     *
+     * @param streams A stream's name, or a prefix followed by {@code *}.
+     * @param path The field, as in {@code mrn} or {@code $.patient.mrn}.
+     * @return the result
+     */
+    public CompletableFuture<IndexChange> createIndex(String streams, String path) {
+        Invocation call = new Invocation(75);
+        call.add("streams", streams);
+        call.add("path", path);
+        var read = new java.util.function.Function<Invocation.Reader, IndexChange>() {
+            @Override
+            public IndexChange apply(Invocation.Reader r) {
+                return IndexChange.read(r);
+            }
+        };
+        return start(
+                call.operation("create_index", 0, operations(), read));
+    }
+
+    /**
+     * Drops the index on a JSON field, if it exists.
+     *
+     * @param streams The name or prefix with which it was created.
+     * @param path The field.
+     * @return the result
+     */
+    public CompletableFuture<IndexChange> dropIndex(String streams, String path) {
+        Invocation call = new Invocation(76);
+        call.add("streams", streams);
+        call.add("path", path);
+        var read = new java.util.function.Function<Invocation.Reader, IndexChange>() {
+            @Override
+            public IndexChange apply(Invocation.Reader r) {
+                return IndexChange.read(r);
+            }
+        };
+        return start(
+                call.operation("drop_index", 0, operations(), read));
+    }
+
+    /**
      * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
      * Writes that would exceed the quota fail with {@code LIMIT_EXCEEDED}.
      *

@@ -98,6 +98,11 @@ final class JdbcContract {
                             "*",
                             "placed_ns"),
                     List.of())),
+            Map.entry("_indexes", new Table(
+                    List.of(
+                            "*",
+                            "created_ns"),
+                    List.of("streams", "path"))),
             Map.entry("_policies", new Table(
                     List.of(
                             "*",

@@ -180,6 +180,11 @@ public final class Limits {
     public static final int VIEWS_PER_TENANT = 1024;
 
     /**
+     * Indexes on JSON fields per tenant.
+     */
+    public static final int INDEXES_PER_TENANT = 64;
+
+    /**
      * A view's query and column declarations, together.
      */
     public static final int VIEW_BYTES = 32768;

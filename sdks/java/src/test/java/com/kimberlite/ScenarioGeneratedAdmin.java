@@ -318,6 +318,18 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(c -> c.listViews(), c -> c.listViews());
                 return result;
             }
+            case "create_index" -> {
+                var streams = a.text("streams");
+                var path = a.text("path");
+                var result = scenario.of(c -> c.createIndex(streams, path), c -> c.createIndex(streams, path));
+                return result;
+            }
+            case "drop_index" -> {
+                var streams = a.text("streams");
+                var path = a.text("path");
+                var result = scenario.of(c -> c.dropIndex(streams, path), c -> c.dropIndex(streams, path));
+                return result;
+            }
             case "set_quota" -> {
                 var tenantId = a.number("tenant");
                 var quotaBytes = a.number("quota_bytes");
@@ -456,6 +468,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof RewindResult r) {
             return List.<Object>of(r.position());
+        }
+        if (value instanceof IndexChange r) {
+            return List.<Object>of(r.changed(), r.position());
         }
         if (value instanceof CreateViewResult r) {
             return List.<Object>of(r.changed(), r.position());

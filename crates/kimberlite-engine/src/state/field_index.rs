@@ -1,0 +1,54 @@
+//! A tenant's indexes on JSON fields, as they were declared.
+
+use kimberlite_wire::codec::{DecodeError, Field, Reader};
+
+/// One declaration.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FieldIndex {
+    /// Differs from that of every other declaration, also of the same field.
+    pub(crate) id: u64,
+    /// A stream's name, or a prefix followed by `*`.
+    pub(crate) streams: String,
+    /// In its canonical spelling.
+    pub(crate) path: String,
+    pub(crate) created_by: String,
+    pub(crate) created_ns: u64,
+}
+
+impl FieldIndex {
+    pub(crate) fn prefix(&self) -> Option<&str> {
+        self.streams.strip_suffix('*')
+    }
+
+    /// Whether it includes the stream with this name. Internal streams are never included.
+    pub(crate) fn includes(&self, name: &str) -> bool {
+        let has_prefix = |prefix: &str| {
+            let start = name.as_bytes().get(..prefix.len());
+            start.is_some_and(|start| start.eq_ignore_ascii_case(prefix.as_bytes()))
+        };
+        !name.starts_with('_')
+            && self.prefix().map_or_else(|| self.streams.eq_ignore_ascii_case(name), has_prefix)
+    }
+
+    pub(crate) fn has_definition(&self, other: &FieldIndex) -> bool {
+        self.streams.eq_ignore_ascii_case(&other.streams) && self.path == other.path
+    }
+}
+
+impl Field for FieldIndex {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.id.put(out);
+        [&self.streams, &self.path, &self.created_by].iter().for_each(|text| text.put(out));
+        self.created_ns.put(out);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<FieldIndex, DecodeError> {
+        Ok(FieldIndex {
+            id: Field::take(reader)?,
+            streams: Field::take(reader)?,
+            path: Field::take(reader)?,
+            created_by: Field::take(reader)?,
+            created_ns: Field::take(reader)?,
+        })
+    }
+}

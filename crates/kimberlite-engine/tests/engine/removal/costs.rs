@@ -1,0 +1,67 @@
+//! What removals cost an old or large database, counted in files and reads.
+
+use std::sync::Arc;
+
+use kimberlite_engine::{EngineOptions, Storage};
+use kimberlite_log::FaultyDisk;
+use kimberlite_wire::*;
+
+use super::site::*;
+use crate::gated_disk::{GatedDisk, work_of};
+use crate::state::names;
+use crate::support::*;
+
+/// Expiring old events leaves the active segment open, also across restarts and power failures.
+#[test]
+fn daily_expiry_completes_no_segments() {
+    let mut site = Site::new(1);
+    let stream = site.stream("s");
+    for day in 0..8 {
+        site.write(stream, &[event("p", &format!("<day {day}>{:40000}", ""))]);
+        site.pass_hours(24);
+    }
+    site.policy(expiring("s", 8 * 24));
+    let segments = names(&site.disk, "segment-");
+    for day in 0..6 {
+        assert!(site.stores(&format!("<day {day}>")));
+        assert_eq!(site.expire().unwrap().expired, 1);
+        site.compact();
+        assert!(!site.stores(&format!("<day {day}>")));
+        if day % 2 == 1 {
+            site = site.on(site.disk.power_cycle(kimberlite_log::UnsyncedWrites::Lose));
+        }
+        assert_eq!(site.count("SELECT min(id) FROM s"), day + 1);
+        assert!(site.verify(stream).unwrap().valid);
+        site.pass_hours(24);
+    }
+    assert_eq!(names(&site.disk, "segment-"), segments);
+}
+
+/// A subscription with notices reads no ledger records if none of its streams has had a removal.
+#[test]
+fn notices_skip_unrelated_deletions() {
+    let disk = Arc::new(GatedDisk::over(FaultyDisk::new(1)));
+    let officer = officer(open(EngineOptions { storage: Storage::Disk(disk.clone()), ..small() }));
+    officer.visit(officer.stream("orders"), "a");
+    for n in 0..200 {
+        let stream = officer.stream(&format!("cart-{n}"));
+        officer.visit(stream, "b");
+        let reference = format!("request-{n}");
+        officer.erase(EraseRequest { reference, ..at_offsets(stream, &[0]) }).unwrap();
+        officer.delete_stream(stream).unwrap();
+    }
+    let bytes = |prefix: &str| {
+        let filter = EventFilter::default().stream_prefix(prefix);
+        let request = FollowWithRequest {
+            filter,
+            removal_notices: true,
+            skip_expired: true,
+            ..Default::default()
+        };
+        let mut sleeper =
+            crate::follow_wakeups::Sleeper::open(&officer, Request::FollowWith(request));
+        work_of(|| sleeper.visit_runs(|_| ()).unwrap()).read_bytes + disk.take_query_bytes()
+    };
+    let (unrelated, related) = (bytes("orders"), bytes("cart-"));
+    assert!(20 * unrelated < related, "{unrelated} and {related} bytes");
+}

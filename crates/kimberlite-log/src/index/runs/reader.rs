@@ -1,0 +1,258 @@
+//! Reads the pages of a run, from the cache or from its file, and finds keys in them.
+
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+
+use crate::disk::DiskFile;
+use crate::errors::is_temporary;
+use crate::format::block_location::BlockLocation;
+use crate::format::footer::PartRef;
+use crate::format::run::{
+    HEADER_BYTES, KEY_END, PAGES_PER_DIRECTORY, PageEntry, Postings, keys_in,
+};
+use crate::format::run_key::RunKey;
+use crate::index::footer_cache::{CachedPart, FooterPart, RUNS};
+use crate::index::rebuild::{IndexResult, Unreadable};
+use crate::index::run_set::{Run, RunRoot};
+use crate::index::segment_index::{IndexPart, SegmentIndex};
+
+/// A page, and its number within the run.
+#[derive(Clone, Copy)]
+pub(crate) struct PageAt {
+    pub(super) number: usize,
+    pub(super) entry: PageEntry,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct RunReader<'a> {
+    pub(crate) index: &'a SegmentIndex,
+    pub(crate) run: &'a Run,
+}
+
+impl IndexPart {
+    pub(crate) fn reader<'a>(&'a self, index: &'a SegmentIndex) -> Option<RunReader<'a>> {
+        if let IndexPart::Run(run) = self { Some(RunReader { index, run }) } else { None }
+    }
+}
+
+impl<'a> RunReader<'a> {
+    fn damaged(self) -> Unreadable {
+        Unreadable::Run(self.run.serial)
+    }
+
+    fn file(self) -> std::io::Result<Arc<dyn DiskFile>> {
+        self.index.files.run(self.run.id)
+    }
+
+    fn fill(self, at: u64, bytes: &mut [u8]) -> IndexResult<()> {
+        match self.file().and_then(|file| file.read_at(at, bytes)) {
+            Ok(count) if count == bytes.len() => Ok(()),
+            Err(error) if is_temporary(&error) => Err(error.into()),
+            _ => Err(self.damaged()),
+        }
+    }
+
+    /// Reads and validates a part, without the cache.
+    pub(super) fn read(self, part: PartRef) -> IndexResult<Vec<u8>> {
+        let mut bytes = vec![0; part.len as usize];
+        self.fill(part.at, &mut bytes)?;
+        if crc32c::crc32c(&bytes) == part.crc { Ok(bytes) } else { Err(self.damaged()) }
+    }
+
+    pub(super) fn root(self) -> IndexResult<&'a RunRoot> {
+        if let Some(root) = self.run.root.get() {
+            return Ok(root);
+        }
+        let mut header = [0; HEADER_BYTES];
+        self.fill(0, &mut header)?;
+        let part = self.index.run_source(self.run.id).and_then(|source| source.root_in(&header));
+        let part = part.ok_or(self.damaged())?;
+        let directories = PageEntry::decode_all(&self.read(part)?);
+        let root = RunRoot { directories, file_bytes: part.at + u64::from(part.len) };
+        Ok(self.run.root.get_or_init(|| root))
+    }
+
+    /// The entries of a directory, without the cache; `None` after the last one.
+    pub(super) fn read_directory(self, number: usize) -> IndexResult<Option<Vec<PageEntry>>> {
+        let entry = self.root()?.directories.get(number);
+        entry.map(|entry| Ok(PageEntry::decode_all(&self.read(entry.part)?))).transpose()
+    }
+
+    fn cached(self, part: PartRef) -> Option<CachedPart> {
+        self.index.cache.get(RUNS, FooterPart::RunPart(self.run.serial, part.at))
+    }
+
+    fn keep(self, part: PartRef, decoded: CachedPart) {
+        self.index.cache.insert(RUNS, FooterPart::RunPart(self.run.serial, part.at), decoded);
+    }
+
+    fn directory(self, part: PartRef) -> IndexResult<Arc<Vec<PageEntry>>> {
+        if let Some(CachedPart::Directory(entries)) = self.cached(part) {
+            return Ok(entries);
+        }
+        let entries = Arc::new(PageEntry::decode_all(&self.read(part)?));
+        self.keep(part, CachedPart::Directory(entries.clone()));
+        Ok(entries)
+    }
+
+    pub(crate) fn page(self, PageAt { entry, .. }: PageAt) -> IndexResult<Arc<Vec<u8>>> {
+        if let Some(CachedPart::Page(page)) = self.cached(entry.part) {
+            return Ok(page);
+        }
+        let page = Arc::new(self.read(entry.part)?);
+        self.keep(entry.part, CachedPart::Page(page.clone()));
+        Ok(page)
+    }
+
+    /// `None` after the last page.
+    fn page_at(self, number: usize) -> IndexResult<Option<PageAt>> {
+        let directory = self.root()?.directories.get(number / PAGES_PER_DIRECTORY);
+        let Some(directory) = directory else { return Ok(None) };
+        let entry = self.directory(directory.part)?.get(number % PAGES_PER_DIRECTORY).copied();
+        Ok(entry.map(|entry| PageAt { number, entry }))
+    }
+
+    /// The page with a key's first posting that ends after an offset, or else with its last one. If
+    /// the run lacks the key, it is the page with the next key, or `None`.
+    pub(crate) fn seek(self, key: RunKey, offset: u64) -> IndexResult<Option<PageAt>> {
+        let Some((number, directory)) = seek_in(&self.root()?.directories, key, offset) else {
+            return Ok(None);
+        };
+        let found = seek_in(&self.directory(directory.part)?, key, offset);
+        let (at, entry) = found.ok_or(self.damaged())?;
+        Ok(Some(PageAt { number: number * PAGES_PER_DIRECTORY + at, entry }))
+    }
+
+    /// Passes a key's postings that overlap `offsets` to `take`, until it returns `false`.
+    pub(super) fn visit(
+        self,
+        key: RunKey,
+        (offsets, backwards): (&Range<u64>, bool),
+        take: &mut dyn FnMut(BlockLocation) -> bool,
+    ) -> IndexResult<()> {
+        let mut next = self.seek(key, if backwards { offsets.end - 1 } else { offsets.start })?;
+        while let Some(at) = next {
+            let page = self.page(at)?;
+            let postings = postings_in(&page, key).into_iter().flatten();
+            let mut wanted = postings
+                .skip_while(|posting| posting.end_offset() <= offsets.start)
+                .take_while(|posting| posting.first_offset < offsets.end);
+            next = if backwards {
+                let wants_more = Vec::from_iter(wanted).into_iter().rev().all(&mut *take);
+                let before = at.number.checked_sub(1).filter(|_| wants_more);
+                let before = before.map(|number| self.page_at(number)).transpose()?.flatten();
+                before.filter(|at| at.entry.continues(key) && at.entry.last.1 > offsets.start)
+            } else {
+                let has_more = at.entry.continues(key) && at.entry.last.1 < offsets.end;
+                if wanted.all(&mut *take) && has_more { self.page_at(at.number + 1)? } else { None }
+            };
+        }
+        Ok(())
+    }
+
+    /// Passes the postings of each key in a range to `take`. A key with several pages is passed
+    /// repeatedly, but with `keys_only`, most of its pages are skipped.
+    pub(crate) fn visit_keys(
+        self,
+        keys: RangeInclusive<RunKey>,
+        keys_only: bool,
+        take: &mut dyn FnMut(Postings<'_>),
+    ) -> IndexResult<()> {
+        let mut next = self.seek(*keys.start(), 0)?;
+        while let Some(at) = next {
+            let (page, (last_key, _)) = (self.page(at)?, at.entry.last);
+            keys_in(&page, *keys.start()).take_while(|p| p.key <= *keys.end()).for_each(&mut *take);
+            next = match at.entry.continues(last_key) {
+                _ if at.entry.last >= (*keys.end(), KEY_END) => None,
+                true if keys_only => self.seek(last_key, KEY_END)?,
+                _ => self.page_at(at.number + 1)?,
+            };
+        }
+        Ok(())
+    }
+
+    /// The fields that the run has keys of, each with whether it has those of all its segments.
+    pub(super) fn fields(self) -> IndexResult<&'a [(u64, bool)]> {
+        if let Some(fields) = self.run.fields.get() {
+            return Ok(fields);
+        }
+        let mut counts = BTreeMap::<u64, usize>::new();
+        let keys = RunKey::of_coverage(0)..=RunKey::of_coverage(u64::MAX);
+        self.visit_keys(keys, false, &mut |postings| {
+            let id = postings.key.minor;
+            *counts.entry(id).or_default() += postings.count();
+        })?;
+        let segments = self.run.id.segments().count();
+        let fields = counts.into_iter().map(|(id, count)| (id, count == segments));
+        Ok(self.run.fields.get_or_init(|| fields.collect()))
+    }
+
+    pub(crate) fn has_field(self, id: u64) -> IndexResult<bool> {
+        Ok(self.fields()?.binary_search(&(id, true)).is_ok())
+    }
+
+    /// A stream's last block that fulfils a condition, which must hold for a prefix of the stream.
+    pub(crate) fn last_where(
+        self,
+        stream_id: u64,
+        holds: &dyn Fn(&BlockLocation) -> bool,
+    ) -> IndexResult<Option<BlockLocation>> {
+        let key = RunKey::of_stream(stream_id);
+        let last_in = |at: PageAt| -> IndexResult<_> {
+            Ok(postings_in(&self.page(at)?, key).into_iter().flatten().take_while(holds).last())
+        };
+        let Some(first) = self.seek(key, 0)? else { return Ok(None) };
+        let Some(mut found) = last_in(first)? else { return Ok(None) };
+        let last = self.seek(key, KEY_END)?.ok_or(self.damaged())?;
+        // Most searches want a stream's newest block in the run, so the last page comes first.
+        let (mut pages, mut number) = (first.number + 1..last.number + 1, last.number);
+        while !pages.is_empty() {
+            match last_in(self.page_at(number)?.ok_or(self.damaged())?)? {
+                Some(block) => (found, pages.start) = (block, number + 1),
+                None => pages.end = number,
+            }
+            number = pages.start.midpoint(pages.end);
+        }
+        Ok(Some(found))
+    }
+
+    /// The total length of a stream's events in the run's blocks that begin before an offset.
+    pub(crate) fn data_bytes_before(self, stream_id: u64, offset: u64) -> IndexResult<u64> {
+        let key = RunKey::of_stream(stream_id);
+        let Some(at) = self.seek(key, offset)? else { return Ok(0) };
+        Ok(postings_in(&self.page(at)?, key).map_or(0, |blocks| {
+            let earlier = blocks.data_bytes_before;
+            let before = blocks.take_while(|block| block.first_offset < offset);
+            earlier + before.map(|block| block.data_bytes()).sum::<u64>()
+        }))
+    }
+
+    fn prefetch(self, part: PartRef) {
+        if let (None, Ok(file)) = (self.cached(part), self.file()) {
+            file.prefetch(part.at..part.at + u64::from(part.len));
+        }
+    }
+}
+
+/// Starts the reads that seeking these keys and offsets needs: all directories, and then all pages.
+/// The lookups report any failure.
+pub(crate) fn prefetch_pages(targets: &[(RunReader<'_>, RunKey, u64)]) {
+    for &(reader, key, offset) in targets {
+        let directory = reader.root().ok().and_then(|root| seek_in(&root.directories, key, offset));
+        directory.into_iter().for_each(|(_, entry)| reader.prefetch(entry.part));
+    }
+    for &(reader, key, offset) in targets {
+        let page = reader.seek(key, offset).ok().flatten();
+        page.into_iter().for_each(|page| reader.prefetch(page.entry.part));
+    }
+}
+
+fn seek_in(entries: &[PageEntry], key: RunKey, offset: u64) -> Option<(usize, PageEntry)> {
+    let at = entries.partition_point(|entry| entry.last <= (key, offset.min(KEY_END - 1)));
+    Some((at, *entries.get(at)?))
+}
+
+pub(crate) fn postings_in(page: &[u8], key: RunKey) -> Option<Postings<'_>> {
+    keys_in(page, key).next().filter(|postings| postings.key == key)
+}

@@ -1,0 +1,111 @@
+//! Polls a response's payload: inline, or in a task of its own while the disk is slow.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker, ready};
+
+use bytes::Bytes;
+use kimberlite_engine::PayloadStream;
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::net::disk_waits::{ReadTask, is_disk_slow};
+
+type Chunk = Option<Result<Bytes, Error>>;
+
+/// Passes a payload's wake-up on to its request, and notes it. The request is also woken when the
+/// task ends, and cannot otherwise tell the two apart.
+struct NotingWaker {
+    was_woken: AtomicBool,
+    request: Waker,
+}
+
+impl Wake for NotingWaker {
+    fn wake(self: Arc<Self>) {
+        self.was_woken.store(true, Ordering::SeqCst);
+        self.request.wake_by_ref();
+    }
+}
+
+/// What a task has fetched.
+struct Fetched {
+    payload: Box<dyn PayloadStream>,
+    chunks: VecDeque<Chunk>,
+    /// Set if the payload was pending after them.
+    pending: Option<Arc<NotingWaker>>,
+}
+
+pub(super) struct PayloadSource {
+    /// `None` while the task has it.
+    fetched: Option<Fetched>,
+    task: Option<ReadTask<Fetched>>,
+}
+
+impl PayloadSource {
+    pub(super) fn new(payload: Box<dyn PayloadStream>) -> PayloadSource {
+        let fetched = Fetched { payload, chunks: VecDeque::new(), pending: None };
+        PayloadSource { fetched: Some(fetched), task: None }
+    }
+
+    /// Whether it is pending only because its task has not finished.
+    pub(super) fn is_fetching(&self) -> bool {
+        self.task.is_some()
+    }
+
+    /// See [`PayloadStream::poll_chunk`], but a chunk may have the size that an earlier call
+    /// allowed.
+    pub(super) fn poll_chunk(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<Chunk> {
+        loop {
+            if let Some(task) = &mut self.task {
+                self.fetched = ready!(Pin::new(task).poll(cx)).ok();
+                self.task = None;
+            }
+            let Some(fetched) = &mut self.fetched else {
+                return Poll::Ready(Some(Err(panic_error())));
+            };
+            if let Some(chunk) = fetched.chunks.pop_front() {
+                return Poll::Ready(chunk);
+            }
+            if fetched.pending.take().is_some_and(|it| !it.was_woken.load(Ordering::SeqCst)) {
+                return Poll::Pending;
+            }
+            if !is_disk_slow() {
+                return fetched.payload.poll_chunk(cx, max_bytes);
+            }
+            let request = cx.waker().clone();
+            let fetch = |fetched: Fetched| async move { fetched.fetch(request, max_bytes) };
+            self.task = self.fetched.take().map(|fetched| ReadTask::spawn(fetch(fetched)));
+        }
+    }
+}
+
+impl Fetched {
+    /// Fetches up to two chunks, so that a short response and its end can leave in one frame.
+    fn fetch(mut self, request: Waker, mut max_bytes: usize) -> Fetched {
+        let noting = Arc::new(NotingWaker { was_woken: AtomicBool::new(false), request });
+        let waker = Waker::from(noting.clone());
+        while self.chunks.len() < 2 && max_bytes > 0 {
+            let polled = self.payload.poll_chunk(&mut Context::from_waker(&waker), max_bytes);
+            let Poll::Ready(chunk) = polled else {
+                return Fetched { pending: Some(noting), ..self };
+            };
+            max_bytes = if let Some(Ok(bytes)) = &chunk {
+                max_bytes.saturating_sub(bytes.len())
+            } else {
+                0
+            };
+            self.chunks.push_back(chunk);
+        }
+        self
+    }
+}
+
+/// The error for a caught panic.
+pub(super) fn panic_error() -> Error {
+    Error::new(
+        ErrorCode::Internal,
+        "the request failed because of a server bug; the server's log has the details",
+    )
+}

@@ -1,0 +1,71 @@
+//! Tracks which operands are indexed JSON fields, and which conditions an index could serve.
+
+use std::rc::Rc;
+
+use super::operand::{Kind, Operand};
+use super::state::Rewriter;
+use crate::planner::{IndexedField, Seek, Sought};
+
+impl Rewriter<'_> {
+    /// The field at a constant path of an operand, if each table that it comes from has an index.
+    pub(super) fn indexed_field(&mut self, data: &Operand, path: &Operand) -> Option<IndexedField> {
+        let (tables, path) = (data.data_of.as_ref()?, path.string.as_ref()?);
+        tables.iter().all(|table| self.catalog.has_field_index(table, path)).then_some(())?;
+        let path = self.catalog.path_column(path)?;
+        // A subquery may have to store this column, and the value is shorter than the event.
+        let own = data.path_prefix.as_ref().map(|prefix| format!("{prefix}{path}"));
+        Some(IndexedField { column: own.unwrap_or(data.sql.clone()), path, is_integer: false })
+    }
+
+    /// Notes that a condition holds only if `operand`, which it uses as `compared`, has one of the
+    /// sought values.
+    pub(super) fn note_seek(
+        &mut self,
+        condition: &str,
+        operand: &Operand,
+        compared: &str,
+        sought: Sought,
+    ) {
+        if let Some(field) = operand.field.clone().filter(|_| keeps_key(operand, compared)) {
+            self.seeks.entry(condition.to_string()).or_default().push(Seek { field, sought });
+        }
+    }
+
+    /// A parameter that may equal an indexed field has one plan for each [`super::StringForm`].
+    pub(super) fn note_sought_string(&mut self, field: &Operand, value: &Operand) {
+        let is_parameter = value.string.is_some() && value.sql.starts_with('?');
+        let is_untyped = field.field.is_some() && field.kind == Kind::Any;
+        self.plan.interpreted_strings -= usize::from(is_parameter && is_untyped);
+    }
+
+    /// Adds the column that leads to the index of a subquery's result to the list of each SELECT.
+    pub(super) fn export_field(
+        &mut self,
+        parts: &[&Operand],
+        lists: &mut [Vec<String>],
+    ) -> Option<IndexedField> {
+        let fields: Vec<_> = parts.iter().map(|part| part.field.as_ref()).collect::<Option<_>>()?;
+        let path = Some(fields[0].path).filter(|path| fields.iter().all(|it| it.path == *path))?;
+        let column = self.unique_name("field");
+        for (field, list) in fields.iter().zip(lists) {
+            list.push(format!("{} AS {column}", field.column));
+        }
+        Some(IndexedField { column, path, is_integer: fields.iter().any(|it| it.is_integer) })
+    }
+}
+
+/// Whether a comparison uses an operand as it is, or converts it in a way that keeps its key.
+pub(super) fn keeps_key(Operand { sql, .. }: &Operand, compared: &str) -> bool {
+    compared == sql
+        || compared == format!("kimberlite_certain({sql})")
+        || compared == format!("CAST({sql} AS TEXT)")
+}
+
+/// The tables whose `data` a subquery's result repeats.
+pub(super) fn exported_data(parts: &[&Operand]) -> Option<Rc<[String]>> {
+    let tables: Vec<_> = parts.iter().map(|part| part.data_of.as_deref()).collect::<Option<_>>()?;
+    let mut tables = tables.concat();
+    tables.sort_unstable();
+    tables.dedup();
+    Some(tables.into())
+}
