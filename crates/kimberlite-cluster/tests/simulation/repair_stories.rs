@@ -91,7 +91,9 @@ fn replace_between_damaged_members(world: &mut World, has_footers: bool) {
     damage(world, 0, 2, |bytes| bytes[..15_000].fill(0));
     damage(world, 1, 2, |bytes| bytes[30_000..50_000].fill(0));
     for machine in world.machines.iter().filter(|_| !has_footers) {
-        machine.disk.faulty.remove(&footer_file(2)).unwrap();
+        let disk = &machine.disk.faulty;
+        let runs = disk.list().unwrap().into_iter().filter(|name| name.starts_with("index-"));
+        runs.chain([footer_file(2)]).for_each(|name| disk.remove(&name).unwrap());
     }
     world.machines[2].replace_disk();
     start(world, &[0, 1, 2], false);
@@ -105,7 +107,7 @@ pub fn a_member_joins_two_damaged_ones(world: &mut World, _: [usize; 3]) {
     check_streams(world);
 }
 
-/// Without footers, neither can repair its segment.
+/// Without footers and runs, neither can repair its segment.
 pub fn a_member_joins_two_unrepairable_ones(world: &mut World, _: [usize; 3]) {
     replace_between_damaged_members(world, false);
     assert_eq!([0, 1, 2].map(|machine| is_damaged(world, machine)), [true, true, false]);
