@@ -108,6 +108,17 @@ impl Grants {
         grants.map(|grant| (grant.name.as_str(), grant.is_prefix)).collect()
     }
 
+    /// Whether a stream whose name has this prefix could be readable.
+    pub(crate) fn read_within(&self, prefix: &str) -> bool {
+        let starts_with_it = |name: &str| {
+            let start = name.as_bytes().get(..prefix.len());
+            start.is_some_and(|start| start.eq_ignore_ascii_case(prefix.as_bytes()))
+        };
+        let mut readable = DataClass::ALL.into_iter().flat_map(|class| self.readable(class));
+        readable.any(|(name, _)| starts_with_it(name))
+            || DataClass::ALL.into_iter().any(|class| self.allow(Action::Read, prefix, class))
+    }
+
     pub(crate) fn read_anything(&self) -> bool {
         self.0.iter().any(|grant| grant.actions & Action::Read as u8 != 0)
     }

@@ -48,7 +48,8 @@ fn declaration(request: SetIndexRequest, caller: &Caller) -> Result<FieldIndex, 
     } else if !path.starts_with('$') && path.contains(['.', '[']) {
         // `data ->> 'a.b'` means one member with that name, which is rarely what was intended.
         return Err(Error::invalid(
-            "path is ambiguous; write $.a.b for a nested field, or $.\"a.b\" for one name",
+            "path is ambiguous; write $.a.b for a nested field, $[0] for an element, or $.\"a.b\" \
+             for one name",
         ));
     }
     let invalid = || Error::invalid("path is not a field; write mrn, $.patient.mrn or $.ids[0]");

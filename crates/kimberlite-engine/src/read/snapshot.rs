@@ -24,7 +24,7 @@ use crate::sql::{
     IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow, RetentionRows,
     Snapshot, StreamDirectory, TableRead,
 };
-use crate::state::{AppliedState, CachedPage, Stream, View, Views};
+use crate::state::{AppliedState, CachedPage, FieldIndex, Stream, View, Views};
 use crate::sync::{Mutex, lock};
 
 /// About how many rows of `_removals` are loaded at a time.
@@ -88,6 +88,17 @@ impl TenantSnapshot {
         let indexes = catalogue.tenant(self.tenant_id).into_iter().flat_map(|it| &it.indexes);
         let path = |index| IndexedPath::new(Arc::downgrade(&self.applied), self.tenant_id, index);
         indexes.map(path).collect()
+    }
+
+    /// A query's plan must not reveal the fields of streams that the caller cannot read.
+    fn may_use(&self, index: &FieldIndex) -> bool {
+        let Some(grants) = &self.grants else { return true };
+        if let Some(prefix) = index.prefix() {
+            return grants.read_within(prefix);
+        }
+        let catalogue = self.applied.catalogue();
+        let stream = catalogue.tenant(self.tenant_id).and_then(|it| it.by_name(&index.streams));
+        stream.is_some_and(|it| grants.allow(Action::Read, &index.streams, it.identity.data_class))
     }
 
     fn may_read_audit(&self) -> Result<bool, Error> {
@@ -291,7 +302,7 @@ impl Snapshot for TenantSnapshot {
 
     fn indexes(&self) -> Vec<Arc<IndexedPath>> {
         let mut indexes = self.declared_indexes();
-        indexes.retain(|path| self.loader.index().has_field(path.id()));
+        indexes.retain(|it| self.may_use(&it.declared) && self.loader.index().has_field(it.id()));
         indexes
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_engine::{Engine, EngineOptions, Grants};
 use kimberlite_log::{Disk, DiskFault, FaultyDisk, UnsyncedWrites};
 use kimberlite_testbed::{seeds, test_size, wait_until};
 use kimberlite_wire::*;
@@ -308,6 +308,33 @@ fn indexes_are_declared_by_admins() {
     (1..limit::INDEXES_PER_TENANT).for_each(|n| _ = admin.set_index("*", &format!("f{n}"), false));
     assert_eq!(code(admin.set_index("*", "k", false)), ErrorCode::LimitExceeded);
     assert_eq!([0; 2].map(|_| admin.set_index("visits", "k", true)), [Ok(true), Ok(false)]);
+}
+
+/// A plan reveals only the indexes of streams that the caller could read.
+#[test]
+fn grants_hide_indexes() {
+    let admin = root(&memory());
+    admin.stream("ward-1");
+    admin.create_stream("lab", DataClass::Phi).unwrap();
+    for (streams, path) in [("ward*", "bed"), ("lab", "hiv"), ("staff*", "pay")] {
+        admin.set_index(streams, path, false).unwrap();
+    }
+    for (grant, expected) in [
+        ("read:ward-1", [true, false, false]),
+        ("read:w*", [true, false, false]),
+        ("read:lab", [false, true, false]),
+        ("read@NonPHI:l*", [false; 3]),
+        ("read:staff-1*", [false, false, true]),
+    ] {
+        let caller = admin.caller.restricted_to(Some(Grants::parse(&[grant]).unwrap()));
+        let reader = Client { caller: Arc::new(caller), ..admin.clone() };
+        let is_used = |path| {
+            let sql =
+                format!("EXPLAIN QUERY PLAN SELECT id FROM _events WHERE data ->> '{path}' = 1");
+            format!("{:?}", reader.query(&sql).unwrap()).contains(" field")
+        };
+        assert_eq!(["bed", "hiv", "pay"].map(is_used), expected, "{grant}");
+    }
 }
 
 /// A directory with the merged footers of c4f462cc serves every kind of search, before and after it

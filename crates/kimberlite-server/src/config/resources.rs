@@ -6,7 +6,7 @@ use toml::de::DeTable;
 use super::problems::Problems;
 
 pub(super) const MIN_MEMORY_BYTES: u64 = 256 << 20;
-const MIN_OPEN_FILES: u64 = 16;
+pub(super) const MIN_OPEN_FILES: u64 = 16;
 
 /// The budgets. Changes need a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! Derives the sizes of caches and limits from the budgets under `[resources]`.
 
-use super::resources::{MIN_MEMORY_BYTES, ResourcesConfig};
+use super::resources::{MIN_MEMORY_BYTES, MIN_OPEN_FILES, ResourcesConfig};
 use super::settings::ServerSettings;
 use crate::process::{descriptor_limit, memory_limit};
 
@@ -66,7 +66,9 @@ impl ServerSettings {
         if *open_files == 0 {
             let sockets = (self.limits.max_connections + self.limits.max_handshakes) as u64;
             let free = descriptors.unwrap_or(u64::MAX).saturating_sub(sockets + RESERVED_FILES);
-            *open_files = free.min(*budget / MEMORY_PER_FILE).max(RESERVED_FILES);
+            let share = descriptors.unwrap_or(u64::MAX) / 4;
+            let least = share.clamp(MIN_OPEN_FILES, RESERVED_FILES);
+            *open_files = free.min(*budget / MEMORY_PER_FILE).max(least);
         }
         let budget = *budget;
         for option in &SIZED {
@@ -130,8 +132,9 @@ mod tests {
     /// Files get the descriptors that connections leave, as far as the memory allows.
     #[test]
     fn files_follow_the_descriptor_limit() {
-        let files = [1024, 6000, 1 << 20].map(|limit| sized("", 1024, limit).resources.open_files);
-        assert_eq!(files, [128, 752, 4096]);
+        let files =
+            [100, 1024, 6000, 1 << 20].map(|limit| sized("", 1024, limit).resources.open_files);
+        assert_eq!(files, [25, 128, 752, 4096]);
         assert_eq!(sized("[resources]\nopen_files = 20", 1024, 6000).resources.open_files, 20);
     }
 }

@@ -17,7 +17,7 @@ use super::bounds::{Comparison, KeyColumn, narrow_range};
 use super::columns::{
     COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE, extra_paths,
 };
-use super::field_probe::{FieldProbe, is_seek};
+use super::field_probe::{FIELD_WORD, FieldProbe, is_seek};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
 use super::position_merge::TieOrder;
@@ -183,6 +183,9 @@ impl VirtualTable for AllEventsTable {
                 (streams, rows) = (streams / fewer_streams, rows / fewer_rows);
             }
         }
+        if taken.contains(&Condition::Field) {
+            text += FIELD_WORD;
+        }
         request.set_plan_text(&text);
         // A subject has few events, and a hash join on it would not keep their order.
         let is_few = taken.iter().any(|it| matches!(it, Condition::Subject | Condition::Field));
@@ -209,7 +212,7 @@ fn parse_plan(text: &str) -> Option<(u64, Vec<Condition>)> {
         let (column, operator) = part.split_once(':')?;
         Condition::new(column.parse().ok()?, operator.parse().ok()?)
     };
-    let mut parts = text.split(' ');
+    let mut parts = text.strip_suffix(FIELD_WORD).unwrap_or(text).split(' ');
     Some((parts.next()?.parse().ok()?, parts.map(condition).collect::<Option<_>>()?))
 }
 

@@ -15,6 +15,8 @@ use crate::sql::IndexedPath;
 use crate::sql::field_keys::UNKNOWN;
 use crate::sql::running::QueryState;
 
+/// Ends the text of a plan that has the keys of a field, so that EXPLAIN shows it.
+pub(super) const FIELD_WORD: &str = " field";
 /// Looking up a key takes about as long as scanning this many events.
 const EVENTS_PER_KEY: u64 = 32;
 

@@ -12,7 +12,7 @@ use super::columns::{
     self, COLUMN_ID, COLUMN_PATH, COLUMN_SUBJECT, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS,
 };
 use super::event_scan::EventScan;
-use super::field_probe::{FieldProbe, is_seek};
+use super::field_probe::{FIELD_WORD, FieldProbe, is_seek};
 use super::groups::{GroupCounter, GroupedRows};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
@@ -28,8 +28,6 @@ use crate::sql::running::QueryState;
 
 /// The columns whose conditions become a range of ids.
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
-/// Ends the text of a plan whose last operand has the keys of a field.
-const FIELD_WORD: &str = " field";
 /// How many events a short run may count.
 const SHORT_EVENTS: u64 = 1_000;
 /// How many events are counted between two checks whether the query may continue.
