@@ -3,6 +3,7 @@
 //! Most aggregates are subjects of one stream. A twentieth as many have streams of their own, and
 //! as many are subjects of a PHI stream. Every event is one append.
 
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use super::workload::{EVENTS, WORKLOADS};
 use crate::Failure;
 use crate::context::{BenchContext, remove};
 use crate::cpu::wait_until_idle;
-use crate::experiment::logs::file_bytes;
+use crate::experiment::logs::{drop_cache, file_bytes};
 use crate::figures::{count, short};
 use crate::report::Report;
 use crate::server::Server;
@@ -37,6 +38,38 @@ const INDEX_CACHE_BYTES: u64 = (MEMORY_MIB << 20) / 12;
 /// For every aggregate with a stream of its own, this many share one.
 const SHARED_PER_OWN: usize = 20;
 const CONCURRENT_APPENDS: usize = 1000;
+
+/// The state of the page cache, for both databases' files.
+#[derive(Clone, Copy)]
+enum PageCache {
+    Full,
+    Empty,
+}
+
+impl PageCache {
+    const ALL: [PageCache; 2] = [PageCache::Full, PageCache::Empty];
+
+    fn name(self) -> &'static str {
+        match self {
+            PageCache::Full => "cached",
+            PageCache::Empty => "cold",
+        }
+    }
+
+    /// Some systems evict idle pages even with free memory, so each measurement needs this.
+    fn prepare(self, directory: &Path) -> Result<(), Failure> {
+        if let PageCache::Empty = self {
+            return drop_cache(directory);
+        }
+        let mut buffer = vec![0; 1 << 20];
+        for entry in std::fs::read_dir(directory)? {
+            // Background work may have replaced the file.
+            let Ok(mut file) = std::fs::File::open(entry?.path()) else { continue };
+            while file.read(&mut buffer)? > 0 {}
+        }
+        Ok(())
+    }
+}
 
 struct AgedDatabase {
     folder: PathBuf,
@@ -67,6 +100,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         timed("loading", || database.load())?;
         Ok(tables.join().map_err(|_| "loading PostgreSQL panicked")??)
     })?;
+    let tables = postgres.sql("SELECT oid FROM pg_database WHERE datname = current_database()")?;
+    let directories = [database.data(), folder.join("postgres/base").join(tables.trim())];
     let (mut rows, mut table) = (Vec::new(), Table::default());
     let mut turns = [Turns::new(0..few), Turns::new(0..many)];
     for state in ["plain", "compressed and encrypted"] {
@@ -75,7 +110,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         }
         database.count_reads(context, state, &mut table)?;
         let server = database.start_server(context)?;
-        rows.extend(compare(context, state, (&server, &postgres), &mut turns)?);
+        let servers = (&server, &postgres);
+        rows.extend(compare(context, state, servers, &directories, &mut turns)?);
         table.add(format!("{state}: the server's memory"), server.resident_mb()?, "MB");
         server.stop()?;
         eprintln!("{}\n{}", tables::details(&rows, KIMBERLITE), table.markdown());
@@ -234,6 +270,7 @@ fn compare(
     context: &BenchContext,
     state: &str,
     (server, postgres): (&Server, &Postgres),
+    directories: &[PathBuf; 2],
     turns: &mut [Turns; 2],
 ) -> Result<Vec<Row>, Failure> {
     let [_, ours, theirs] =
@@ -242,25 +279,28 @@ fn compare(
         Side::open(ours, &server.address, server.pid())?,
         Side::open(theirs, &postgres.url, postgres.pid)?,
     ];
-    let mut rows = Vec::new();
+    let mut rows = PageCache::ALL.map(|_| Vec::new());
     for workload in &WORKLOADS {
         let Some(kind) = workload.kind else { continue };
         let turns = &mut turns[usize::from(matches!(kind, Kind::Subject))];
-        // Both fill their caches, and open their files.
+        // Both fill their own caches, and open their files.
         let warm_up = turns.commands(kind, MAX_CALLERS, context.amount(6400, 40));
         sides.iter_mut().try_for_each(|side| side.measure(&warm_up).map(drop))?;
-        for (callers, commands) in
-            [(1, context.amount(500, 10)), (MAX_CALLERS, context.amount(1280, 40))]
-        {
-            let mut row = Row::new(state, workload, callers);
-            for _ in 0..context.arguments.rounds {
-                let turn = turns.commands(kind, callers, commands);
-                for (index, side) in sides.iter_mut().enumerate() {
-                    row.add(index, side.measure(&turn)?);
+        for (cache, rows) in PageCache::ALL.into_iter().zip(&mut rows) {
+            for (callers, commands) in
+                [(1, context.amount(500, 10)), (MAX_CALLERS, context.amount(1280, 40))]
+            {
+                let mut row = Row::new(&format!("{state}, {}", cache.name()), workload, callers);
+                directories.iter().try_for_each(|directory| cache.prepare(directory))?;
+                for _ in 0..context.arguments.rounds {
+                    let turn = turns.commands(kind, callers, commands);
+                    for (index, side) in sides.iter_mut().enumerate() {
+                        row.add(index, side.measure(&turn)?);
+                    }
                 }
+                rows.push(row);
             }
-            rows.push(row);
         }
     }
-    Ok(rows)
+    Ok(rows.into_iter().flatten().collect())
 }
