@@ -9,7 +9,8 @@ use super::site::*;
 
 /// Appends until not even the smallest event fits.
 fn fill(site: &Site, stream: u64) {
-    site.disk.set_capacity(Some(site.disk.used() + (1 << 20)));
+    // With encryption, each small segment, footer and run still takes 12 KiB after compaction.
+    site.disk.set_capacity(Some(site.disk.used() + (1280 << 10)));
     for bytes in [10_000, 500, 1] {
         while site.append(stream, &[&vec![7; bytes][..]]).is_ok() {}
     }
@@ -17,8 +18,12 @@ fn fill(site: &Site, stream: u64) {
 }
 
 fn assert_freed(site: &Site, stream: u64) {
-    for _ in 0..50 {
-        site.append(stream, &[&[7; 10_000]]).unwrap();
+    for count in 0..50 {
+        site.append(stream, &[&[7; 10_000]]).unwrap_or_else(|error| {
+            let size = |name: String| (site.disk.content(&name).map(|bytes| bytes.len()), name);
+            let files = Vec::from_iter(site.disk.list().unwrap().into_iter().map(size));
+            panic!("after {count} appends: {error}\n{files:?}")
+        });
     }
     assert!(site.verify(stream).unwrap().valid && site.disk.open("reserve").is_ok());
 }
