@@ -271,8 +271,9 @@ fn a_cold_load_waits_at_most_three_times() {
 /// An idempotent append looks up its id instead of reading the stream's recent events.
 #[test]
 fn an_id_is_looked_up_in_the_index() {
-    let folder = tempfile::tempdir().unwrap();
-    let client = writer(&counted(folder.path(), 1 << 16));
+    // This disk indexes each segment as soon as it is complete.
+    let disk = FaultyDisk::new(1);
+    let client = writer(&open(on(&disk, 1 << 16)));
     let (stream, filler) = (client.stream("orders"), client.stream("filler"));
     let event = |n: usize| NewEvent::new([7; 200]).event_id(format!("e{n}"));
     for first in (0..5_000).step_by(50) {
@@ -280,13 +281,14 @@ fn an_id_is_looked_up_in_the_index() {
     }
     (0..3).for_each(|_| _ = client.append(filler, &[&[0; 40_000]]).unwrap());
     client.engine.close();
-    let disk = Arc::new(GatedDisk::new(folder.path()));
+    let disk = Arc::new(GatedDisk::over(disk));
     let client = writer(&open(EngineOptions { storage: Storage::Disk(disk.clone()), ..small() }));
     let work = work_of(|| {
         assert_eq!(once(stream, &[event(77)]).run(&client).unwrap().first_offsets, [77]);
         assert_eq!(once(stream, &[event(9_999)]).run(&client).unwrap().first_offsets, [5_000]);
     });
     let bytes = work.read_bytes + disk.take_query_bytes();
+    println!("{bytes} bytes");
     assert!((1..100_000).contains(&bytes), "{bytes} bytes of a megabyte");
 }
 

@@ -65,3 +65,27 @@ fn notices_skip_unrelated_deletions() {
     let (unrelated, related) = (bytes("orders"), bytes("cart-"));
     assert!(20 * unrelated < related, "{unrelated} and {related} bytes");
 }
+
+/// A stream with fewer events than there are holds is read instead of searched for each subject.
+#[test]
+fn many_holds_keep_the_same_events_in_short_and_long_streams() {
+    let site = Site::new(1);
+    for (name, events) in [("s-short", 3), ("s-long", 60)] {
+        let stream = site.stream(name);
+        (1..events).for_each(|_| site.visit(stream, "free"));
+        site.visit(stream, "held/17");
+        site.visit(stream, "free");
+    }
+    (0..30).for_each(|n| {
+        let hold = PlaceHoldRequest {
+            name: format!("case-{n}"),
+            stream_id: 0,
+            subject: format!("held/{n}"),
+        };
+        site.call(Request::PlaceHold(hold)).unwrap();
+    });
+    site.policy(expiring("s-", 1));
+    site.pass_hours(2);
+    let done = site.expire().unwrap();
+    assert_eq!((done.expired, done.kept), (2 + 59, 4));
+}

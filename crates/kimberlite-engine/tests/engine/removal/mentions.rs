@@ -126,6 +126,10 @@ fn trails_of_released_versions_are_searched() {
     }
 }
 
+/// Each database hashes with its own random key, which decides whether two keys share a page of the
+/// index. Comparisons of reads allow for this much.
+pub const CHANCE_BYTES: usize = 16 << 10;
+
 /// The bytes that an erasure and an expiry read after a restart.
 fn work_after(rounds: usize) -> [usize; 2] {
     let site = Site::new(1);
@@ -171,5 +175,6 @@ fn work_after(rounds: usize) -> [usize; 2] {
 fn work_does_not_follow_history() {
     let [short, long] = [7, 70].map(work_after);
     println!("{short:?} {long:?}");
-    assert!((0..2).all(|at| long[at] < 2 * short[at]), "{short:?} and {long:?}");
+    let is_similar = |at: usize| long[at] < 2 * short[at] + CHANCE_BYTES;
+    assert!((0..2).all(is_similar), "{short:?} and {long:?}");
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_wire::SetPolicyRequest;
 
-use super::mentions::wait_for_footers;
+use super::mentions::{CHANCE_BYTES, wait_for_footers};
 use super::site::*;
 use crate::gated_disk::{GatedDisk, work_of};
 use crate::state::on;
@@ -61,5 +61,5 @@ fn every_stream_is_searched() {
 fn deleted_streams_are_not_searched() {
     let [short, long] = [5, 50].map(erase_after);
     println!("{short} and {long} bytes");
-    assert!(long < 2 * short, "{short} and {long} bytes");
+    assert!(long < 2 * short + CHANCE_BYTES, "{short} and {long} bytes");
 }
