@@ -1,10 +1,11 @@
-//! Decodes the chunks of a log's packed segments, and caches their tables and the chunks that small
-//! reads have needed.
+//! Decodes the chunks of a log's packed segments, and caches their tables and the chunks that are
+//! likely to be needed again.
 //!
 //! The cache of chunks only saves decoding. Every read still fetches and validates the stored
 //! bytes, so it cannot hide damage, or serve the content of a file that was replaced.
 
 use std::io;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::bounded_cache::BoundedCache;
@@ -16,6 +17,8 @@ use crate::format::packed::table::{ChunkRef, ChunkTable};
 const MIN_CACHE_BYTES: usize = 1 << 20;
 /// Each takes about 100 KB.
 const MAX_IDLE_DECOMPRESSORS: usize = 8;
+/// The number of recently decoded chunks that are recognized when they are needed again.
+const RECENT_CHUNKS: usize = 2048;
 
 /// By segment and position: the checksum of the stored chunk, and its content.
 type ChunkCache = BoundedCache<(u64, u64), (u32, Arc<Vec<u8>>)>;
@@ -33,6 +36,8 @@ pub(crate) struct ChunkDecoder {
     /// By the serial number of a segment's layout.
     pub(super) directories: Mutex<BoundedCache<u64, Arc<Directory>>>,
     cache: Mutex<ChunkCache>,
+    /// The checksums of those chunks, each in the slot that it selects.
+    recent: Box<[AtomicU32]>,
     idle: Mutex<Vec<Decompressor>>,
 }
 
@@ -41,6 +46,7 @@ impl Default for ChunkDecoder {
         ChunkDecoder {
             directories: Mutex::new(BoundedCache::new(MIN_CACHE_BYTES)),
             cache: Mutex::new(ChunkCache::new(MIN_CACHE_BYTES)),
+            recent: (0..RECENT_CHUNKS).map(|_| AtomicU32::new(0)).collect(),
             idle: Mutex::default(),
         }
     }
@@ -59,12 +65,15 @@ impl ChunkDecoder {
     }
 
     /// Fills `out` with a chunk's content from `skip` on. Returns `false` if the chunk is damaged.
-    /// A chunk that is needed whole is cached only if `caches` is set.
+    ///
+    /// A scan caches the chunks that it needs in part, because its next read needs the rest. Other
+    /// reads cache a chunk when it is needed for the second time: in a large database, most are
+    /// needed only once, and decoding is faster into memory that was just freed.
     pub(super) fn decode(
         &self,
         (segment, chunk, stored): (u64, &ChunkRef, &[u8]),
         (skip, out): (usize, &mut [u8]),
-        caches: bool,
+        is_scan: bool,
     ) -> io::Result<bool> {
         let crc = match chunk.crc {
             Some(crc) => Some(crc).filter(|crc| *crc == crc32c::crc32c(stored)),
@@ -76,7 +85,7 @@ impl ChunkDecoder {
             Some((known, content)) if (known, content.len()) == (crc, chunk.original_len()) => {
                 content
             }
-            _ if !caches && out.len() == chunk.original_len() => {
+            _ if is_scan && out.len() == chunk.original_len() => {
                 return self.decode_whole(chunk, stored, out);
             }
             _ => {
@@ -85,7 +94,10 @@ impl ChunkDecoder {
                     return Ok(false);
                 }
                 let content = Arc::new(content);
-                lock(&self.cache).insert(key, (crc, content.clone()), content.len());
+                let slot = &self.recent[crc as usize % RECENT_CHUNKS];
+                if is_scan || slot.swap(crc, Ordering::Relaxed) == crc {
+                    lock(&self.cache).insert(key, (crc, content.clone()), content.len());
+                }
                 content
             }
         };

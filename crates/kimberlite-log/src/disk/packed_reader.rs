@@ -102,9 +102,9 @@ impl PackedReader<'_> {
 
     pub(super) fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.header.len.saturating_sub(position).min(buffer.len() as u64) as usize;
-        let (mut done, caches) = (0, count <= MAX_CACHED_READ_BYTES);
+        let (mut done, is_scan) = (0, count > MAX_CACHED_READ_BYTES);
         while done < count {
-            done += self.read_part(position + done as u64, &mut buffer[done..count], caches)?;
+            done += self.read_part(position + done as u64, &mut buffer[done..count], is_scan)?;
         }
         let sentinel = (self.header.len - SENTINEL_BYTES).saturating_sub(position);
         if sentinel < count as u64 && !self.directory()?.is_redundant {
@@ -114,7 +114,7 @@ impl PackedReader<'_> {
     }
 
     /// Reads the header, or what one read of the file yields; returns the number of bytes.
-    fn read_part(&self, position: u64, buffer: &mut [u8], caches: bool) -> io::Result<usize> {
+    fn read_part(&self, position: u64, buffer: &mut [u8], is_scan: bool) -> io::Result<usize> {
         if position < SEGMENT_HEADER_BYTES {
             let header = self.header.segment.encode();
             return io::Read::read(&mut &header[position as usize..], buffer);
@@ -139,7 +139,7 @@ impl PackedReader<'_> {
             let bytes = &stored[(chunk.at - first.at) as usize..][..chunk.len];
             let (source, skip) =
                 ((self.header.segment.segment, chunk, bytes), start - chunk.range.start);
-            if !self.decoder.decode(source, (skip as usize, &mut *out), caches)? {
+            if !self.decoder.decode(source, (skip as usize, &mut *out), is_scan)? {
                 fill_invalid(out);
             }
         }
