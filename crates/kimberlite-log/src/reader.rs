@@ -1,14 +1,15 @@
 //! Reads committed bytes, from any thread.
 
+use std::cell::Cell;
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
-use crate::disk::waits::read_together;
+use crate::disk::waits::{has_missed, read_together};
 use crate::entries::Entries;
 use crate::errors::{corruption, storage};
 use crate::format::block_location::BlockLocation;
@@ -20,8 +21,9 @@ use crate::watch::LogWatch;
 
 /// A disk with more damage needs no list.
 const MAX_PLACES: usize = 1_000;
-/// Blocks with a smaller gap between them are prefetched by one call.
-const MAX_PREFETCHED_GAP_BYTES: u64 = 4 << 10;
+/// Blocks with a smaller gap between them are read by one call: moving the bytes together is
+/// cheaper than another call.
+const MAX_GAP_BYTES: usize = 4 << 10;
 
 /// Reads bytes of segments, from any thread. Clones share their open files. A reader keeps working
 /// after the writer has failed or was closed; the caller must read only what was committed.
@@ -111,22 +113,50 @@ impl LogReader {
         }
     }
 
-    /// Runs work that reads these blocks. If one of them is not cached, it starts the reads of all
-    /// and runs the work again, which then waits for the disk once instead of once for each block.
-    pub fn read_together<T>(&self, blocks: &[BlockLocation], work: impl FnMut() -> T) -> T {
-        let end_of = |block: &BlockLocation| u64::from(block.start) + block.len() as u64;
-        let is_close = |a: &BlockLocation, b: &BlockLocation| {
-            let gap = u64::from(b.start).checked_sub(end_of(a));
-            a.segment == b.segment && gap.is_some_and(|gap| gap <= MAX_PREFETCHED_GAP_BYTES)
-        };
-        read_together(work, || {
-            for close in blocks.chunk_by(is_close) {
-                // The work reports a file that cannot be opened.
-                if let Ok(file) = self.files.segment(close[0].segment.into()) {
-                    file.prefetch(close[0].start.into()..end_of(&close[close.len() - 1]));
+    /// Reads blocks into the start of `buffer`, one after the other, and fails like
+    /// [`LogReader::read_at`]. Spare space in the buffer lets one call read blocks that are close
+    /// together. At the first block that is not cached, it starts the reads of all remaining ones,
+    /// and so waits for the disk only once.
+    pub fn read_blocks(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Result<(), Error> {
+        let len = blocks.iter().map(BlockLocation::len).sum::<usize>();
+        if len > buffer.len() {
+            let detail =
+                format!("the blocks take {len} bytes, but the buffer has {}", buffer.len());
+            return Err(Error::new(ErrorCode::InvalidArgument, detail));
+        }
+        let (rest, mut filled) = (Cell::new(blocks), 0);
+        let read = || {
+            while let [first, ..] = rest.get() {
+                let space = &mut buffer[filled..];
+                let (close, span) = close_blocks(rest.get(), space.len());
+                self.read_at(first.segment.into(), first.start.into(), &mut space[..span])?;
+                if has_missed() {
+                    break;
                 }
+                let base = filled;
+                for block in close {
+                    let at = base + (block.start - first.start) as usize;
+                    if at != filled {
+                        buffer.copy_within(at..at + block.len(), filled);
+                    }
+                    filled += block.len();
+                }
+                rest.set(&rest.get()[close.len()..]);
             }
-        })
+            Ok(())
+        };
+        read_together(read, || self.prefetch_blocks(rest.get()))
+    }
+
+    fn prefetch_blocks(&self, mut blocks: &[BlockLocation]) {
+        while let [first, ..] = blocks {
+            let ((close, span), start) = (close_blocks(blocks, usize::MAX), u64::from(first.start));
+            // The read reports a file that cannot be opened.
+            if let Ok(file) = self.files.segment(first.segment.into()) {
+                file.prefetch(start..start + span as u64);
+            }
+            blocks = &blocks[close.len()..];
+        }
     }
 
     /// Fills the buffer from a position in a segment. Fails with STORAGE if the disk fails, and
@@ -149,4 +179,20 @@ impl LogReader {
         }
         Ok(())
     }
+}
+
+/// The first blocks, at least one, that one read of at most `max_bytes` covers, and the length of
+/// that read.
+fn close_blocks(blocks: &[BlockLocation], max_bytes: usize) -> (&[BlockLocation], usize) {
+    let first = &blocks[0];
+    let (mut count, mut span) = (1, first.len());
+    for block in &blocks[1..] {
+        let gap = (block.start as usize).checked_sub(first.start as usize + span);
+        let Some(gap) = gap.filter(|gap| *gap <= MAX_GAP_BYTES) else { break };
+        if block.segment != first.segment || span + gap + block.len() > max_bytes {
+            break;
+        }
+        (count, span) = (count + 1, span + gap + block.len());
+    }
+    (&blocks[..count], span)
 }

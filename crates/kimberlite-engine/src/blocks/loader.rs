@@ -19,9 +19,6 @@ use super::validation::ExpectedBlock;
 use crate::errors;
 use crate::state::{AppliedState, BlockCache, CachedPage, Stream};
 
-/// Blocks with a smaller gap between them are read by one call: moving the bytes together is
-/// cheaper than another call.
-const MAX_GAP_BYTES: u32 = 4 << 10;
 /// The total size of the large blocks and runs that stay in memory while they are sent.
 pub(crate) const HELD_BYTES: usize = 16 << 20;
 /// Enough for a typical aggregate, whose list then never grows.
@@ -171,8 +168,7 @@ impl BlockLoader {
             let end =
                 if missing.end == blocks.len() { buffer.len() } else { start + len_of(uncached) };
             let space = &mut buffer[start..end];
-            let filled = self.log.read_together(uncached, || self.fill(uncached, space));
-            let (is_filled, mut at) = (is_readable(filled)?, 0);
+            let (is_filled, mut at) = (is_readable(self.log.read_blocks(uncached, space))?, 0);
             if let (Some(cache), Some(stream), true) = (&self.cache, stream, is_filled) {
                 cache.offer(uncached, space, |block, bytes| {
                     !stream.has_removed(block.first_offset..block.end_offset())
@@ -201,26 +197,6 @@ impl BlockLoader {
     pub(super) fn read_one(&self, block: &BlockLocation, bytes: &mut [u8]) -> Result<(), Error> {
         if !is_readable(self.log.read_at(block.segment.into(), block.start.into(), bytes))? {
             bytes.fill(0);
-        }
-        Ok(())
-    }
-
-    fn fill(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Result<(), Error> {
-        let mut filled = 0;
-        let mut rest = blocks;
-        while let Some(first) = rest.first() {
-            let (count, span) = adjacent_blocks(rest, buffer.len() - filled);
-            let into = &mut buffer[filled..filled + span];
-            self.log.read_at(u64::from(first.segment), u64::from(first.start), into)?;
-            let base = filled;
-            for block in &rest[..count] {
-                let at = base + (block.start - first.start) as usize;
-                if at != filled {
-                    buffer.copy_within(at..at + block.len(), filled);
-                }
-                filled += block.len();
-            }
-            rest = &rest[count..];
         }
         Ok(())
     }
@@ -298,25 +274,4 @@ fn is_readable(read: Result<(), Error>) -> Result<bool, Error> {
         Err(error) if error.code != ErrorCode::Corruption => Err(error),
         read => Ok(read.is_ok()),
     }
-}
-
-/// How many of the first blocks one read of at most `max_bytes` covers, and how many bytes it
-/// reads.
-fn adjacent_blocks(blocks: &[BlockLocation], max_bytes: usize) -> (usize, usize) {
-    let Some(first) = blocks.first() else { return (0, 0) };
-    let (mut count, mut span) = (1, first.len());
-    for block in &blocks[1..] {
-        let end = first.start as usize + span;
-        let gap = (block.start as usize).checked_sub(end);
-        let is_close = gap.is_some_and(|gap| gap <= MAX_GAP_BYTES as usize);
-        if block.segment != first.segment || !is_close {
-            break;
-        }
-        let longer = (block.start - first.start) as usize + block.len();
-        if longer > max_bytes {
-            break;
-        }
-        (count, span) = (count + 1, longer);
-    }
-    (count, span)
 }

@@ -1,6 +1,7 @@
 //! Tests the log and its recovery on real and simulated disks.
 
 mod backlog;
+mod block_reads;
 mod block_scan;
 mod bounded_cache;
 mod checkpoints;

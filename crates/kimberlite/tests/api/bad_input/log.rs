@@ -106,7 +106,6 @@ fn log() {
         ("Compactor::run_in_background", "takes every function"),
         ("Compactor::set_rate", "takes every number"),
         ("LogReader::set_max_open_files", "takes every number"),
-        ("LogReader::read_together", "only prefetches the blocks; its work reports errors"),
         ("DamagedRange::with_removals", "takes every compactor"),
         ("Redactor::redact", "takes every entry, and parses those that it changes"),
         ("LogEntry::is_copy_of", "compares every entry"),
@@ -225,6 +224,17 @@ fn reads(t: &mut Table, reader: &LogReader) {
     ] {
         t.refused("LogReader::read_at", input, code, &[words], || {
             reader.read_at(segment, position, &mut [0; 8])
+        });
+    }
+    for (input, code, words, start, body_len) in [
+        ("too small a buffer", ErrorCode::InvalidArgument, "the buffer has 999", 0, u32::MAX),
+        ("a block beyond the end", ErrorCode::Corruption, "segment 1", u32::MAX, 8),
+    ] {
+        let (first_offset, timestamp_ns, index, segment, count) = (0, 0, 1, 1, 1);
+        let block =
+            BlockLocation { first_offset, timestamp_ns, index, segment, start, body_len, count };
+        t.refused("LogReader::read_blocks", input, code, &[words], || {
+            reader.read_blocks(&[block; 2], &mut [0; 999])
         });
     }
 }
