@@ -133,6 +133,8 @@ func TestChangedValuesAreRejected(t *testing.T) {
 		{"Item ", held(new(*int))},
 		{"Item ", held[any](time.Second)},
 		{"Item ", held[any]([]string{"\xff"})},
+		{"Item ", held[any](map[string][1]string{"": {"\xff"}})},
+		{"Item ", held[any](map[string]int{"\xff": 1})},
 		{"Item ", held[any](deposited{})},
 		{"Item ", held[fmt.Stringer](time.Second)},
 		{"Item ", held(map[string]int{"SECRET\xff": 1})},

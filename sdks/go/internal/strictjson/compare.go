@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+	"unicode/utf8"
 	"unsafe"
 )
 
@@ -54,8 +55,8 @@ func (seen comparison) values(written, read reflect.Value) *fieldError {
 		case !before.IsValid() || !after.IsValid():
 			return changedUnless(before.IsValid() == after.IsValid())
 		case before.Type() != after.Type() && isPlain(before.Type()):
-			// Invalid UTF-8 differs too, because only its replacement is escaped.
-			return changedUnless(bytes.Equal(marshal(before.Interface()), marshal(after.Interface())))
+			return changedUnless(isValidUTF8(before) &&
+				bytes.Equal(marshal(before.Interface()), marshal(after.Interface())))
 		case before.Type() != after.Type():
 			return problem(fmt.Sprintf("has the type %s, but would be read as %s; declare its type",
 				before.Type(), after.Type()))
@@ -87,6 +88,21 @@ func isPlain(goType reflect.Type) bool {
 	default:
 		return kind == reflect.String || (kind >= reflect.Bool && kind <= reflect.Float64)
 	}
+}
+
+// isValidUTF8 checks all strings in a value of a plain type. Encoding replaces invalid bytes.
+func isValidUTF8(value reflect.Value) bool {
+	switch value.Kind() {
+	case reflect.String:
+		return utf8.ValidString(value.String())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for key, item := range value.Seq2() {
+			if !isValidUTF8(key) || !isValidUTF8(item) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func changedUnless(equal bool) *fieldError {
