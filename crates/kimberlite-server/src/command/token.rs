@@ -84,6 +84,10 @@ fn conflict(args: &TokenArgs, token: &str, other: &TokenConfig) -> Option<&'stat
         Some("the new one would lack its grants; repeat --grant, or remove that section first")
     } else if other.expires().is_some() && args.expires.is_none() {
         Some("only that one would expire; give --expires, or remove that section first")
+    } else if other.require_actor && !args.require_actor && !other.hash.matches(token) {
+        Some(
+            "the new one would need no actor; repeat --require-actor, or remove that section first",
+        )
     } else {
         None
     }

@@ -671,6 +671,8 @@ fn token_names_are_unique() {
     assert_eq!([add(&restricted), add(&restricted)], ["", ""]);
     assert!(add(&restricted[..1]).contains("--grant"));
     assert!(add(&restricted[..3]).contains("--expires"));
+    assert_eq!(add(&[&restricted[..], &["--require-actor"]].concat()), "");
+    assert!(add(&restricted).contains("--require-actor"));
     let process = ServerProcess::start(folder.path(), &["--config", "kimberlite.toml", "--memory"]);
     assert!(process.output().contains("tenants   1, 7\n"), "{}", process.output());
 }
