@@ -101,30 +101,22 @@ kimberlite verify
 kimberlite verify visits --local    # reads every block and verifies the chain in this process
 # cut-end
 
-# cut-begin backup
 kimberlite backup ./clinic-backup
 kimberlite backup ./clinic-backup    # each later run adds what is new
-# cut-end
 
-# cut-begin drill
 kimberlite restore ./clinic-backup ./drill
 kimberlite verify visits --address embedded:./drill >restored.txt
 kimberlite verify visits >original.txt
 cmp restored.txt original.txt    # the same count and head, unless events were appended since
 rm -r ./drill
-# cut-end
 
-# cut-begin backup-keys
 kimberlite key new backup.keys
 kimberlite backup ./offsite --key-file backup.keys
 kimberlite restore ./offsite ./restored --key-file backup.keys
 kimberlite verify --address 'embedded:./restored?key_file=backup.keys'
-# cut-end
 
-# cut-begin generations
 kimberlite backup ./offsite --key-file backup.keys --renew now --verify
 kimberlite backup ./offsite --list
-# cut-end
 
 # cut-begin transfer
 kimberlite export visits --output visits.ndjson
@@ -137,19 +129,15 @@ kimberlite export rooms --format cloudevents --source /clinic/rooms --output roo
 kimberlite import rooms_copy rooms.jsonl --format cloudevents --create phi
 # cut-end
 
-# cut-begin retention
 export KIMBERLITE_ADDRESS='embedded:./clinic?allow_removal=true'
 kimberlite policies set --stream visits --keep-for 6y --locked --yes
 kimberlite holds place case-12 --subject patient/7
 kimberlite holds
 kimberlite holds release case-12
-# cut-end
 
-# cut-begin quotas
 kimberlite quotas set 1 50GB
 kimberlite quotas
 kimberlite quotas clear 1
-# cut-end
 
 # cut-begin hl7
 printf 'MSH|^~\\&|LAB||||202603010815-0500||ADT^A01|m1|P|2.5\rPID|1||7^^^HOSP^MR\r' >adt.hl7

@@ -1,4 +1,4 @@
-"""The tutorial, the access guide and the repository's README print the output that they show."""
+"""The tutorial, the operating guides and the repository's README print the output that they show."""
 
 from __future__ import annotations
 
@@ -21,6 +21,14 @@ PRELUDE = """
 cargo() { test "$*" = "xtask build"; }
 python3() { "$INTERPRETER" -S -W error "$@"; }
 """
+GUIDE_SCRIPTS = {
+    "access-control.md": "access.sh",
+    "backup.md": "backup.sh",
+    "proofs.md": "proofs.sh",
+    "retention.md": "retention.sh",
+    "server.md": "server.sh",
+    "storage.md": "storage.sh",
+}
 
 
 def code_blocks(page: str, language: str) -> str:
@@ -75,9 +83,10 @@ def test_tutorial(tmp_path: Path) -> None:
     assert found == {b"fracture"}
 
 
-@pytest.mark.skipif(os.name != "posix", reason="the guide needs a POSIX shell")
-def test_access_guide(tmp_path: Path) -> None:
-    """A real server enforces the guide's grant, and audits the denied read."""
-    script = (ROOT / "examples/cli/access.sh").read_text("utf-8")
+@pytest.mark.skipif(os.name != "posix", reason="the guides need a POSIX shell")
+@pytest.mark.parametrize(("guide", "script"), GUIDE_SCRIPTS.items())
+def test_guide(guide: str, script: str, tmp_path: Path) -> None:
+    """The guide's commands print the output that it shows."""
+    commands = (ROOT / "examples/cli" / script).read_text("utf-8")
     path = f'PATH={shlex.quote(str(built.FOLDER.resolve()))}:"$PATH"\n'
-    check_transcript("docs/guides/access-control.md", path + script, tmp_path)
+    check_transcript(f"docs/guides/{guide}", path + commands, tmp_path)

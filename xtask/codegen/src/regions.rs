@@ -16,9 +16,9 @@ use xtask::files;
 
 use super::templates::Templates;
 
-/// Every page that may hold such parts: Markdown outside of what is built or generated.
+/// Every page that may hold such parts: Markdown outside of what is built.
 pub fn pages(root: &Path) -> Vec<PathBuf> {
-    files::below(root, ".md", &["target", "node_modules", "reference"])
+    files::below(root, ".md", &["target", "node_modules"])
 }
 
 /// The page with its parts filled in.

@@ -86,7 +86,7 @@ pub static PARTS: &[Part] = {
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Default, "oidc", "single sign-on with a local provider", oidc::test).needing(&[NODE]),
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
-        part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
+        part(Default, "python", "Python tests", python::test).needing(&[PYTHON, OPENSSL]),
         part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
         part(Default, "csharp", "C# tests", csharp::test).needing(&[DOTNET]),
         scenarios(Default, "scenarios", "shared scenarios in every SDK", Selection::Standalone),
@@ -104,7 +104,7 @@ pub static PARTS: &[Part] = {
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
         part(Check, "python-lint", "style, types, reference and coverage", python::lint)
-            .needing(&[PYTHON]),
+            .needing(&[PYTHON, OPENSSL]),
         part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
@@ -168,7 +168,7 @@ pub static PARTS: &[Part] = {
         part(Long, "cpp-sanitizers", "sanitizers, C++20 and -O2", cpp::sanitizers)
             .needing(&[CPP, CMAKE, GTEST, JSON, SANITIZERS]),
         part(Long, "python-versions", "oldest and newest Python", python::versions)
-            .needing(&[PYTHON]),
+            .needing(&[PYTHON, OPENSSL]),
         part(Long, "go-versions", "race detector, oldest and newest Go", go::versions)
             .needing(&[GO]),
         part(Long, "typescript-versions", "oldest and newest Node, Bun", typescript::versions)

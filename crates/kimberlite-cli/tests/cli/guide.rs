@@ -20,14 +20,6 @@ fn run_script(name: &str) -> String {
     ran.out
 }
 
-/// The guide to proofs verifies an event and a history.
-#[cfg(unix)]
-#[test]
-fn the_proofs_guide_runs() {
-    let out = run_script("proofs.sh");
-    assert!(out.contains("check-up") && out.contains("match the signed checkpoint"), "{out}");
-}
-
 /// The whole script succeeds and prints the expected results.
 #[cfg(unix)]
 #[test]
