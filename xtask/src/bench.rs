@@ -19,7 +19,7 @@ use crate::process::{
 use crate::scenario::runners::Sdk;
 use crate::{cross, files, native, once};
 
-/// No experiment takes nearly as long. One that hangs must not keep the others from running.
+/// No experiment takes nearly as long at scale 1. One that hangs must not keep the others from running.
 const LIMIT: Duration = Duration::from_secs(40 * 60);
 
 /// What can be measured, in the order in which it is.
@@ -262,7 +262,8 @@ fn measure(
     for sdk in sdks {
         add(&mut installer, sdk, &folder.join("installed"))?;
     }
-    let succeeded = lines(&mut bench, LIMIT, |line| println!("{line}"))?;
+    let limit = LIMIT.saturating_mul(options.scale.unwrap_or(1).try_into().unwrap_or(u32::MAX));
+    let succeeded = lines(&mut bench, limit, |line| println!("{line}"))?;
     let text = files::read(&out.join(format!("{experiment}.md"))).unwrap_or_default();
     println!("\n{text}");
     // If only a part failed, there is a report, which says so.
