@@ -44,4 +44,8 @@ final class Mismatch extends RuntimeException {
     Mismatch in(int index) {
         return in("[" + index + "]");
     }
+
+    boolean isDeeperThan(Mismatch other) {
+        return path.length() > other.path.length();
+    }
 }

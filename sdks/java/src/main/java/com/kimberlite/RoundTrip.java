@@ -211,13 +211,20 @@ final class RoundTrip {
         }
         for (Object item : before) {
             List<Object> candidates = unmatched.getOrDefault(hash(item, HASH_BUDGET), List.of());
-            Mismatch difference = null;
+            Mismatch deepest = null;
             int i = candidates.size() - 1;
-            while (i >= 0 && (difference = compare(item, candidates.get(i), seen, depth)) != null) {
-                i--;
+            for (; i >= 0; i--) {
+                Mismatch difference = compare(item, candidates.get(i), seen, depth);
+                if (difference == null) {
+                    break;
+                }
+                // An entry whose key only has the same hash differs in that key, not in a field.
+                if (deepest == null || difference.isDeeperThan(deepest)) {
+                    deepest = difference;
+                }
             }
             if (i < 0) {
-                return (difference == null ? changed() : difference).in(Mismatch.ENTRY);
+                return (deepest == null ? changed() : deepest).in(Mismatch.ENTRY);
             }
             candidates.remove(i);
         }
