@@ -28,8 +28,14 @@ const CRATES: [&str; 6] = [
     "kimberlite-wire",
 ];
 
-/// The finding for a struct that is unchanged, but now re-exported from another crate.
-const REEXPORTED: &str = "struct kimberlite_client::LogSubscriber, previously";
+/// The starts of accepted findings. The struct is unchanged, but re-exported from another crate.
+/// The three enums list the protocol's operations, and the public crate does not export them.
+const ACCEPTED: [&str; 4] = [
+    "struct kimberlite_client::LogSubscriber, previously",
+    "variant Operation:",
+    "variant Request:",
+    "variant Response:",
+];
 
 /// Takes the repository, and copies of the released and the current SDK.
 type Comparison = fn(&Path, &Path, &Path) -> Result<(), String>;
@@ -65,15 +71,18 @@ pub fn test_rust(root: &Path) -> Result<(), String> {
     let mut failed = Vec::new();
     for name in CRATES {
         let mut check = cmd!("{tool} semver-checks --baseline-rev {RELEASED} --release-type minor");
-        let (mut findings, mut is_finding) = (Vec::new(), false);
+        let (mut findings, mut is_finding, mut is_failure) = (Vec::new(), false, false);
         let passed =
             lines(check.args(["--package", name]).current_dir(root), RUST_LIMIT, |line| {
                 println!("{line}");
                 is_finding &= !line.is_empty();
                 findings.extend(is_finding.then(|| line.trim().to_string()));
-                is_finding |= line == "Failed in:";
+                is_failure =
+                    line.starts_with("--- failure") || is_failure && !line.starts_with("---");
+                is_finding |= is_failure && line == "Failed in:";
             })?;
-        if !(passed || matches!(&findings[..], [only] if only.starts_with(REEXPORTED))) {
+        let is_accepted = |finding: &String| ACCEPTED.iter().any(|it| finding.starts_with(it));
+        if !passed && (findings.is_empty() || !findings.iter().all(is_accepted)) {
             failed.push(name);
         }
     }

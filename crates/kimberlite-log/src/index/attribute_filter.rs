@@ -1,6 +1,7 @@
 //! What a search by attributes asks for, and what it finds.
 
 use std::ops::{Range, RangeInclusive};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use kimberlite_wire::Attribute;
@@ -39,6 +40,10 @@ pub struct AttributeFilter {
     values: Vec<(Attribute, Box<[u8]>)>,
     pub(super) field: Option<WantedField>,
 }
+
+// A filter never changes its field, so a panic cannot leave it inconsistent.
+impl UnwindSafe for AttributeFilter {}
+impl RefUnwindSafe for AttributeFilter {}
 
 /// A field and its wanted keys.
 type WantedField = (Arc<dyn IndexedField>, Arc<[u64]>);
