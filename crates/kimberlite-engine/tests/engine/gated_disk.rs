@@ -116,9 +116,11 @@ impl DiskFile for GatedFile {
         } else if self.gate.lock.try_lock().is_err() {
             wait_for_disk(|| Ok(()))?;
         }
+        // An attempt that misses the page cache is repeated, and must not count twice.
+        let count = self.file.read_at(position, buffer)?;
         let DiskWork { reads, read_bytes, syncs } = WORK.get();
         WORK.set(DiskWork { reads: reads + 1, read_bytes: read_bytes + buffer.len(), syncs });
-        self.file.read_at(position, buffer)
+        Ok(count)
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
