@@ -151,7 +151,7 @@ impl LogReader {
     fn prefetch_blocks(&self, mut blocks: &[BlockLocation]) {
         while let [first, ..] = blocks {
             let ((close, span), start) = (close_blocks(blocks, usize::MAX), u64::from(first.start));
-            // The read reports a file that cannot be opened.
+            // If the file cannot be opened, the read that follows the prefetch reports the error.
             if let Ok(file) = self.files.segment(first.segment.into()) {
                 file.prefetch(start..start + span as u64);
             }

@@ -36,7 +36,7 @@ pub(crate) struct ChunkDecoder {
     /// By the serial number of a segment's layout.
     pub(super) directories: Mutex<BoundedCache<u64, Arc<Directory>>>,
     cache: Mutex<ChunkCache>,
-    /// The checksums of those chunks, each in the slot that it selects.
+    /// The checksums of recently decoded chunks, indexed by the checksum modulo the length.
     recent: Box<[AtomicU32]>,
     idle: Mutex<Vec<Decompressor>>,
 }

@@ -20,7 +20,7 @@ use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderE
 const SENTINEL_BYTES: u64 = 8;
 /// The most that is read from the file at a time in order to decode it.
 const MAX_STORED_BYTES: u64 = 128 << 10;
-/// Longer reads are parts of scans, whose chunks are not worth caching.
+/// Longer reads are parts of scans, which cache only the chunks that they need in part.
 const MAX_CACHED_READ_BYTES: usize = 32 << 10;
 
 /// What has been read of one version of a segment's file.
