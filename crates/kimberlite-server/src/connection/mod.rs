@@ -215,7 +215,9 @@ impl Connection {
                     return Poll::Ready(ConnectionEnd { code, reason, orderly });
                 }
             }
-            if moved > TURN_BYTES {
+            // Once Tokio's budget for the task is spent, it wakes each request that is polled again
+            // at once if the thread has handed off its connections. No turn would then move a byte.
+            if moved > TURN_BYTES || !tokio::task::coop::has_budget_remaining() {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }

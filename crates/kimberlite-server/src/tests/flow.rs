@@ -85,6 +85,19 @@ fn a_cold_read_blocks_no_other_connection() {
     readers.iter_mut().zip(ids).for_each(|(reader, id)| _ = reader.answer(id).unwrap());
 }
 
+/// A connection whose thread has handed off the others still yields when its budget is spent.
+#[test]
+fn a_busy_connection_continues_after_a_cold_read() {
+    let (server, stub) = Stub::server(|config| config.io_threads = 1);
+    let [mut other, mut reader] = [0; 2].map(|_| RawClient::open(server.local_addr(), 1, TOKEN));
+    let disk = stub.disk.lock().unwrap();
+    let id = reader.send(&read(stream::COLD_AND_BUSY, 0, 1), &[]);
+    wait_until("the read waits for the disk", || stub.started() == 1);
+    other.call(&small(1)).unwrap();
+    drop(disk);
+    reader.answer(id).unwrap();
+}
+
 /// A response sends exactly as much as its credit allows, while other requests are served; more
 /// credit lets it continue.
 #[test]

@@ -53,6 +53,8 @@ mod stream {
     pub(super) const HELD: u64 = 8;
     /// Is not cached, and waits for [`super::Stub::disk`].
     pub(super) const COLD: u64 = 9;
+    /// Like `COLD`, and then spends more than the budget that Tokio gives a task between yields.
+    pub(super) const COLD_AND_BUSY: u64 = 10;
 }
 
 /// Records what the stub was asked to do.
@@ -134,9 +136,14 @@ impl Stub {
                     std::future::pending().await
                 });
             }
-            stream::COLD => {
+            stream::COLD | stream::COLD_AND_BUSY => {
                 kimberlite_log::wait_for_disk(|| Ok(self.disk.lock().is_ok())).unwrap();
-                return answer(body);
+                return Box::pin(async move {
+                    for _ in 0..if stream_id == stream::COLD { 0 } else { 1_000 } {
+                        tokio::task::coop::consume_budget().await;
+                    }
+                    Ok(TaggedResponse::new(body))
+                });
             }
             stream::PANIC_AT_ONCE => panic!("on command"),
             stream::PANIC_LATER => return Box::pin(async { panic!("on command") }),
