@@ -24,8 +24,8 @@ type SetPolicyOptions struct {
 	ExpireAfter time.Duration
 	// Expires a stream's events only when all of them are due. Requires an expiry period.
 	WholeStream bool
-	// Uses the denser block layout of a database without removal, in which subjects can share
-	// blocks.
+	// Uses the denser block layout, in which subjects can share blocks and so appear in each
+	// other's proofs.
 	PackBlocks bool
 	// Clears the settings that this call omits. Without any setting, removes the policy.
 	Replace bool

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use kimberlite_crypto::KeyRing;
+use kimberlite_engine::{LaterChanges, TrailGap};
 use kimberlite_log::{
     DamagedSegment, LogEntry, LogRepair, ReadOnlyLog, RewrittenSegment, salvage_with_new_id,
 };
@@ -69,9 +70,8 @@ pub async fn repair_with(
             blocking(move || log.finish()).await?;
             // A member compacts when it starts, and gets later removals from its leader.
             if !repaired.is_empty() && !is_member {
-                let has_new_id =
-                    shared < u64::MAX || repaired.iter().any(|it| it.result.may_lack_entries);
-                remove_again(directory, source, shared, has_new_id).await?;
+                let may_lack_entries = repaired.iter().any(|it| it.result.may_lack_entries);
+                remove_again(directory, source, shared, may_lack_entries).await?;
             }
             return Ok(repaired);
         };
@@ -90,8 +90,9 @@ async fn remove_again(
     directory: DataDirectory,
     source: &mut Source,
     shared: u64,
-    has_new_id: bool,
+    may_lack_entries: bool,
 ) -> Result<(), Error> {
+    let has_new_id = shared < u64::MAX || may_lack_entries;
     let inspected = directory.clone();
     let inspect = move || inspect(inspected.disk()?).map(|e| (e.position(), e.last_removal()));
     let (position, last_removal) = blocking(inspect).await?;
@@ -115,6 +116,10 @@ async fn remove_again(
         let engine = directory.open_engine(RecoveryClock::new(None, (log_ns, 0), &later))?;
         let removed = engine.reapply_erasures(&later).and_then(|_| {
             if engine.is_complete() {
+                // Removals that only the copy has show that the directory has lost entries.
+                if may_lack_entries || !later.is_empty() {
+                    engine.record_gap(TrailGap::Truncated, position, &LaterChanges::default())?;
+                }
                 if has_new_id || !later.is_empty() {
                     known_backups::record(&engine, Vec::new(), None, position, None)?;
                 }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use kimberlite_engine::{ChainCheck, Engine, EngineOptions, LaterChanges, LaterRule, Storage};
+use kimberlite_engine::{
+    ChainCheck, Engine, EngineOptions, LaterChanges, LaterRule, Storage, TrailGap,
+};
 use kimberlite_log::{
     Disk, LogRepair, SalvageOptions, SalvageReport, salvage, salvage_with_new_id,
     visit_intact_entries,
@@ -107,6 +109,9 @@ impl TruncatedPart {
         let remaining = notes.partition_point(|note| note.index <= report.last_index);
         let reapplied = reapply(engine, &notes[remaining..], &self.removals)?;
         let later_rules = engine.carry_over(&self.changes)?;
+        // A directory that only needs a new id is a copy, which may be older than its original.
+        let gap = if report.ended_at.is_some() { TrailGap::Truncated } else { TrailGap::Restored };
+        engine.record_gap(gap, report.last_index, &self.changes)?;
         let newest = self.removals.last().map(|record| record.position);
         let reports = self.changes.backup_reports.clone();
         known_backups::record(engine, reports, None, report.last_index, newest)?;

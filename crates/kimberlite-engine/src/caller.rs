@@ -28,6 +28,34 @@ pub struct Caller {
     is_person: bool,
     /// The person of one request, and the caller of the connection on which it came.
     acting: Option<(Arc<Actor>, Arc<Caller>)>,
+    source: Option<Arc<CallerSource>>,
+}
+
+/// The token and address with which a caller connected. Unknown values are empty.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(crate) struct CallerSource {
+    fingerprint: String,
+    peer: String,
+}
+
+/// Who made a request, as its audit record says. Unknown values are empty.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Requester<'a> {
+    pub(crate) origin: Origin<'a>,
+    pub(crate) fingerprint: &'a str,
+    pub(crate) peer: &'a str,
+}
+
+impl<'a> Requester<'a> {
+    pub(crate) fn new(origin: Origin<'a>, source: Option<&'a CallerSource>) -> Requester<'a> {
+        let (fingerprint, peer) = source.map_or(("", ""), |it| (&it.fingerprint, &it.peer));
+        Requester { origin, fingerprint, peer }
+    }
+
+    /// A principal without a connection.
+    pub(crate) fn named(principal: &'a str) -> Requester<'a> {
+        Requester::new(Origin::new(principal, None), None)
+    }
 }
 
 impl Caller {
@@ -43,7 +71,33 @@ impl Caller {
             grants: None,
             is_person: false,
             acting: None,
+            source: None,
         }
+    }
+
+    /// The same caller with its token's fingerprint and its IP address, which its audit records
+    /// then include. Either may be empty.
+    pub fn connected_with(&self, fingerprint: &str, peer: &str) -> Caller {
+        let source = CallerSource { fingerprint: fingerprint.to_string(), peer: peer.to_string() };
+        Caller { source: Some(Arc::new(source)), ..self.clone() }
+    }
+
+    /// The fingerprint of its token; empty if it has none.
+    pub fn fingerprint(&self) -> &str {
+        self.requester().fingerprint
+    }
+
+    /// The IP address from which it connected; empty for an embedded database.
+    pub fn peer(&self) -> &str {
+        self.requester().peer
+    }
+
+    pub(crate) fn source(&self) -> Option<&Arc<CallerSource>> {
+        self.source.as_ref()
+    }
+
+    pub(crate) fn requester(&self) -> Requester<'_> {
+        Requester::new(self.origin(), self.source.as_deref())
     }
 
     /// The same caller as a client of this version of the protocol. It is refused what that version

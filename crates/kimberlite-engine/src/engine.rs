@@ -10,11 +10,11 @@ use kimberlite_log::{
     Database, Disk, EncryptedDisk, FsDisk, LogOptions, LogReader, LogWriter, Scrubber, StateMachine,
 };
 use kimberlite_proof::Signer;
-use kimberlite_wire::{Error, ErrorCode, Origin, Request, Role};
+use kimberlite_wire::{Error, ErrorCode, Request, Role};
 
-use crate::audit::{AdminAct, Attempt};
+use crate::audit::{AdminAct, Attempt, AuditRecorder};
 use crate::blocks::{BlockLoader, Damage, HELD_BYTES, LogRole};
-use crate::caller::{Caller, LOCAL_PRINCIPAL};
+use crate::caller::{Caller, LOCAL_PRINCIPAL, Requester};
 use crate::clock::CommitClock;
 use crate::commit::{Committer, Decider, WritePath, checks};
 use crate::conditional::LookupQueue;
@@ -182,6 +182,10 @@ impl Engine {
 
     pub(crate) fn is_read_only(&self) -> bool {
         self.inner.is_read_only
+    }
+
+    pub(crate) fn audit(&self) -> &AuditRecorder {
+        &self.inner.reads.audit
     }
 
     pub(crate) fn removals(&self) -> &Arc<RemovalPath> {
@@ -366,8 +370,8 @@ impl Engine {
         server: &str,
         act: &AdminAct,
     ) -> BoxFuture<'static, Result<(), Error>> {
-        let origin = by.map_or(Origin::new(LOCAL_PRINCIPAL, None), Caller::origin);
-        match act.record(origin, server) {
+        let requester = by.map_or(Requester::named(LOCAL_PRINCIPAL), Caller::requester);
+        match act.record(requester, server) {
             Ok(events) if by.is_none() && !self.inner.is_read_only => {
                 self.inner.writes.enqueue(WriteOperation::OwnAudit { tenant_id, events })
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kimberlite_log::{Compactor, LogEntry};
 use kimberlite_wire::{Error, MemberCompaction, RemovalRecord};
 
+use crate::audit::TrailGap;
 use crate::engine::Engine;
 use crate::removal::report_files::ReportFile;
 use crate::removal::{self, LaterChanges, LaterRule, MemberSurvey, RemovalSettings, RemovalStats};
@@ -117,6 +118,20 @@ impl Engine {
     /// [`Engine::reapply_erasures`], because verifiers reject an erasure that follows a lock.
     pub fn carry_over(&self, later: &LaterChanges) -> Result<Vec<LaterRule>, Error> {
         block_on(removal::carry_over(self.removals(), later))
+    }
+
+    /// Copies the records of later accesses into the audit trails of a database that is not in use
+    /// yet, and marks each trail as incomplete after `kept_position`. Blocks.
+    pub fn record_gap(
+        &self,
+        gap: TrailGap,
+        kept_position: u64,
+        later: &LaterChanges,
+    ) -> Result<(), Error> {
+        let audit = self.audit();
+        let write =
+            |tenant_id| block_on(later.accesses.write(audit, tenant_id, (gap, kept_position)));
+        self.tenant_ids().into_iter().try_for_each(write)
     }
 
     /// Records in a tenant's audit trail that a restore skipped `count` erasure records.

@@ -53,7 +53,7 @@ mod untagged;
 mod wait;
 mod waiters;
 
-pub use audit::{AdminAct, AuditedToken};
+pub use audit::{AdminAct, AuditedToken, TrailGap};
 pub use audited_options::AuditedOption;
 pub use blocks::{Damage, DamagedPlace};
 pub use caller::{Caller, LOCAL_PRINCIPAL};

@@ -9,6 +9,8 @@ use kimberlite_wire::Error;
 
 use crate::clock::{Clock, SystemClock};
 
+pub(crate) const DEFAULT_AUDIT_WINDOW_MS: u64 = 60_000;
+
 /// Where the log is stored.
 #[derive(Clone, Debug)]
 pub enum Storage {
@@ -102,7 +104,7 @@ impl Default for EngineOptions {
             query_rows: 10_000_000,
             query_threads: 2,
             query_slow_threads: 0,
-            audit_window_ms: 60_000,
+            audit_window_ms: DEFAULT_AUDIT_WINDOW_MS,
             index_cache_bytes: 32 << 20,
             streams_per_tenant: 200_000,
             clock: Arc::new(SystemClock),

@@ -194,7 +194,7 @@ pub(crate) async fn http_caller(
     };
     let patience = Duration::from_millis(shared.limits.handshake_timeout_ms);
     let grant = authenticate(shared, &hello, peer, patience).await?;
-    let caller = grant.rights.caller(&shared.engine, tenant_id, PROTOCOL_VERSION)?;
+    let caller = grant.caller(&shared.engine, (tenant_id, PROTOCOL_VERSION), peer.ip())?;
     match check_tenant(shared, tenant_id, &grant.rights) {
         Ok(()) => Ok(caller),
         Err(error) => Err(shared.engine.refuse_hello(&caller, error, Some(patience)).await),
@@ -270,7 +270,8 @@ async fn admit(
     // Without a valid token, a client learns nothing about tenants and members.
     let grant = authenticate(shared, hello, peer, bound * 3 / 4).await?;
     let permit = shared.connection_permit().ok_or_else(full)?;
-    let caller = grant.rights.caller(&shared.engine, hello.tenant_id, hello.protocol_version)?;
+    let caller =
+        grant.caller(&shared.engine, (hello.tenant_id, hello.protocol_version), peer.ip())?;
     if let Some(cluster) = &shared.cluster {
         // The rest of the time is for the answer to arrive.
         cluster.hold_hello(hello.tenant_id, bound * 3 / 4).await?;
@@ -373,6 +374,9 @@ async fn check_token(
     let error = Error::new(ErrorCode::AuthFailed, rejection.detail());
     let Rejection::Lapsed { principal, .. } = rejection else { return Err(error) };
     let holder = shared.engine.caller(&principal, hello.tenant_id, Role::None, false);
+    let fingerprint = shared.tokens().lapsed_fingerprint(&hello.auth_token);
+    let holder =
+        Arc::new(holder.connected_with(&fingerprint, &peer.ip().to_canonical().to_string()));
     Err(shared.engine.refuse_hello(&holder, error, Some(patience / 3)).await)
 }
 

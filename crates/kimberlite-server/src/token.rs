@@ -34,6 +34,11 @@ fn fill_random(out: &mut [u8]) -> Result<(), Error> {
     })
 }
 
+/// Identifies a token from single sign-on: the beginning of its SHA-256.
+pub(crate) fn access_token_fingerprint(token: &str) -> String {
+    hex(&kimberlite_wire::block::content_hash(token.as_bytes())[..FINGERPRINT_BYTES])
+}
+
 /// The salted hash of a token, stored in the configuration as text.
 #[derive(Clone, Eq)]
 pub struct TokenHash {

@@ -86,8 +86,8 @@ pub struct Plan {
     pub lookups: Vec<Lookup>,
     /// Whether it only describes a query, and reads none of the tables that it names.
     pub is_describe: bool,
-    /// If the statement reads one table once, the leading terms of its WHERE clause that compare a
-    /// column with constants. Rows that fail them affect neither the result nor any error.
+    /// The statement's whole filter, if it reads one table once and each term compares a column
+    /// with a constant.
     pub conditions: Vec<Condition>,
     /// Whether the result is just the number of rows that satisfy `conditions`.
     pub is_count: bool,

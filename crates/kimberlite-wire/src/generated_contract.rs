@@ -202,6 +202,12 @@ pub mod sql_table {
                 "timestamp_ns",
                 "sql",
                 "by_subject",
+                "fingerprint",
+                "peer",
+                "rows",
+                "until_ns",
+                "inventory",
+                "data_class",
             ],
         ),
         (
@@ -231,6 +237,9 @@ pub mod sql_table {
                 "tenant_id",
                 "token",
                 "detail",
+                "fingerprint",
+                "peer",
+                "rows",
             ],
         ),
         (

@@ -3349,7 +3349,7 @@ pub struct SetPolicyRequest {
     pub expire_after_ms: u64,
     /// Expires a stream's events only when all of them are due.
     pub whole_stream: bool,
-    /// Uses the denser block layout of a database without removal, in which subjects can share blocks.
+    /// Uses the denser block layout, in which subjects can share blocks and so appear in each other's proofs.
     pub pack_blocks: bool,
     /// Leaves the scope's keep_for_ms and locked unchanged.
     pub preserve_keep_for: bool,

@@ -42,7 +42,8 @@ export interface SetPolicyOptions extends CallOptions {
    */
   wholeStream?: boolean | undefined;
   /**
-   * Uses the denser block layout of a database without removal, in which subjects can share blocks.
+   * Uses the denser block layout, in which subjects can share blocks and so appear in each other's
+   * proofs.
    */
   packBlocks?: boolean | undefined;
   /**

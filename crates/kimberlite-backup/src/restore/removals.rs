@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use kimberlite_engine::{ChainCheck, Engine, LaterRule};
+use kimberlite_engine::{ChainCheck, Engine, LaterRule, TrailGap};
 use kimberlite_log::LogEntry;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
@@ -250,6 +250,7 @@ impl LaterRemovals {
             engine.record_skipped_erasures(tenant_id, self.skip_after, count)?;
         }
         let later_rules = engine.carry_over(&log.changes)?;
+        engine.record_gap(TrailGap::Restored, report.position, &log.changes)?;
         if engine.last_removal() > 0 {
             engine.compact_now()?;
         }

@@ -63,7 +63,7 @@ impl Place {
         let report = report.inspect_err(|_| {
             assert!(!self.path("restored").exists() && !self.path("restored.restoring").exists());
         })?;
-        let entries = entries(&self.path("restored"));
+        let entries = kept_entries(&self.path("restored"), None);
         assert_eq!(report.position, entries.len() as u64);
         std::fs::remove_dir_all(self.path("restored")).unwrap();
         Ok(entries)
@@ -226,6 +226,17 @@ impl Database {
 
 pub fn entries(folder: &Path) -> Vec<LogEntry> {
     entries_with(folder, None)
+}
+
+/// The entries before those with which a restore or repair has marked the audit trail, if it did.
+pub fn kept_entries(folder: &Path, keys: Option<&KeyRing>) -> Vec<LogEntry> {
+    let mut all = entries_with(folder, keys);
+    let is_mark =
+        |entry: &LogEntry| entry.draft.blocks.windows(13).any(|it| it == b"kept_position");
+    if all.last().is_some_and(is_mark) {
+        all.truncate(all.iter().rposition(|entry| entry.draft.kind == EntryKind::Begin).unwrap());
+    }
+    all
 }
 
 pub fn entries_with(folder: &Path, keys: Option<&KeyRing>) -> Vec<LogEntry> {

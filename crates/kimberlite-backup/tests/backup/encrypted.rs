@@ -54,7 +54,7 @@ fn encrypted_data_is_not_copied_in_plaintext_by_default() {
     ] {
         place.restore_from(&place.keyed("2"), folder, Latest, encryption).unwrap();
         assert_eq!(has_plaintext(&place.path(folder)), needed.is_none());
-        assert!(entries_with(&place.path(folder), needed.as_ref()) == all);
+        assert!(kept_entries(&place.path(folder), needed.as_ref()) == all);
     }
 
     std::fs::remove_file(place.path("db").join(segment_file(1))).unwrap();
@@ -133,7 +133,7 @@ fn staged_files_are_encrypted() {
     std::fs::rename(place.path("aside"), &objects[3]).unwrap();
     change(&objects[0], Vec::clear);
     restore(Encryption::Keys(keys("3"))).unwrap();
-    assert!(entries_with(&place.path("new"), Some(&keys("3"))) == entries(&place.path("db")));
+    assert!(kept_entries(&place.path("new"), Some(&keys("3"))) == entries(&place.path("db")));
 }
 
 /// A run that finds its object already written accepts the same entries, and no others.

@@ -192,7 +192,10 @@ fn wrong_folders_and_points_are_refused() {
     place.copy("db", "empty.restoring/database");
     std::fs::create_dir(place.path("empty")).unwrap();
     assert_eq!(place.restore("empty", Position(9)).unwrap().position, 9);
-    assert!(entries(&place.path("empty")).len() == 9 && !place.path("empty.restoring").exists());
+    assert!(
+        kept_entries(&place.path("empty"), None).len() == 9
+            && !place.path("empty.restoring").exists()
+    );
 }
 
 /// Locations and options are checked before anything is sent or written.

@@ -6,6 +6,7 @@ mod common;
 mod encrypted;
 mod generations;
 mod hostile;
+mod later_accesses;
 mod later_removals;
 mod ledger;
 mod listing;

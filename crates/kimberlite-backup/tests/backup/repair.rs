@@ -74,7 +74,7 @@ fn any_segment_is_repaired() {
             if numbers[0] == 1 {
                 assert!(repaired.iter().all(|r| r.result.matches_digests == has_index));
             }
-            assert!(entries(&place.path("damaged")) == all, "{kind} {numbers:?}");
+            assert!(kept_entries(&place.path("damaged"), None) == all, "{kind} {numbers:?}");
             assert_eq!(verified(&place.path("damaged")), head);
             assert_eq!(from_backup(&place).unwrap(), []);
         }

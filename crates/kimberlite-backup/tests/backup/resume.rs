@@ -48,7 +48,7 @@ fn a_restore_resumes_after_its_intact_prefix() {
         let report = place.restore("new", Latest).unwrap();
         change(first_object, |bytes| bytes[0] ^= 1);
         assert_eq!(report, place.verify().unwrap());
-        assert!(entries(&place.path("new")) == entries(&place.path("db")));
+        assert!(kept_entries(&place.path("new"), None) == entries(&place.path("db")));
         assert_eq!(verified(&place.path("new")).0, 80);
         assert!(!place.path("new.restoring").exists());
         std::fs::remove_dir_all(place.path("new")).unwrap();
@@ -62,7 +62,7 @@ fn unrelated_partial_results_are_discarded() {
     let all = entries(&place.path("db"));
     interrupt(&place);
     place.restore("new", Position(20)).unwrap();
-    assert!(entries(&place.path("new")) == all[..20]);
+    assert!(kept_entries(&place.path("new"), None) == all[..20]);
 
     interrupt(&other);
     std::fs::rename(other.path("new.restoring"), place.path("restored.restoring")).unwrap();

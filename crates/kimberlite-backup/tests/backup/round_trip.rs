@@ -134,7 +134,7 @@ fn a_cluster_is_restored_as_a_single_node() {
     let committed = member(&place.path("member"), entries(&place.path("db")));
     place.back_up("member").unwrap();
     place.restore("new", Latest).unwrap();
-    let restored = entries(&place.path("new"));
+    let restored = kept_entries(&place.path("new"), None);
     assert_eq!(restored.len(), committed.len());
     for (new, old) in restored.iter().zip(&committed) {
         assert_eq!((new.term, new.segment), (1, old.segment));

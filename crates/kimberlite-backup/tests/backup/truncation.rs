@@ -24,7 +24,7 @@ fn truncated_removals_and_holds_are_reapplied() {
         let place = Place::new();
         let (db, database) = (place.path("db"), Database::open(&place.path("db")));
         database.visit(&["old"]);
-        let end = database.visit(&["ann", "bob"]);
+        let end = database.visit(&["bob", "ann"]);
         database.append(6, 30_000).hold("case", 0, "bob");
         database.erase("ann").expire(1);
         if is_compacted {
@@ -39,7 +39,7 @@ fn truncated_removals_and_holds_are_reapplied() {
         assert!(hold.description.contains("case") && hold.obstacle.is_none());
         place.back_up("db").unwrap();
         place.restore("new", Latest).unwrap();
-        let expected = &["old", "-", "bob"][usize::from(is_compacted)..];
+        let expected = &["old", "bob", "-"][usize::from(is_compacted)..];
         for folder in [db, place.path("new")] {
             assert_eq!(&subjects(&folder)[..expected.len()], expected);
         }

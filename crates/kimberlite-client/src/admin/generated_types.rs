@@ -20,8 +20,8 @@ pub struct SetPolicyOptions {
     pub expire_after: Option<std::time::Duration>,
     /// Expires a stream's events only when all of them are due. Requires an expiry period.
     pub whole_stream: bool,
-    /// Uses the denser block layout of a database without removal, in which subjects can share
-    /// blocks.
+    /// Uses the denser block layout, in which subjects can share blocks and so appear in each
+    /// other's proofs.
     pub pack_blocks: bool,
     /// Clears the settings that this call omits. Without any setting, removes the policy.
     pub replace: bool,
@@ -79,8 +79,8 @@ impl SetPolicyOptions {
         self
     }
 
-    /// Uses the denser block layout of a database without removal, in which subjects can share
-    /// blocks.
+    /// Uses the denser block layout, in which subjects can share blocks and so appear in each
+    /// other's proofs.
     #[must_use]
     pub fn pack_blocks(mut self, pack_blocks: bool) -> Self {
         self.pack_blocks = pack_blocks;

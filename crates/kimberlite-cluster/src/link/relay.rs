@@ -24,6 +24,8 @@ pub(crate) struct RelayedWrite {
     pub allows_removal: bool,
     pub grants: Option<Vec<String>>,
     pub actor: Option<Arc<Actor>>,
+    /// The token's fingerprint and the client's address; empty from an older member.
+    pub source: [String; 2],
     pub timeout: Duration,
     pub request: RelayedRequest,
 }
@@ -44,10 +46,12 @@ pub(super) fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     (write.timeout.as_millis() as u64).put(out);
     write.request.put(out);
     write.requires_actor.put(out);
-    if write.actor.is_some() || write.allows_removal {
+    let has_source = write.source.iter().any(|text| !text.is_empty());
+    if write.actor.is_some() || write.allows_removal || has_source {
         write.actor.as_deref().unwrap_or(&Actor::default()).put(out);
         write.allows_removal.put(out);
     }
+    write.source.iter().filter(|_| has_source).for_each(|text| text.put(out));
 }
 
 /// Released members compare their leader's error with this text, so it must not change.
@@ -73,6 +77,7 @@ pub(super) fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Erro
         requires_actor: reader.required("requires_actor")?,
         actor: Some(reader.field::<Actor>("actor")?).filter(|a| !a.user.is_empty()).map(Arc::new),
         allows_removal: reader.field("allows_removal")?,
+        source: [reader.field("fingerprint")?, reader.field("peer")?],
     })
 }
 

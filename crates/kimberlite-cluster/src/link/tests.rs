@@ -45,6 +45,7 @@ fn requests() -> Vec<Request> {
     let announcement =
         Announcement { member_id: 7, info: info(), is_new: true, is_forwarded: false };
     let write = RelayedWrite {
+        source: Default::default(),
         principal: "clinic".to_string(),
         tenant_id: 1,
         role: Role::Admin,

@@ -99,6 +99,7 @@ impl WriteRelay {
             allows_removal: caller.allows_removal(),
             grants: caller.grants().map(Grants::to_strings),
             actor: caller.actor().cloned(),
+            source: [caller.fingerprint(), caller.peer()].map(str::to_string),
             timeout,
             request,
         };
@@ -150,8 +151,8 @@ fn rejection(feature: &str, error: &Error) -> Option<RelayReply> {
 #[derive(Default)]
 pub(super) struct RelayedCallers(HashMap<CallerKey, Arc<Caller>>);
 
-/// The principal, tenant, role, flags and grants.
-type CallerKey = (String, u64, u8, [bool; 3], Option<Grants>);
+/// The principal, tenant, role, flags, grants and [`RelayedWrite::source`].
+type CallerKey = (String, u64, u8, [bool; 3], Option<Grants>, [String; 2]);
 
 impl RelayedCallers {
     /// Queues a write before it returns, so that writes keep their order.
@@ -162,7 +163,7 @@ impl RelayedCallers {
     ) -> BoxFuture<'static, RelayReply> {
         let RelayedWrite { principal, tenant_id, role, is_admin_of_all, requires_actor, .. } =
             write;
-        let RelayedWrite { allows_removal, actor, timeout, request, .. } = write;
+        let RelayedWrite { allows_removal, actor, source, timeout, request, .. } = write;
         if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request.body) {
             return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
         }
@@ -173,10 +174,10 @@ impl RelayedCallers {
             Err(error) => return Box::pin(std::future::ready(RelayReply(Err(error)))),
         };
         let flags = [is_admin_of_all, requires_actor, allows_removal];
-        let caller = self.0.entry((principal, tenant_id, role.number(), flags, grants));
+        let caller = self.0.entry((principal, tenant_id, role.number(), flags, grants, source));
         let caller = caller.or_insert_with_key(|key| {
             let caller = node.engine.caller(&key.0, tenant_id, role, is_admin_of_all);
-            let caller = caller.restricted_to(key.4.clone());
+            let caller = caller.restricted_to(key.4.clone()).connected_with(&key.5[0], &key.5[1]);
             Arc::new(caller.requiring_actor(requires_actor).allowing_removal(allows_removal))
         });
         // An entry that this member has yet to apply must not look like a rollback.

@@ -1,10 +1,11 @@
 //! Administrative acts that happen outside the engine, and their records.
 
 use kimberlite_wire::constant::ACCEPT_LOSS;
-use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error, EventBatch, Origin, Role};
+use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error, EventBatch, Role};
 use serde_json::{Value, json};
 
 use super::records::encode_record;
+use crate::caller::Requester;
 
 /// A request's name of a member is cut to so many characters, which no address exceeds.
 const MAX_MEMBER_CHARS: usize = 300;
@@ -81,7 +82,7 @@ pub enum AdminAct {
 
 impl AdminAct {
     /// `server` is empty unless it happened on a cluster's member.
-    pub(crate) fn record(&self, by: Origin<'_>, server: &str) -> Result<EventBatch, Error> {
+    pub(crate) fn record(&self, by: Requester<'_>, server: &str) -> Result<EventBatch, Error> {
         let (event, mut fields) = match self {
             AdminAct::TokenAdded(token) => ("token_added", token.fields()),
             AdminAct::TokenRemoved(token) => ("token_removed", token.fields()),

@@ -23,10 +23,9 @@ use tokio::sync::watch;
 
 use super::deliveries::{Deliveries, Delivery};
 use super::denial::Denial;
-use super::records::{
-    self, AccessTotals, AuditedStatement, StartTerms, StatementAccess, StreamAccess,
-};
+use super::records::{self, AccessTotals, StartTerms, StreamAccess};
 use super::refusals::{Attempt, Refusal, RefusalWindows};
+use super::statement_records::{self, AuditedStatement, StatementAccess};
 use super::windows::{
     AuditWindow, AuditWindows, JoinedWindow, StartRecord, WindowKey, WindowSubject,
 };
@@ -74,6 +73,7 @@ pub(crate) struct AuditTicket {
     audit: Arc<AuditRecorder>,
     key: WindowKey,
     window_id: u64,
+    window_name: Arc<str>,
     record_id: u64,
     until_ns: u64,
     /// The delivery for which it was requested.
@@ -107,13 +107,28 @@ impl AuditTicket {
             window.add(first_offset, end_offset);
         }
     }
+
+    /// Counts a statement's rows. If they are in no start record and the window has ended, they get
+    /// a closing record of their own.
+    pub(crate) fn add_rows(&self, rows: u64, is_recorded: bool) {
+        if let Some(window) = lock(&self.audit.windows).with_id(&self.key, self.window_id) {
+            return window.add(0, rows);
+        }
+        if let (WindowSubject::Statement(statement), false) = (&self.key.subject, is_recorded) {
+            let (by, totals) =
+                (self.key.requester(), AccessTotals { events: rows, ..AccessTotals::default() });
+            let (name, window_ms) = (&self.window_name, self.audit.window_ms());
+            let record = statement_records::query_ended(by, statement, name, &totals, window_ms);
+            drop(self.audit.write(self.key.tenant_id, record, false));
+        }
+    }
 }
 
 /// What a caller is about to read.
 struct NewAccess<'a> {
     /// The stream's name; empty for a statement.
     stream: &'a str,
-    /// What is sent first; empty for a statement.
+    /// What is sent first. A statement requests no offsets, and sends the rows that it records.
     delivery: Delivery,
     extent: Extent,
     may_block: bool,
@@ -138,7 +153,7 @@ impl NewAccess<'_> {
     }
 
     /// A window that begins with this access.
-    fn open_window(&self, record: StartRecord, name: String, ends: Instant) -> AuditWindow {
+    fn open_window(&self, record: StartRecord, name: Arc<str>, ends: Instant) -> AuditWindow {
         let Range { start, end } = self.delivery.sent;
         AuditWindow {
             id: record.id,
@@ -172,6 +187,10 @@ impl AuditRecorder {
         }
     }
 
+    pub(crate) fn window_ms(&self) -> u64 {
+        u64::try_from(self.window.as_millis()).unwrap_or(u64::MAX)
+    }
+
     /// Lets a caller read a stream of health data once that is recorded. If it cannot be, returns
     /// the log's error.
     pub(crate) async fn access(
@@ -184,11 +203,11 @@ impl AuditRecorder {
         let extent = if access.is_open_ended { Extent::Window } else { Extent::Delivery };
         let StreamAccess { stream, may_block, .. } = *access;
         let new = NewAccess { stream, delivery: access.delivery.clone(), extent, may_block };
-        self.request(key, new, |terms| records::access_started(caller.origin(), access, terms))
+        self.request(key, new, |terms| records::access_started(caller.requester(), access, terms))
             .await
     }
 
-    /// Lets a caller run a statement that reads these streams once that is recorded.
+    /// Lets a caller receive a statement's results once its scans are recorded.
     pub(crate) async fn statement(
         self: &Arc<AuditRecorder>,
         caller: &Caller,
@@ -197,9 +216,10 @@ impl AuditRecorder {
         let statement = AuditedStatement::of(access);
         let key = WindowKey::new(caller, WindowSubject::Statement(statement));
         let extent = Extent::Snapshot { newest_ns: access.newest_ns };
-        let new = NewAccess { stream: "", delivery: Delivery::default(), extent, may_block: false };
+        let delivery = Delivery { requested: 0..0, sent: 0..access.rows.unwrap_or(0) };
+        let new = NewAccess { stream: "", delivery, extent, may_block: false };
         let record = |terms: &StartTerms<'_>| {
-            records::query_started(caller.origin(), access, &statement, terms)
+            statement_records::query_started(caller.requester(), access, &statement, terms)
         };
         self.request(key, new, record).await
     }
@@ -225,7 +245,7 @@ impl AuditRecorder {
                 may_block: false,
             };
             let record = |terms: &StartTerms<'_>| {
-                records::log_read(caller.origin(), tenant_id, (&delivery, from_ns), terms)
+                records::log_read(caller.requester(), tenant_id, (&delivery, from_ns), terms)
             };
             self.request(key, new, record).await
         };
@@ -255,6 +275,7 @@ impl AuditRecorder {
         let refusal = Refusal {
             principal: caller.principal().to_string(),
             actor: caller.actor().cloned(),
+            source: caller.source().cloned(),
             attempt,
             denial,
             detail: error.detail.clone(),
@@ -314,7 +335,7 @@ impl AuditRecorder {
         new: NewAccess<'_>,
         record: impl FnOnce(&StartTerms<'_>) -> Result<EventBatch, Error>,
     ) -> Result<AuditTicket, Error> {
-        let JoinedWindow { id, records } =
+        let JoinedWindow { id, name: window_name, records } =
             self.join_or_start(&key, &new, record).map_err(not_recorded)?;
         let record_id = records.first().map_or(0, |record| record.id);
         let until_ns = records.iter().map(|record| record.until_ns).min().unwrap_or(0);
@@ -329,7 +350,7 @@ impl AuditRecorder {
             }
         }
         let (audit, first) = (self.clone(), new.delivery);
-        Ok(AuditTicket { audit, key, window_id: id, record_id, until_ns, first })
+        Ok(AuditTicket { audit, key, window_id: id, window_name, record_id, until_ns, first })
     }
 
     /// The last timestamp that a new record covers, if the log ends at `log_ns`.
@@ -370,8 +391,10 @@ impl AuditRecorder {
         // The position and the time distinguish it from the ids of other processes.
         let new_name = || format!("{position:x}-{until_ns:x}-{id:x}");
         let access_id = (new.extent == Extent::Window && !self.window.is_zero()).then(new_name);
-        let name = open_name.unwrap_or_else(new_name);
-        let terms = StartTerms { until_ns, access_id: access_id.as_deref(), window_name: &name };
+        let name = open_name.unwrap_or_else(|| new_name().into());
+        let (window_name, window_ms) = (&*name, self.window_ms());
+        let terms =
+            StartTerms { until_ns, access_id: access_id.as_deref(), window_name, window_ms };
         let events = record(&terms)?;
         let delivered = access_id.map(|access_id| (access_id, Deliveries::of(&new.delivery)));
         let (sender, written) = watch::channel(None);
@@ -381,14 +404,15 @@ impl AuditRecorder {
             window.remember(record.clone());
             (window.id, None)
         } else {
-            let window = new.open_window(record.clone(), name, Instant::now() + self.window);
+            let window =
+                new.open_window(record.clone(), name.clone(), Instant::now() + self.window);
             (id, windows.insert(key, window))
         };
         drop(windows);
         let end_record = replaced.and_then(|window| self.end_record(key, &window));
         let Some(job) = self.job(key.tenant_id, events, false) else {
             sender.send_replace(Some(Ok(())));
-            return Ok(JoinedWindow { id, records: vec![record] });
+            return Ok(JoinedWindow { id, name, records: vec![record] });
         };
         let job = CommitJob { reply: ReplyTo::AuditedReaders(sender), ..job };
         let queue = |job| self.queue.push(job, false).map(drop);
@@ -398,7 +422,7 @@ impl AuditRecorder {
             None => queue(job),
         });
         submitted.inspect_err(|_| self.forget_record(key, id, record.id))?;
-        Ok(JoinedWindow { id, records: vec![record] })
+        Ok(JoinedWindow { id, name, records: vec![record] })
     }
 
     /// The error of callers that waited for a record which was never queued.
@@ -442,18 +466,19 @@ impl AuditRecorder {
         if (is_known && deliveries.is_none()) || !window.is_recorded() {
             return None;
         }
-        let window_ms = self.window.as_millis() as u64;
+        let window_ms = self.window_ms();
         let record = match &key.subject {
             WindowSubject::Stream { id, operation, filter } => {
                 let stream = (*id, &window.stream[..]);
                 let (filter, sent) = (filter.as_ref(), (totals, deliveries));
-                records::access_ended(key.origin(), operation, stream, filter, sent, window_ms)
+                records::access_ended(key.requester(), operation, stream, filter, sent, window_ms)
             }
             WindowSubject::Statement(statement) => {
-                records::query_ended(key.origin(), statement, &window.name, totals.calls, window_ms)
+                let by = key.requester();
+                statement_records::query_ended(by, statement, &window.name, totals, window_ms)
             }
             WindowSubject::Log { tenant_id } => {
-                records::log_read_ended(key.origin(), *tenant_id, deliveries?)
+                records::log_read_ended(key.requester(), *tenant_id, deliveries?)
             }
         };
         // Without the totals, the start record still says what may have been read.
@@ -487,10 +512,9 @@ async fn all_recorded(
 fn log_record(tenant: u64, events: &EventBatch) {
     for event in events.iter() {
         let mut record: serde_json::Map<_, _> = serde_json::from_slice(event).unwrap_or_default();
-        record.remove("sql");
-        record.remove("sql_sha256");
-        record.remove("subjects");
-        record.remove("types");
+        for field in ["sql", "sql_sha256", "subjects", "report_subjects", "types", "scans"] {
+            record.remove(field);
+        }
         let record = serde_json::Value::Object(record);
         tracing::warn!(tenant, %record, "an audit record that a read-only database cannot store");
     }
@@ -501,7 +525,7 @@ fn not_recorded(error: Error) -> Error {
         ErrorCode::Closed | ErrorCode::TenantNotFound => error,
         _ => {
             let detail = format!(
-                "the audit record of this access could not be written, so no PHI was read: {}",
+                "the audit record of this access could not be written, so no PHI was returned: {}",
                 error.detail
             );
             Error { detail, ..error }

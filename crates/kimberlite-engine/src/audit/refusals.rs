@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::denial::Denial;
 use super::records::encode_record;
+use crate::caller::{CallerSource, Requester};
 
 /// It does not follow the window of reads, which may be 0.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -18,6 +19,8 @@ const MAX_RECORDS: usize = 16;
 /// An identity provider may have any number of users. Beyond this many open windows in a tenant,
 /// the others share one, whose count has an empty principal.
 const MAX_PRINCIPALS: usize = 256;
+/// A denied request is not validated, so a hold's name is truncated to this many characters.
+const MAX_HOLD_CHARS: usize = 256;
 
 /// What a request asked for, as far as the record of its refusal says.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,11 +32,18 @@ pub(crate) struct Attempt {
     stream_ids: Vec<u64>,
     /// The tenant that it named, or 0.
     pub(super) tenant_id: u64,
+    /// The name of the legal hold that it places or releases.
+    hold: String,
 }
 
 impl Attempt {
-    pub(crate) const HELLO: Attempt =
-        Attempt { operation: Operation::Hello, stream_id: 0, stream_ids: Vec::new(), tenant_id: 0 };
+    pub(crate) const HELLO: Attempt = Attempt {
+        operation: Operation::Hello,
+        stream_id: 0,
+        stream_ids: Vec::new(),
+        tenant_id: 0,
+        hold: String::new(),
+    };
 
     pub(crate) fn of(request: &Request) -> Attempt {
         let (stream_id, stream_ids) = match request.appends() {
@@ -46,7 +56,13 @@ impl Attempt {
             }
         };
         let (operation, tenant_id) = (request.operation(), request.tenant_id());
-        Attempt { operation, stream_id, stream_ids, tenant_id }
+        let hold = match request {
+            Request::PlaceHold(hold) => &hold.name[..],
+            Request::ReleaseHold(hold) => &hold.name,
+            _ => "",
+        };
+        let hold = hold.chars().take(MAX_HOLD_CHARS).collect();
+        Attempt { operation, stream_id, stream_ids, tenant_id, hold }
     }
 }
 
@@ -55,6 +71,7 @@ impl Attempt {
 pub(super) struct Refusal {
     pub(super) principal: String,
     pub(super) actor: Option<Arc<Actor>>,
+    pub(super) source: Option<Arc<CallerSource>>,
     pub(super) attempt: Attempt,
     pub(super) denial: Denial,
     /// That of the error.
@@ -63,7 +80,7 @@ pub(super) struct Refusal {
 
 impl Refusal {
     fn record(&self) -> Result<EventBatch, Error> {
-        let Attempt { operation, stream_id, ref stream_ids, tenant_id } = self.attempt;
+        let Attempt { operation, stream_id, ref stream_ids, tenant_id, ref hold } = self.attempt;
         let mut fields = json!({
             "event": "access_refused",
             "operation": operation.name(),
@@ -80,7 +97,11 @@ impl Refusal {
                 fields[name] = json!(id);
             }
         }
-        encode_record(Origin::new(&self.principal, self.actor.as_deref()), fields)
+        if !hold.is_empty() {
+            fields["hold"] = json!(hold);
+        }
+        let origin = Origin::new(&self.principal, self.actor.as_deref());
+        encode_record(Requester::new(origin, self.source.as_deref()), fields)
     }
 }
 
@@ -148,8 +169,7 @@ impl RefusalWindows {
                 let window_ms = WINDOW.as_millis() as u64;
                 let fields =
                     json!({ "event": "refusals_counted", "calls": calls, "window_ms": window_ms });
-                records
-                    .extend(encode_record(Origin::new(&key.1, None), fields).map(|r| (key.0, r)));
+                records.extend(encode_record(Requester::named(&key.1), fields).map(|r| (key.0, r)));
             }
         }
         records

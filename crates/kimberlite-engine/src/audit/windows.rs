@@ -2,14 +2,16 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Instant;
 
 use kimberlite_wire::{Error, Origin};
 use tokio::sync::watch;
 
 use super::deliveries::{Deliveries, Delivery};
-use super::records::{AccessTotals, AuditedStatement, RecordedFilter};
-use crate::caller::Caller;
+use super::records::{AccessTotals, RecordedFilter};
+use super::statement_records::AuditedStatement;
+use crate::caller::{Caller, CallerSource, Requester};
 use crate::grants::Grants;
 
 /// How many start records a window remembers. If one was dropped, a repeat is recorded again.
@@ -22,6 +24,8 @@ pub(super) struct WindowKey {
     principal: String,
     /// The person and the purpose, so that no window joins two of them.
     actor: Option<(String, String)>,
+    /// Two tokens can have one name, and a stolen token is used from another address.
+    source: Option<Arc<CallerSource>>,
     /// The same statement sees other streams with other grants.
     grants: Option<Grants>,
     pub(super) subject: WindowSubject,
@@ -33,6 +37,7 @@ impl WindowKey {
             tenant_id: caller.tenant_id(),
             principal: caller.principal().to_string(),
             actor: caller.actor().map(|actor| (actor.user.clone(), actor.purpose.clone())),
+            source: caller.source().cloned(),
             grants: caller
                 .grants()
                 .filter(|_| matches!(subject, WindowSubject::Statement(_)))
@@ -41,12 +46,12 @@ impl WindowKey {
         }
     }
 
-    pub(super) fn origin(&self) -> Origin<'_> {
+    pub(super) fn requester(&self) -> Requester<'_> {
         let mut origin = Origin::new(&self.principal, None);
         if let Some((user, purpose)) = &self.actor {
             (origin.acting_for, origin.purpose) = (user, purpose);
         }
-        origin
+        Requester::new(origin, self.source.as_deref())
     }
 }
 
@@ -82,6 +87,7 @@ pub(super) struct StartRecord {
 #[derive(Debug)]
 pub(super) struct JoinedWindow {
     pub(super) id: u64,
+    pub(super) name: Arc<str>,
     /// The records that must be durable first.
     pub(super) records: Vec<StartRecord>,
 }
@@ -90,13 +96,13 @@ pub(super) struct JoinedWindow {
 pub(super) struct AuditWindow {
     pub(super) id: u64,
     /// Unlike `id`, it also differs from the windows of other processes.
-    pub(super) name: String,
+    pub(super) name: Arc<str>,
     pub(super) ends: Instant,
     pub(super) records: VecDeque<StartRecord>,
     /// The stream's name; empty for a statement.
     pub(super) stream: String,
     pub(super) totals: AccessTotals,
-    /// How many events the first start record stands for.
+    /// How many events, or rows of a statement, the first start record stands for.
     pub(super) recorded_events: u64,
 }
 
@@ -196,7 +202,7 @@ impl AuditWindows {
         // An open-ended access is always covered by a single record.
         window.deliver(records.first()?.id, delivery).then_some(())?;
         window.totals.calls += 1;
-        Some(JoinedWindow { id: window.id, records })
+        Some(JoinedWindow { id: window.id, name: window.name.clone(), records })
     }
 
     /// Opens a window; returns the one that it replaces, which has ended.

@@ -174,7 +174,7 @@ impl CommitGroup<'_> {
         tenant_id: u64,
         fields: Value,
     ) -> Result<(), Error> {
-        let (by, callers_tenant) = (caller.origin(), caller.tenant_id());
+        let (by, callers_tenant) = (caller.requester(), caller.tenant_id());
         let record = records::tenant_command(event, by, callers_tenant, tenant_id, fields)?;
         self.audit(tenant_id, &record)?;
         if callers_tenant != tenant_id && self.check_tenant(callers_tenant).is_ok() {

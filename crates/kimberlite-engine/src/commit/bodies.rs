@@ -1,7 +1,7 @@
 //! Bodies of blocks: which batches of events are split, and which are joined.
 
 use kimberlite_wire::block::{BLOCK_BODY_BYTES, BlockWriter, block_len, content_hash};
-use kimberlite_wire::{Attribute, EventBatch, limit};
+use kimberlite_wire::{Attribute, DataClass, EventBatch, limit};
 
 use super::salts;
 use crate::caller::Caller;
@@ -27,14 +27,17 @@ pub(super) fn lay_out(
     batch: EventBatch,
     request_bytes: &mut usize,
 ) -> StreamEvents {
-    if !applied.is_removal_enabled() || packs_blocks(applied, stream_id) {
-        return stream_events(caller, stream_id, expected_offset, batch);
-    }
-    let trailer = salts::trailer(caller.origin());
+    let is_erasable = applied.is_removal_enabled();
     let (mut blocks, mut last) = (0, None);
     for subject in batch.attributes().column(Attribute::Subject).into_iter().flatten() {
         blocks += usize::from(last.replace(subject) != Some(subject));
     }
+    // A proof discloses its whole block, so PHI of several subjects is always split.
+    let is_split = |class| is_erasable || class == DataClass::Phi;
+    if !(is_erasable || blocks > 1) || !unpacked_class(applied, stream_id).is_some_and(is_split) {
+        return stream_events(caller, stream_id, expected_offset, batch);
+    }
+    let trailer = salts::trailer(caller.origin());
     // Each block repeats the five-byte header of every column.
     let repeated = trailer.len() + 5 * Attribute::ALL.len();
     let overhead = blocks.max(1) * block_len(repeated);
@@ -48,12 +51,16 @@ pub(super) fn lay_out(
     StreamEvents { stream_id, expected_offset, events, writer: Some(BlockWriter::Field(trailer)) }
 }
 
-fn packs_blocks(applied: &AppliedState, stream_id: u64) -> bool {
+/// A stream's data class, unless a policy sets `pack_blocks` for it.
+fn unpacked_class(applied: &AppliedState, stream_id: u64) -> Option<DataClass> {
     let catalogue = applied.catalogue();
-    let Some(identity) = catalogue.stream(stream_id).map(|s| &s.identity) else { return false };
-    catalogue.tenant(identity.tenant_id).is_some_and(|tenant| {
+    // The stream's creation may not be applied yet, and it may have any class.
+    let Some(stream) = catalogue.stream(stream_id) else { return Some(DataClass::Phi) };
+    let identity = &stream.identity;
+    let is_packed = catalogue.tenant(identity.tenant_id).is_some_and(|tenant| {
         tenant.retention.policies_of(stream_id, &identity.name).iter().any(|p| p.pack_blocks)
-    })
+    });
+    (!is_packed).then_some(identity.data_class)
 }
 
 /// Whether all events of both batches have the same subject. An event without one can be about

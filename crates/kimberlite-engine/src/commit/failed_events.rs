@@ -80,7 +80,7 @@ impl CommitGroup<'_> {
         group.forget_settled();
         if !events.is_empty() {
             let listed = Vec::from_iter(events.iter().map(|e| [e.stream_id, e.offset]));
-            let record = records::parked_resolved(caller.origin(), name, *discard, &listed)?;
+            let record = records::parked_resolved(caller.requester(), name, *discard, &listed)?;
             self.audit(caller.tenant_id(), &record)?;
         }
         let position = self.set_group(caller.tenant_id(), name, found.record, group)?;

@@ -33,7 +33,7 @@ impl CommitGroup<'_> {
             let event = if is_dropped { "index_dropped" } else { "index_created" };
             let fields = json!({ "event": event, "index": index.streams, "path": index.path });
             // The record comes first, so that a crash cannot leave an unaudited change.
-            self.audit(tenant_id, &encode_record(caller.origin(), fields)?)?;
+            self.audit(tenant_id, &encode_record(caller.requester(), fields)?)?;
             self.staged.indexed_tenants.push(tenant_id);
             let id = self.decided_position();
             let index = FieldIndex { id, created_ns: self.timestamp_ns(), ..index.clone() };

@@ -178,7 +178,7 @@ impl CommitGroup<'_> {
 
     fn delete_reader(&mut self, caller: &Caller, name: &str) -> Result<Response, Error> {
         if self.reader(caller, Operation::DeleteReader, name)?.is_some() {
-            self.audit(caller.tenant_id(), &records::reader_deleted(caller.origin(), name)?)?;
+            self.audit(caller.tenant_id(), &records::reader_deleted(caller.requester(), name)?)?;
             self.set_reader(caller, name, None);
         }
         Ok(Response::DeleteReader(DeleteReaderResponse { position: self.decided_position() }))
@@ -195,7 +195,7 @@ impl CommitGroup<'_> {
             found.ok_or_else(|| reader_not_found(name))?;
         check_position("to_position", to.position, self.decided_position())?;
         let audit =
-            records::reader_rewound(caller.origin(), name, record.place.position, to.position)?;
+            records::reader_rewound(caller.requester(), name, record.place.position, to.position)?;
         self.audit(caller.tenant_id(), &audit)?;
         let position = if let Some(mut group) = group {
             self.rewind_group(&record, &mut group, to);

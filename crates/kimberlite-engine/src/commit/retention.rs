@@ -229,7 +229,7 @@ impl CommitGroup<'_> {
                 fields[name] = true.into();
             }
         }
-        let audit = encode_record(caller.origin(), fields)?;
+        let audit = encode_record(caller.requester(), fields)?;
         let record = kimberlite_proof::Policy {
             stream_id,
             prefix,
@@ -314,7 +314,7 @@ impl CommitGroup<'_> {
             "scope": { "stream_id": hold.stream_id, "subject": hold.subject },
         });
         // The record comes first, so that a crash cannot leave an unaudited change.
-        self.audit(tenant_id, &encode_record(caller.origin(), fields)?)?;
+        self.audit(tenant_id, &encode_record(caller.requester(), fields)?)?;
         let hold = is_placed.then_some(hold);
         self.push_command(&Command::SetHold { tenant_id, name: name.clone(), hold: hold.clone() });
         let staged = self.staged_retention(tenant_id);

@@ -34,7 +34,7 @@ impl CommitGroup<'_> {
                 fields["previous"] = definition(old);
             }
             // The record comes first, so that a crash cannot leave an unaudited change.
-            self.audit(tenant_id, &encode_record(caller.origin(), fields)?)?;
+            self.audit(tenant_id, &encode_record(caller.requester(), fields)?)?;
             self.staged.views.push((tenant_id, view.name.clone()));
             let view = View { created_ns: self.timestamp_ns(), ..view.clone() };
             self.push_command(&Command::SetView { tenant_id, view });

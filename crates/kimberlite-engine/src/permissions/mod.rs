@@ -106,7 +106,8 @@ pub(crate) fn check_streams(
     catalogue.live(tenant_id)?;
     if role == Role::Auditor {
         let detail = format!(
-            "the role Auditor on tenant {tenant_id} queries _audit, _access and _streams, but no events"
+            "the role Auditor on tenant {tenant_id} can query _audit, _access and the other \
+             system tables, but cannot read events"
         );
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }

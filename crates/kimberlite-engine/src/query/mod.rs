@@ -4,6 +4,7 @@
 //! caller's rights were checked and, for health data, its audit record is durable.
 
 mod as_of;
+mod audit;
 mod indexes;
 mod query_path;
 mod run;

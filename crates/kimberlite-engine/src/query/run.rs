@@ -7,23 +7,21 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    Column, DataClass, Error, ErrorCode, ErrorReason, Operation, QueryRequest, QueryResponse,
-    Response, limit,
+    Column, Error, ErrorCode, ErrorReason, Operation, QueryRequest, QueryResponse, Response, limit,
 };
 use tokio::sync::oneshot;
 
 use super::as_of;
+use super::audit::QueryAudit;
 use super::query_path::QueryPath;
-use crate::audit::StatementAccess;
 use crate::caller::Caller;
 use crate::panics::guarded;
 use crate::permissions;
 use crate::pool::{Pipe, PipeReader, SendOutcome};
 use crate::queue::Deadline;
-use crate::read::{AsOf, TenantSnapshot};
+use crate::read::TenantSnapshot;
 use crate::response::{OperationResult, PayloadStream, TaggedResponse};
-use crate::sql::{EventScope, PreparedStatement, Snapshot, TableRead};
-use crate::state::View;
+use crate::sql::{PreparedStatement, Snapshot};
 use crate::wait::block_on;
 
 /// How long a query waits for its reader before it is parked.
@@ -45,7 +43,7 @@ pub(crate) async fn run_query(
     snapshot.views =
         queries.reads.applied.catalogue().tenant(caller.tenant_id()).map(|t| t.views.clone());
     let snapshot = Arc::new(snapshot);
-    let mut query = Query { queries, caller, request, snapshot, is_recorded: false };
+    let query = Query { queries, caller, request, snapshot };
     if let Some(response) = query.run_inline(&mut deadline).await? {
         return Ok(response);
     }
@@ -70,31 +68,25 @@ struct Query {
     caller: Arc<Caller>,
     request: QueryRequest,
     snapshot: Arc<TenantSnapshot>,
-    /// Whether the audit has a durable record of it.
-    is_recorded: bool,
 }
 
 impl Query {
     /// Runs a statement that was short the last time on this thread, because waking another one
     /// would take many times as long. `None` if it is not known to be short, or takes longer now.
-    async fn run_inline(
-        &mut self,
-        deadline: &mut Deadline,
-    ) -> Result<Option<TaggedResponse>, Error> {
+    async fn run_inline(&self, deadline: &mut Deadline) -> Result<Option<TaggedResponse>, Error> {
         let timeout = deadline.remaining(self.queries.timeout());
         let limits = self.queries.limits(self.caller.tenant_id(), timeout);
         let snapshot: Arc<dyn Snapshot> = self.snapshot.clone();
         let QueryRequest { sql, params, .. } = &self.request;
         let prepared = self.queries.statements.prepare_short(&snapshot, sql, params, &limits);
         let Some(prepared) = prepared else { return Ok(None) };
-        self.check_tables(&prepared)?;
-        if let Some(reads) = self.audited_reads(&prepared)? {
-            let record = self.record(&reads);
-            deadline.bound("the audit record of a query", record).await?;
-            self.is_recorded = true;
-        }
+        let audit = self.admit(&prepared)?;
         let columns = prepared.columns().to_vec();
+        // The caller learns nothing from a run that is abandoned, so that needs no record.
         let Some(batches) = prepared.run_short() else { return Ok(None) };
+        if let Some(audit) = audit {
+            deadline.bound("the audit record of a query", audit.finish()).await?;
+        }
         let body = Response::Query(QueryResponse { columns, position: self.snapshot.position });
         Ok(Some(TaggedResponse::streaming(body, Box::new(BufferedRows(batches.into())))))
     }
@@ -117,64 +109,17 @@ impl Query {
         Ok(TaggedResponse::streaming(body, Box::new(reader)))
     }
 
-    fn check_tables(&self, prepared: &PreparedStatement) -> Result<(), Error> {
-        let catalogue = self.queries.reads.applied.catalogue();
+    /// Checks that the caller may read the statement's tables, and starts its audit.
+    fn admit(&self, prepared: &PreparedStatement) -> Result<Option<QueryAudit<'_>>, Error> {
+        let reads = &self.queries.reads;
+        let catalogue = reads.applied.catalogue();
         if prepared.reads_all_streams() {
             permissions::check_streams(&catalogue, self.caller.tenant_id(), self.caller.role())?;
         }
-        permissions::check_tables(&catalogue, &self.caller, prepared.tables())
+        permissions::check_tables(&catalogue, &self.caller, prepared.tables())?;
+        drop(catalogue);
+        QueryAudit::begin(reads, (&self.caller, &self.request), &self.snapshot, prepared)
     }
-
-    /// What a statement reads, if that can include health data.
-    fn audited_reads(&self, prepared: &PreparedStatement) -> Result<Option<AuditedReads>, Error> {
-        let (tables, all_streams) = (prepared.tables(), prepared.reads_all_streams());
-        let reads_phi = tables.iter().any(|table| table.data_class == DataClass::Phi)
-            || (all_streams && self.snapshot.has_phi()?);
-        Ok(reads_phi.then(|| AuditedReads {
-            tables: tables.to_vec(),
-            views: prepared.views().to_vec(),
-            all_streams,
-            scope: prepared.scope(&self.request.params),
-            is_count: prepared.is_count(),
-        }))
-    }
-
-    /// Records a statement that reads health data in the audit.
-    async fn record(&self, reads: &AuditedReads) -> Result<(), Error> {
-        let AuditedReads { ref tables, ref views, all_streams, ref scope, is_count } = *reads;
-        let streams: Vec<(&str, DataClass)> =
-            tables.iter().map(|table| (table.name.as_str(), table.data_class)).collect();
-        let QueryRequest { sql, params, .. } = &self.request;
-        let TenantSnapshot { position, as_of, .. } = *self.snapshot;
-        let is_past = as_of != AsOf::Now;
-        let newest_ns = match all_streams {
-            true => self.snapshot.newest_of_all_ns()?,
-            false => self.snapshot.newest_event_ns(tables)?,
-        };
-        let access = StatementAccess {
-            sql,
-            params,
-            streams: &streams,
-            views,
-            grants: self.caller.grants(),
-            all_streams,
-            scope,
-            position,
-            is_past,
-            newest_ns,
-            is_count,
-        };
-        self.queries.reads.audit.statement(&self.caller, &access).await.map(drop)
-    }
-}
-
-/// A copy of what a statement reads, because a statement cannot be shared between threads.
-struct AuditedReads {
-    tables: Vec<TableRead>,
-    views: Vec<Arc<View>>,
-    all_streams: bool,
-    scope: EventScope,
-    is_count: bool,
 }
 
 /// The rows of a statement that has ended.
@@ -227,26 +172,42 @@ impl RunningQuery {
         let snapshot = query.snapshot.clone();
         let limits = query.queries.limits(query.caller.tenant_id(), left);
         let prepared = query.queries.statements.prepare(snapshot, sql, params, &limits)?;
-        query.check_tables(&prepared)?;
-        if !query.is_recorded
-            && let Some(reads) = query.audited_reads(&prepared)?
-        {
-            block_on(query.record(&reads))?;
-        }
-        if let Some(sender) = sender.take() {
-            let _ = sender.send(Ok(prepared.columns().to_vec()));
-        }
-        self.send_rows(prepared)
+        let audit = query.admit(&prepared)?;
+        let mut columns = Some(prepared.columns().to_vec());
+        let mut send_columns = || {
+            if let Some((sender, columns)) = sender.take().zip(columns.take()) {
+                let _ = sender.send(Ok(columns));
+            }
+        };
+        self.send_rows(prepared, audit, &mut send_columns)
     }
 
-    fn send_rows(&self, prepared: PreparedStatement) -> Result<(), Error> {
+    /// An audited query responds only after its first record, so that it fails as a whole if the
+    /// record cannot be written.
+    fn send_rows(
+        &self,
+        prepared: PreparedStatement,
+        mut audit: Option<QueryAudit<'_>>,
+        send_columns: &mut dyn FnMut(),
+    ) -> Result<(), Error> {
         let deadline = self.started + self.timeout;
-        let mut sent = Ok(SendOutcome::Sent);
+        if audit.is_none() {
+            send_columns();
+        }
+        let (mut recorded, mut sent) = (Ok(()), Ok(SendOutcome::Sent));
         let mut sink = |batch| {
+            recorded = audit.as_mut().map_or(Ok(()), |audit| block_on(audit.record(false)));
+            if recorded.is_err() {
+                return false;
+            }
+            send_columns();
             sent = self.send(batch, deadline);
             sent == Ok(SendOutcome::Sent)
         };
         let result = prepared.run(&mut sink, self.pipe.cancelled());
+        recorded?;
+        audit.map_or(Ok(()), |audit| block_on(audit.finish()))?;
+        send_columns();
         if let Err(error) = &result {
             self.query.queries.reads.loader.damage().note_error(error);
         }

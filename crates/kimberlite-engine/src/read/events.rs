@@ -126,6 +126,7 @@ pub(crate) fn stream_access<'a>(
         stream_id: stream.identity.stream_id,
         stream: &stream.identity.name,
         data_class: stream.identity.data_class,
+        rows: delivery.requested.end.saturating_sub(delivery.requested.start),
         delivery,
         is_open_ended: false,
         filter: None,

@@ -18,6 +18,7 @@ use crate::blocks::{BlockLoader, BlockSearch, PartialReads};
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::grants::{Action, Grants};
+use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
     AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS, HoldRow,
@@ -52,6 +53,7 @@ pub(crate) struct TenantSnapshot {
     /// The caller's role and grants, which decide which streams are visible.
     role: Role,
     grants: Option<Grants>,
+    audit_window_ms: u64,
     /// Only queries set these. Views have their current definitions, whatever the position.
     pub(crate) erasures: Option<Arc<dyn ErasureSource>>,
     pub(crate) views: Option<Arc<Views>>,
@@ -74,6 +76,7 @@ impl TenantSnapshot {
             as_of,
             role: caller.role(),
             grants: caller.grants().cloned(),
+            audit_window_ms: reads.audit.window_ms(),
             erasures: None,
             views: None,
         }
@@ -247,6 +250,11 @@ impl Snapshot for TenantSnapshot {
         let audited =
             || tenant.streams_after(0).filter(|s| s.identity.data_class == DataClass::Phi);
         let stream_ids = audited().map(|stream| stream.identity.stream_id).collect();
+        let is_listed = |s: &&Arc<Stream>| {
+            s.identity.data_class == DataClass::Phi || self.allows(Action::Any, s)
+        };
+        let listed_ids =
+            tenant.streams_after(0).filter(is_listed).map(|s| s.identity.stream_id).collect();
         let with_removals = audited().filter(|s| s.has_removed(0..u64::MAX)).cloned().collect();
         let last_deletion_ns = tenant.deletions.last_phi_ns;
         let last_removal = catalogue.removals.last_of(tenant_id).any.min(self.applied.position());
@@ -260,6 +268,8 @@ impl Snapshot for TenantSnapshot {
         Ok(Some(AuditedStreams {
             tenant_id,
             stream_ids,
+            listed_ids,
+            window_ms: self.audit_window_ms.max(DEFAULT_AUDIT_WINDOW_MS),
             with_removals,
             last_removal_ns,
             last_deletion_ns,

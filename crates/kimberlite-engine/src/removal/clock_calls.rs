@@ -81,7 +81,7 @@ fn check_date(date: &str, clock: &ClockReading) -> Result<(), Error> {
 
 async fn accept_jump(path: &RemovalPath, by: &Caller, clock: &ClockReading) -> Result<(), Error> {
     let Some(ahead_s) = path.clock.confirm(clock) else { return Ok(()) };
-    let record = AdminAct::ClockConfirmed(ahead_s).record(by.origin(), "");
+    let record = AdminAct::ClockConfirmed(ahead_s).record(by.requester(), "");
     let tenant_ids = path.reads.applied.catalogue().tenant_ids();
     let queue = |tenant_id| path.reads.audit.write(tenant_id, record.clone(), false);
     for written in Vec::from_iter(tenant_ids.into_iter().map(queue)) {
@@ -100,6 +100,6 @@ pub(super) async fn resume(task: &Task, confirmed_ns: Option<u64>) -> Result<(),
     if let Some(confirmed_ns) = confirmed_ns {
         fields["confirmed_ns"] = json!(confirmed_ns);
     }
-    let audit = encode_record(task.caller.origin(), fields)?;
+    let audit = encode_record(task.caller.requester(), fields)?;
     task.commit(RemovalChange::Resume { audit, confirmed_ns }).await.map(drop)
 }

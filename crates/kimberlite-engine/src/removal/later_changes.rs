@@ -7,10 +7,11 @@ use kimberlite_proof::{LedgerEntry, Policy};
 use kimberlite_wire::{BackupState, Error, RemovalRecord};
 
 use super::restore_notes::is_erasure_note;
+use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, each_block, note_ancestor};
 use crate::state::{Command, Hold, PolicyScope, decode_record, parse_block};
 
-/// The removals, holds, policies and restores in the entries that a restore leaves out.
+/// The removals, holds, policies, restores and accesses in the entries that a restore leaves out.
 #[derive(Debug, Default)]
 pub struct LaterChanges {
     /// The reports of backups, in order.
@@ -18,6 +19,9 @@ pub struct LaterChanges {
     /// `None` from a gap until the next epoch. Every entry counts meanwhile.
     sequencer: Option<SequencerPosition>,
     ledgers: HashSet<u64>,
+    /// The audit streams that the restored log has.
+    trails: HashSet<u64>,
+    pub(crate) accesses: LaterAccesses,
     ancestors: Vec<Ancestor>,
     removals: Vec<RemovalRecord>,
     erasure_notes: Vec<LogEntry>,
@@ -42,6 +46,7 @@ impl From<&ChainCheck> for LaterChanges {
         LaterChanges {
             sequencer: Some(restored.sequencer),
             ledgers: restored.ledgers.clone(),
+            trails: restored.trails.clone(),
             ancestors: restored.ancestors.clone(),
             ..LaterChanges::default()
         }
@@ -69,6 +74,10 @@ impl LaterChanges {
                 for (offset, record) in (header.first_offset..).zip(block.events()) {
                     self.add_record(entry, header.tenant_id, decode_record(offset, record)?);
                 }
+            } else if self.trails.contains(&header.stream_id) && !header.is_compacted() {
+                let block = parse_block(bytes)?;
+                block.verify_content()?;
+                block.events().for_each(|record| self.accesses.add(header, *index, record));
             }
             Ok(true)
         })

@@ -13,7 +13,7 @@ use super::removal_path::RemovalPath;
 use super::rules::Rules;
 use super::usage::released_usage;
 use crate::audit::records::encode_record;
-use crate::caller::{Caller, LOCAL_PRINCIPAL};
+use crate::caller::{Caller, LOCAL_PRINCIPAL, Requester};
 use crate::permissions;
 use crate::queue::{Deadline, RemovalBatch, RemovalChange, WriteOperation};
 use crate::read::ReadPath;
@@ -135,6 +135,9 @@ impl Task {
         let notes = std::mem::take(&mut self.notes);
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
         let note_sizes = notes.iter().chain(&self.later_note).map(|note| note.encode().len());
+        // A receipt's proof goes to outsiders, who must not learn the token or the address.
+        let source = self.caller.source().filter(|_| audit["event"] != "erasure_completed");
+        let by = Requester::new(self.caller.origin(), source.map(|source| &**source));
         let batch = RemovalBatch {
             valid_at: self.valid_at,
             time_ns: self.time_ns,
@@ -147,7 +150,7 @@ impl Task {
             notes,
             records,
             audit_tenant_id: self.caller.tenant_id(),
-            audit: encode_record(self.caller.origin(), audit)?,
+            audit: encode_record(by, audit)?,
         };
         let Some(done) = self.commit(RemovalChange::Record(batch)).await? else { return Ok(None) };
         if is_validated {

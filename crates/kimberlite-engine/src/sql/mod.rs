@@ -1,8 +1,8 @@
 //! Read-only SQL over one [`Snapshot`] of a tenant's streams.
 //!
-//! [`prepare`] compiles a statement and says which streams it reads, so that the caller can audit
-//! the access before [`PreparedStatement::run`] reads the first byte. Invariant: SQLite runs the
-//! statement that `kimberlite-sql` generates, reads only the snapshot and never changes anything.
+//! [`prepare`] compiles a statement and says which streams it reads, so that the caller can decide
+//! whether to audit it. Invariant: SQLite runs the statement that `kimberlite-sql` generates, reads
+//! only the snapshot and never changes anything.
 //!
 //! Each module uses only those before it: `snapshot`, `json`, `resources`, `running`, `functions`,
 //! `tables`, `statement`.
@@ -27,13 +27,13 @@ pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
+pub(crate) use running::{Footprint, ScanKind, ScannedEvents};
 pub use snapshot::{AuditedStreams, EventTable, RetentionRows, Snapshot, TableRead};
 pub(crate) use snapshot::{
     BlockVisitor, FEW_STREAMS, HoldRow, IndexRow, NameRange, PolicyRow, PositionedTable,
     RemovalRow, StreamDirectory,
 };
 pub(crate) use statement::cache::StatementCache;
-pub(crate) use statement::conditions::EventScope;
 pub use statement::prepared::{PreparedStatement, prepare};
 
 /// The encoding of every text that SQLite gets.
@@ -41,4 +41,6 @@ const UTF8: u8 = ffi::SQLITE_UTF8 as u8;
 /// SQLite's name of the table with a tenant's streams.
 const STREAM_LIST: &str = "_streams";
 /// SQLite's name of the table with all of a tenant's events.
-const ALL_EVENTS: &str = "_events";
+pub(crate) const ALL_EVENTS: &str = "_events";
+/// SQLite's name of the access report.
+pub(crate) const ACCESS_TABLE: &str = "_access";

@@ -121,6 +121,10 @@ pub(crate) struct PolicyRow {
 pub struct AuditedStreams {
     pub(crate) tenant_id: u64,
     pub(crate) stream_ids: Vec<u64>,
+    /// These and the other streams that the caller's grants allow.
+    pub(crate) listed_ids: Vec<u64>,
+    /// The assumed window of records that do not state theirs.
+    pub(crate) window_ms: u64,
     /// Those with erased or expired events, and the time of the tenant's newest removal. Removals
     /// also apply to a snapshot of the past.
     pub(crate) with_removals: Vec<Arc<Stream>>,

@@ -23,6 +23,8 @@ pub struct ChainCheck {
     /// By stream; `None` after an expired block, which has no hashes.
     heads: HashMap<u64, Option<Hash>>,
     pub(crate) ledgers: HashSet<u64>,
+    /// The ids of the audit streams.
+    pub(crate) trails: HashSet<u64>,
     /// The logs that `restore` records name, in order.
     pub(crate) ancestors: Vec<Ancestor>,
     /// The first offset of each unrecorded erased range, by stream and end offset.
@@ -139,6 +141,7 @@ impl ChainCheck {
     fn add_command(&mut self, command: Command) {
         let (stream_id, head) = match command {
             Command::CreateTenant { tenant_id, audit_stream_id: id } => {
+                self.trails.insert(id);
                 (id, genesis(tenant_id, id, AUDIT_STREAM, DataClass::NonPhi))
             }
             Command::CreateStream { tenant_id, stream_id, name, data_class } => {

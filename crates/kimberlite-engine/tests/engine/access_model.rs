@@ -16,6 +16,7 @@ use crate::support::*;
 
 const STREAMS: [&str; 3] = ["Visits", "labs", "back\\slash"];
 const SUBJECTS: u64 = 24;
+const KEYS: u64 = 40;
 const HOUR_MS: u64 = 3_600_000;
 
 /// A stream's index and an offset.
@@ -24,6 +25,9 @@ type EventKey = (usize, u64);
 struct ModelEvent {
     subject: String,
     event_type: String,
+    /// The fields of its data: a number, and another subject.
+    key: u64,
+    relative: String,
     position: u64,
 }
 
@@ -109,24 +113,20 @@ impl History {
 
     fn append(&mut self) {
         let stream = self.below(3) as usize;
-        let shapes: Vec<_> = (0..=self.below(5))
-            .map(|_| {
-                (
-                    subject(self.below(SUBJECTS)),
-                    format!("t{}", self.below(3)),
-                    "x".repeat(self.below(30).pow(2) as usize),
-                )
-            })
-            .collect();
-        let events = shapes.iter().map(|(subject, event_type, data)| {
-            NewEvent::new(data.as_str()).subject(subject.as_str()).event_type(event_type.as_str())
-        });
-        let batch = EventBatch::from_events(events.collect::<Vec<_>>()).unwrap();
+        let (mut added, mut events) = (Vec::new(), Vec::new());
+        for _ in 0..=self.below(5) {
+            let (own, relative) = (subject(self.below(SUBJECTS)), subject(self.below(SUBJECTS)));
+            let (key, event_type) = (self.below(KEYS), format!("t{}", self.below(3)));
+            let padding = "x".repeat(self.below(30).pow(2) as usize);
+            let data = serde_json::json!({ "key": key, "relative": relative, "padding": padding });
+            events.push(NewEvent::new(data.to_string()).subject(&own).event_type(&event_type));
+            added.push(ModelEvent { subject: own, event_type, key, relative, position: 0 });
+        }
+        let batch = EventBatch::from_events(events).unwrap();
         let appended =
             writer(&self.engine).append_with(self.stream_ids[stream], ANY, &batch, NO_KEY);
         let position = appended.unwrap().position;
-        let event = |(subject, event_type, _)| ModelEvent { subject, event_type, position };
-        self.events[stream].extend(shapes.into_iter().map(event));
+        self.events[stream].extend(added.into_iter().map(|event| ModelEvent { position, ..event }));
     }
 
     fn read(&mut self) {
@@ -225,7 +225,7 @@ impl History {
     fn query(&mut self) {
         let (stream, offset) = self.place();
         let Some(event) = self.events[stream].get(offset as usize) else { return };
-        let ModelEvent { subject, event_type, position } = event;
+        let ModelEvent { subject, event_type, position, key, .. } = event;
         let conditions = [
             "1".to_string(),
             format!("subject = '{subject}'"),
@@ -234,6 +234,12 @@ impl History {
             format!("id IN ({offset}, {})", offset + 1),
             format!("id BETWEEN 2 AND {offset}"),
             format!("{offset} > id"),
+            format!("id IN ({offset}, 0)"),
+            format!("length(data) > 0 AND subject = '{subject}'"),
+            format!("subject = '{subject}' OR subject = 'P/1' OR id = 3"),
+            format!("data ->> 'key' IN ({key}, 0)"),
+            "1 ORDER BY id DESC LIMIT 3".to_string(),
+            format!("type = '{event_type}' AND id >= {offset} LIMIT 2"),
         ];
         let moments = [(AtKind::Now, 0), (AtKind::Position, *position)];
         let ((name, user), condition, (kind, at)) = match self.below(4) {
@@ -252,15 +258,53 @@ impl History {
         }
     }
 
+    /// An analyst follows one event of the first stream into the others. Each statement returns
+    /// every event that it looks up, as pairs of a stream's name and an offset.
+    fn join(&mut self) {
+        let offset = self.below(self.events[0].len() as u64 + 1);
+        let Some(ModelEvent { subject, relative, key, .. }) = self.events[0].get(offset as usize)
+        else {
+            return;
+        };
+        let of_visit = "FROM visits v LEFT JOIN labs l ON";
+        let both = "SELECT 'Visits', v.id, 'labs', l.id";
+        let statements = [
+            format!("SELECT 'Visits', visit, 'labs', lab FROM chart WHERE subject = '{subject}'"),
+            format!("{both} {of_visit} l.subject = v.data ->> 'relative' WHERE v.id = {offset}"),
+            format!("{both} {of_visit} l.id = v.data ->> 'key' WHERE v.subject = '{subject}'"),
+            format!(
+                "SELECT 'Visits', id FROM visits WHERE subject = '{subject}' \
+                 UNION SELECT 'labs', id FROM labs WHERE subject = '{relative}'"
+            ),
+            format!(
+                "SELECT 'labs', id FROM labs WHERE subject IN \
+                     (SELECT data ->> 'relative' FROM visits WHERE id = {offset}) \
+                 UNION ALL SELECT 'Visits', {offset}"
+            ),
+            format!("SELECT stream, id FROM _events WHERE subject = '{subject}'"),
+            format!("SELECT stream, id FROM _events WHERE data ->> 'key' = {key}"),
+            format!("SELECT stream, id FROM _events WHERE stream = 'labs' AND id < {key}"),
+        ];
+        let sql = &statements[self.below(statements.len() as u64) as usize];
+        let (name, user) = self.user("analyst", u64::MAX);
+        for row in user.query(sql).unwrap() {
+            for pair in row.chunks(2).filter(|pair| pair[1] != Value::Null) {
+                let stream = STREAMS.iter().position(|known| *known == text(&pair[0])).unwrap();
+                self.note(&name, self.stream_ids[stream], number(&pair[1]), true);
+            }
+        }
+    }
+
     fn step(&mut self) {
         let minutes = if self.below(40) == 0 { 61 } else { 0 };
         self.clock.0.fetch_add((minutes * 60 + 1) * 1_000_000_000, Ordering::SeqCst);
-        match self.below(16) {
+        match self.below(20) {
             0..3 => self.append(),
             3..7 => self.read(),
             7..9 => self.subscribe(),
             9..13 => self.receive(),
             13 => self.back_up(),
+            14..17 => self.join(),
             _ => self.query(),
         }
     }
@@ -293,6 +337,10 @@ impl History {
         };
         let rows = report(format!("_access WHERE subject IN ({list})"));
         assert_eq!(rows, report(format!("(VALUES {list}) JOIN _access ON subject = column1")));
+        let names = Vec::from_iter(
+            rows.iter().map(|row| text(&row[0])).chain(self.received.keys().map(String::as_str)),
+        );
+        assert_eq!(rows, report(format!("_access WHERE principal IN ('{}')", names.join("', '"))));
         let (mut found, expected) = (BTreeMap::new(), self.expected());
         for row in &rows {
             let [name, subject, stream, seen] = [0, 1, 2, 3].map(|at| text(&row[at]));
@@ -356,6 +404,15 @@ fn the_report_matches_what_was_received() {
             received: BTreeMap::new(),
             subscribers: Vec::new(),
         };
+        let admin = root(&history.engine);
+        admin.set_index("*", "key", false).unwrap();
+        admin.wait_for_indexes();
+        let chart = "SELECT v.subject, v.id AS visit, l.id AS lab \
+                     FROM visits v LEFT JOIN labs l ON l.subject = v.subject";
+        admin.set_view("chart", chart, "").unwrap();
+        // Only packed blocks make a read receive the events of other subjects.
+        admin.pack_blocks("V");
+        drop(admin);
         (0..200).for_each(|_| history.step());
         history.check(false, seed);
         history.subscribers.clear();

@@ -6,7 +6,7 @@ use kimberlite_wire::*;
 use crate::audit_subjects::{filter, read_filtered, run};
 use crate::support::*;
 
-/// Appends one block with an event about each of the subjects `p/0` to `p/99`.
+/// Appends an event about each of the subjects `p/0` to `p/99`.
 fn import(by: &Client, name: &str) -> u64 {
     let stream = by.create_stream(name, DataClass::Phi).unwrap().stream_id;
     let events =
@@ -24,9 +24,10 @@ fn auditor(engine: &Engine) -> Client {
     client(engine, "eve", 1, Role::Auditor)
 }
 
-/// Ann has read about `p/7`, and Bob about `p/8`.
+/// Ann has read about `p/7`, and Bob about `p/8`, each in a block with all subjects.
 fn clinic() -> Engine {
     let engine = memory();
+    root(&engine).pack_blocks("");
     read_one(&engine, "ann", import(&writer(&engine), "Visits"), 7);
     read_one(&engine, "bob", import(&writer(&engine), "labs"), 8);
     engine
@@ -37,13 +38,14 @@ fn clinic() -> Engine {
 fn rows_describe_accesses() {
     let engine = clinic();
     let (eve, sql) = (auditor(&engine), "SELECT * FROM _ACCESS WHERE subject = 'p/7'");
-    let times = run(&eve, "SELECT timestamp FROM _audit", &[]);
+    let position = engine.position();
+    let times = run(&eve, "SELECT timestamp FROM _audit WHERE id > 0", &[]);
     let expected = [
-        format!("1 {} p/7 same_block bob - - read labs 1 7 7", times[1]),
-        format!("0 {} p/7 certain ann - - read Visits 1 7 7", times[0]),
+        format!("2 {} p/7 same_block bob - - read labs 1 7 7", times[1]),
+        format!("1 {} p/7 certain ann - - read Visits 1 7 7", times[0]),
     ];
     assert_eq!(run(&eve, sql, &[]), expected);
-    assert_eq!(eve.query_at(sql, AtKind::Position, engine.position() - 2).unwrap().rows.len(), 1);
+    assert_eq!(eve.query_at(sql, AtKind::Position, position - 2).unwrap().rows.len(), 1);
     let query = "SELECT data FROM labs WHERE subject = ?";
     run(&writer(&engine), query, &["p/7"]);
     let hidden = "SELECT by_subject, sql FROM _access WHERE subject = ? ORDER BY id DESC LIMIT 2";
@@ -59,14 +61,17 @@ fn subjects_must_be_exact() {
         ("subject IN ('p/7', 'p/8', 'p/7', NULL)", 4),
         ("subject = 'p/7' OR subject = 'p/8'", 4),
         ("(subject = 'p/7' AND events = 1) OR (subject IN ('p/7', 'p/8') AND seen = 'certain')", 3),
-        ("subject IN (SELECT 'p/' || id FROM _audit)", 4),
+        ("subject IN (SELECT 'p/' || id FROM _audit WHERE id < 2)", 4),
         ("subject IN ('P/7', 'p/7 ', '')", 0),
         ("subject = NULL", 0),
         ("subject = 1.5", 0),
         ("subject = '7'", 0),
         ("subject = 'p/7' AND timestamp >= '2020-01-01'", 2),
         ("subject = 'p/7' AND timestamp >= (SELECT min(timestamp) FROM _audit)", 2),
-        ("subject = 'p/7' AND timestamp_ns >= (SELECT max(timestamp_ns) FROM _audit)", 1),
+        (
+            "subject = 'p/7' AND timestamp_ns >= (SELECT max(timestamp_ns) FROM _audit WHERE id < 3)",
+            1,
+        ),
     ] {
         assert_eq!(
             eve.count(&format!("SELECT count(*) FROM _access WHERE {condition}")),
@@ -154,6 +159,7 @@ fn many_deliveries_stay_exact() {
         ..EngineOptions::folder(directory.path())
     };
     let ward = writer(&open(options()));
+    root(&ward.engine).pack_blocks("");
     let stream = ward.create_stream("visits", DataClass::Phi).unwrap().stream_id;
     let pair = vec![NewEvent::new("a").subject("skipped"), NewEvent::new("b").subject("wanted")];
     let pair = EventBatch::from_events(pair).unwrap();

@@ -6,8 +6,8 @@ use kimberlite_wire::{DataClass, EventBatch, NewEvent, Response};
 use crate::support::ledger::signing;
 use crate::support::*;
 
-/// In a PHI stream, appends share a block only if all their events have one subject. Other streams
-/// keep the dense layout.
+/// In a PHI stream, events share a block only if they have one subject, even though removal is not
+/// enabled. Other streams keep the dense layout.
 #[test]
 fn phi_appends_share_blocks_only_within_a_subject() {
     // Each letter is an event's subject. `-` has only a type, and `.` has no attributes.
@@ -21,7 +21,7 @@ fn phi_appends_share_blocks_only_within_a_subject() {
     let engine = signing(memory());
     let root = root(&engine);
     for (name, class, block_sizes) in [
-        ("visits", DataClass::Phi, [3, 3, 1, 2, 1, 2, 1, 1, 1, 1]),
+        ("visits", DataClass::Phi, [3, 3, 1, 1, 1, 1, 1, 1, 1, 1]),
         ("metrics", DataClass::NonPhi, [11, 11, 11, 11, 11, 11, 11, 11, 2, 2]),
     ] {
         let (stream, mut done) = (root.create_stream(name, class).unwrap().stream_id, Vec::new());

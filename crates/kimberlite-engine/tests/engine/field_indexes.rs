@@ -98,7 +98,7 @@ impl Client {
         Ok(matches!(response.body, Response::SetIndex(body) if body.changed))
     }
 
-    fn wait_for_indexes(&self) {
+    pub fn wait_for_indexes(&self) {
         let building = "SELECT count(*) FROM _indexes WHERE NOT ready";
         wait_until("the indexes are ready", || self.count(building) == 0);
     }

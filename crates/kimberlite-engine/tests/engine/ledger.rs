@@ -193,6 +193,7 @@ fn the_ledger_is_not_an_ordinary_stream() {
 fn proofs_are_audited_reads() {
     let admin = root(&signing(memory()));
     let stream = admin.create_stream("visits", DataClass::Phi).unwrap().stream_id;
+    admin.pack_blocks("");
     for block in [&["p/0"][..], &["p/1", "p/2"], &["p/3"]] {
         let events = Vec::from_iter(block.iter().map(|name| NewEvent::new("x").subject(*name)));
         admin.append_with(stream, ANY, &EventBatch::from_events(events).unwrap(), NO_KEY).unwrap();

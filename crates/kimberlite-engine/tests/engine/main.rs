@@ -33,6 +33,7 @@ mod misplaced;
 mod model;
 mod old_clients;
 mod query;
+mod query_audit;
 mod query_threads;
 mod read_log;
 mod read_only;

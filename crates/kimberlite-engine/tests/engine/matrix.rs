@@ -543,7 +543,7 @@ fn the_audit_stream_is_verified_by_admins() {
         let stream = info();
         let found = verified(stream.stream_id);
         assert_eq!((stream.name.as_str(), stream.data_class), ("_audit", 1), "{phi}");
-        assert_eq!(stream.next_offset, admin.audited().len() as u64);
+        assert_eq!(stream.next_offset, admin.count("SELECT count(*) FROM _audit") as u64);
         assert!(found.valid && found.head == stream.head, "{found:?}");
         assert_eq!(found.count, stream.next_offset);
         let verify = Request::Verify(VerifyRequest { stream_id: stream.stream_id });

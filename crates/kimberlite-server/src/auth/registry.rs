@@ -1,12 +1,17 @@
 //! The token registry: who holds which token, and what it grants.
 
+use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::SystemTime;
+
+use kimberlite_engine::{Caller, Engine};
+use kimberlite_wire::Error;
 
 use super::oidc::provider::Provider;
 use super::oidc::verify::{select, verify};
 use super::rights::{EXPIRED, Rejection, Rights, RightsEntry};
 use crate::config::{ServerSettings, TokenConfig};
-use crate::token::{MAX_STATIC_TOKEN_BYTES, Tenants, TokenHash};
+use crate::token::{MAX_STATIC_TOKEN_BYTES, Tenants, TokenHash, access_token_fingerprint};
 
 const UNKNOWN: &str = "the token is not in this server's configuration";
 /// How many removed tokens are remembered. Each costs a hash for every unknown token.
@@ -28,6 +33,7 @@ pub(crate) struct TokenRegistry {
 pub(crate) struct TokenGrant {
     pub(crate) rights: Rights,
     credential: Credential,
+    fingerprint: String,
 }
 
 /// What is needed to check a connection's token again.
@@ -35,6 +41,19 @@ pub(crate) struct TokenGrant {
 enum Credential {
     Hashes(Vec<TokenHash>),
     AccessToken(String),
+}
+
+impl TokenGrant {
+    /// The holder as the engine knows it.
+    pub(crate) fn caller(
+        &self,
+        engine: &Engine,
+        (tenant_id, protocol_version): (u64, u16),
+        peer: IpAddr,
+    ) -> Result<Arc<Caller>, Error> {
+        let source = (&self.fingerprint[..], peer);
+        self.rights.caller(engine, (tenant_id, protocol_version), source)
+    }
 }
 
 impl TokenRegistry {
@@ -71,6 +90,12 @@ impl TokenRegistry {
         })
     }
 
+    /// The fingerprint of a token that is authentic, but expired or revoked.
+    pub(crate) fn lapsed_fingerprint(&self, token: &str) -> String {
+        let entry = self.tokens.iter().chain(&self.revoked).find(|entry| entry.hash.matches(token));
+        entry.map_or_else(|| access_token_fingerprint(token), |entry| entry.hash.fingerprint())
+    }
+
     /// Waits for a fetch of the keys of the token's provider. Returns whether they are current.
     pub(crate) async fn refresh_keys(&self, token: &str) -> bool {
         let cache = select(&self.providers, token).ok().and_then(|(provider, _)| provider.cache());
@@ -95,7 +120,8 @@ impl TokenRegistry {
             return Err(Rejection::Invalid(UNKNOWN));
         }
         let rights = verify(&self.providers, token, tenant_id)?;
-        Ok(TokenGrant { rights, credential: Credential::AccessToken(token.to_string()) })
+        let credential = Credential::AccessToken(token.to_string());
+        Ok(TokenGrant { rights, credential, fingerprint: access_token_fingerprint(token) })
     }
 
     /// Connections close when the first entry expires, and reconnect with the rights that remain.
@@ -110,6 +136,9 @@ impl TokenRegistry {
         found.retain(|entry| entry.expires().is_none_or(|expires| now < expires));
         let principal = found.first().ok_or(expired)?.name.clone();
         let credential = Credential::Hashes(found.iter().map(|e| e.hash.clone()).collect());
+        // A tenant's trail knows only the entries for that tenant.
+        let own = found.iter().find(|entry| entry.tenants.contains(tenant_id)).or(found.first());
+        let fingerprint = own.map(|entry| entry.hash.fingerprint()).unwrap_or_default();
         found.retain(|entry| entry.tenants.contains(tenant_id));
         let expires = found.iter().filter_map(|entry| entry.expires()).min();
         let entries = Vec::from_iter(found.into_iter().map(|entry| RightsEntry {
@@ -119,7 +148,11 @@ impl TokenRegistry {
             requires_actor: entry.require_actor,
             allows_removal: self.removal_tokens.contains(entry),
         }));
-        Ok(TokenGrant { rights: Rights::combine(principal, &entries, expires), credential })
+        Ok(TokenGrant {
+            rights: Rights::combine(principal, &entries, expires),
+            credential,
+            fingerprint,
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! What an authenticated client may do on its tenant.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -53,14 +54,15 @@ impl Rights {
     }
 
     /// The holder as the engine knows it.
-    pub(crate) fn caller(
+    pub(super) fn caller(
         &self,
         engine: &Engine,
-        tenant_id: u64,
-        protocol_version: u16,
+        (tenant_id, protocol_version): (u64, u16),
+        (fingerprint, peer): (&str, IpAddr),
     ) -> Result<Arc<Caller>, Error> {
         let caller = engine
             .caller(&self.principal, tenant_id, self.role, self.admin_of_all)
+            .connected_with(fingerprint, &peer.to_canonical().to_string())
             .speaking(protocol_version)
             .requiring_actor(self.requires_actor)
             .allowing_removal(self.allows_removal)

@@ -1,6 +1,7 @@
 //! What the configuration says about who may do what, and what `_audit` records of it.
 
 use std::net::TcpStream;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash};
@@ -25,9 +26,7 @@ struct Trails([usize; 2]);
 
 impl Trails {
     fn news(&mut self, server: &Server) -> [Vec<String>; 2] {
-        // A record that was queued before is durable after this.
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        runtime.block_on(server.engine().probe()).unwrap();
+        flush(server);
         [0, 1].map(|at| {
             let mut raw = RawClient::open(server.local_addr(), at as u64 + 1, TOKEN);
             let news = records(&mut raw).split_off(self.0[at]);
@@ -37,10 +36,16 @@ impl Trails {
     }
 }
 
+/// Waits until the records that were queued before are durable.
+fn flush(server: &Server) {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    runtime.block_on(server.engine().probe()).unwrap();
+}
+
 fn records(raw: &mut RawClient<TcpStream>) -> Vec<String> {
     let sql = "SELECT concat_ws(' ', event, token, data ->> '$.before.role', data ->> 'role', \
                iif(data ->> 'require_actor', 'actor'), data ->> 'value', operation, \
-               nullif(principal, 'local')) FROM _audit";
+               nullif(principal, 'local')) FROM _audit WHERE event NOT GLOB 'trail_*'";
     let request = Request::Query(QueryRequest { sql: sql.into(), ..QueryRequest::default() });
     let (_, payload) = raw.call(&request).unwrap();
     let Some((batch, _)) = RowBatch::parse(&payload).unwrap() else { return Vec::new() };
@@ -106,14 +111,16 @@ fn starts_record_what_has_changed() {
     let mut run = |config: ServerConfig| {
         let data_dir = folder.path().to_path_buf();
         let server = Server::start(ServerConfig { memory: false, data_dir, ..config }).unwrap();
-        let found = (trails.news(&server)[0].join(", "), server.engine().position());
+        flush(&server);
+        let written = server.engine().commit_stats().audit_records.load(Ordering::Relaxed);
+        let found = trails.news(&server)[0].join(", ");
         server.shutdown(Duration::ZERO).unwrap();
-        found
+        (found, written)
     };
     let (ann, bob) = (token("ann", Role::Writer, &[1]), token("bob", Role::Reader, &[1]));
-    let (_, position) = run(config(&[&ann, &bob]));
-    assert_eq!(run(config(&[&ann, &bob])), (String::new(), position));
-    assert_eq!(run(ServerConfig { read_only: true, ..config(&[]) }), (String::new(), position));
+    assert_ne!(run(config(&[&ann, &bob])).1, 0);
+    assert_eq!(run(config(&[&ann, &bob])), (String::new(), 0));
+    assert_eq!(run(ServerConfig { read_only: true, ..config(&[]) }), (String::new(), 0));
     let replaced = token("ann", Role::Writer, &[1]);
     let strict = ServerConfig { allow_delete_tenant: false, ..config(&[&replaced]) };
     let wanted = "token_removed bob Reader, token_changed ann Writer Writer, option_changed 0";
@@ -202,4 +209,20 @@ fn allow_removal_is_granted_per_entry() {
     server.reload_with(&settings).unwrap();
     assert_eq!(raw.last_error().code, ErrorCode::AuthFailed);
     assert_eq!(trails.news(&server)[0], ["config_reloaded", "removal_revoked dpo Admin"]);
+}
+
+/// A record has the fingerprint with which its token was added, and the client's address.
+#[test]
+fn records_identify_the_token_and_the_peer() {
+    let server = Server::start(config(&[&token("eve", Role::Auditor, &[1])])).unwrap();
+    let mut raw = RawClient::open(server.local_addr(), 1, "eve");
+    records(&mut raw);
+    raw.call(&Request::ReleaseHold(ReleaseHoldRequest { name: "case-1".into() })).unwrap_err();
+    let sql = "SELECT group_concat(concat_ws(' ', event, peer, data ->> 'hold')) FROM _audit \
+               WHERE fingerprint = (SELECT fingerprint FROM _audit WHERE token = 'eve')";
+    let request = Request::Query(QueryRequest { sql: sql.into(), ..QueryRequest::default() });
+    let (_, payload) = raw.call(&request).unwrap();
+    let found = RowBatch::parse(&payload).unwrap().unwrap().0.cell(0, 0).unwrap().to_value();
+    let expected = "token_added,trail_read 127.0.0.1,access_refused 127.0.0.1 case-1";
+    assert_eq!(found, Value::String(expected.into()));
 }

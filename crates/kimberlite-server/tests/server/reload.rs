@@ -88,6 +88,7 @@ fn watch(server: &Server) -> impl Fn(&Server, &str) -> String + use<> {
     let from = select(server, "SELECT concat(count(*)) FROM _audit".into());
     move |server, field| {
         let values = format!("SELECT data ->> '$.{field}' AS v FROM _audit WHERE id >= {from}");
+        let values = values + " AND event NOT GLOB 'trail_*'";
         select(server, format!("SELECT group_concat(v, ' ' ORDER BY v) FROM ({values})"))
     }
 }

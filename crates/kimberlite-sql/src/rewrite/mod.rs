@@ -8,8 +8,8 @@
 mod arithmetic;
 mod coercion;
 mod comparisons;
-mod conditions;
 mod conversion;
+mod counts;
 mod days;
 mod describe;
 mod expressions;

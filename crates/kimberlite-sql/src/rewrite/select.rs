@@ -135,7 +135,7 @@ impl<'a> Rewriter<'a> {
             || self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select))
         {
             self.scopes.push(std::mem::take(&mut arms[0].scope));
-            self.analyze(select, &arms[0].columns, &arms[0].tail)?;
+            self.analyze(select, &arms[0].columns);
             self.scopes.pop();
         }
         let mut query = self.combine(arms, usage, keeps_duplicates)?;

@@ -2,7 +2,7 @@
 
 use kimberlite::blocking::Client;
 use kimberlite::{Config, DataClass, ErrorCode, NewEvent, Role, SignedCheckpointOptions};
-use kimberlite::{IssueProofOptions, verify_checkpoint, verify_proof};
+use kimberlite::{IssueProofOptions, SetPolicyOptions, verify_checkpoint, verify_proof};
 use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
 
 const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/proofs/sign.key");
@@ -117,6 +117,7 @@ fn disclosures_are_counted() {
     let client =
         Client::connect(Config::new([format!("memory:?signing_key_file={KEY_FILE}")])).unwrap();
     let visits = client.create_stream("visits", DataClass::Phi).unwrap();
+    client.set_policy(&SetPolicyOptions::default().pack_blocks(true)).unwrap();
     let named = ["ann", "bob", "ann", "bob"].map(|subject| NewEvent::new("x").subject(subject));
     client.append(visits, named.into_iter().chain(["y", "z"].map(NewEvent::new))).unwrap();
     let (signed, options) = (sign(&client), IssueProofOptions::default());

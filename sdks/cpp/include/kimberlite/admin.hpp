@@ -33,8 +33,8 @@ struct SetPolicyOptions {
   std::optional<std::chrono::milliseconds> expire_after = std::nullopt;
   /// Expires a stream's events only when all of them are due. Requires an expiry period.
   bool whole_stream = false;
-  /// Uses the denser block layout of a database without removal, in which subjects can share
-  /// blocks.
+  /// Uses the denser block layout, in which subjects can share blocks and so appear in each other's
+  /// proofs.
   bool pack_blocks = false;
   /// Clears the settings that this call omits. Without any setting, removes the policy.
   bool replace = false;

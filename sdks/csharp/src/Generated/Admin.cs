@@ -936,8 +936,8 @@ namespace Kimberlite.Client
         /// period.</summary>
         public bool WholeStream { get; set; }
 
-        /// <summary>Uses the denser block layout of a database without removal, in which subjects
-        /// can share blocks.</summary>
+        /// <summary>Uses the denser block layout, in which subjects can share blocks and so appear
+        /// in each other's proofs.</summary>
         public bool PackBlocks { get; set; }
 
         /// <summary>Clears the settings that this call omits. Without any setting, removes the

@@ -78,8 +78,8 @@ class AdminMethods:
         :param whole_stream:
             Expires a stream's events only when all of them are due. Requires an expiry period.
         :param pack_blocks:
-            Uses the denser block layout of a database without removal, in which subjects can share
-            blocks.
+            Uses the denser block layout, in which subjects can share blocks and so appear in each
+            other's proofs.
         :param replace:
             Clears the settings that this call omits. Without any setting, removes the policy.
         :param delete_empty:

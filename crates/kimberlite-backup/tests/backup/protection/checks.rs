@@ -80,11 +80,12 @@ fn check_request(node: &Node, model: &Model, reference: &str) -> Result<(), Erro
     Ok(())
 }
 
-/// The report lists every reader, or says that it is incomplete, which takes a removal.
+/// The report lists every reader, also of events that a restore has dropped if they were named. Only
+/// a removal excuses a missing one.
 fn check_access_report(node: &Node, model: &Model, subject: &str) -> Result<(), Error> {
     let listed = node.column(&format!(
         "SELECT DISTINCT iif(seen = 'incomplete', seen, principal) FROM _access \
-         WHERE subject = '{subject}'"
+         WHERE subject = '{subject}' AND stream <> '_audit'"
     ))?;
     let is_incomplete = listed.iter().any(|name| name == "incomplete");
     let has_removals = |s: &Stream| s.first > 0 || s.events.iter().any(|e| e.erased_by.is_some());

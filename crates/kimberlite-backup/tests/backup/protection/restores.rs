@@ -116,7 +116,7 @@ impl World {
         Ok(())
     }
 
-    /// Later events and reads are gone. Later erasures and holds stay, and expiry may be undone.
+    /// Later events are gone. Later erasures, holds and reads stay, and expiry may be undone.
     fn roll_back_model(&mut self, then: Model) {
         for (stream, then) in self.model.streams.iter_mut().zip(&then.streams) {
             stream.events.truncate(then.events.len());
@@ -128,7 +128,9 @@ impl World {
         let holds = BTreeSet::from_iter(self.node.column("SELECT name FROM _holds").unwrap());
         assert_eq!(holds, &self.model.holds | &then.holds);
         self.model.holds = holds;
-        self.model.accesses = then.accesses;
+        // A later read without a filter may have returned only events that are gone.
+        let later = self.model.accesses.split_off(then.accesses.len());
+        self.model.accesses.extend(later.into_iter().filter(|access| access.names_subject));
         self.model.may_be_ahead = then.may_be_ahead;
     }
 }

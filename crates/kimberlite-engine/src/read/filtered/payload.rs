@@ -30,8 +30,8 @@ const GATHERED_BYTES: usize = limit::RESPONSE_PAYLOAD_BYTES as usize;
 /// With more tickets than this all are dropped. Another is cheap while its window is open.
 const MAX_TICKETS: usize = 4_096;
 
-/// Offsets of streams of health data, by stream id.
-type AuditedOffsets = BTreeMap<u64, (Arc<Stream>, Range<u64>)>;
+/// Offsets of streams of health data and the number of matching events in them, by stream id.
+type AuditedOffsets = BTreeMap<u64, (Arc<Stream>, Range<u64>, u64)>;
 
 /// By stream id.
 type Tickets = HashMap<u64, AuditTicket>;
@@ -251,15 +251,17 @@ impl RunsPayload {
     }
 
     /// Counts events of health data under open windows, and begins the records of all others.
-    fn record(&mut self, audited: Vec<(Arc<Stream>, Range<u64>)>) {
+    fn record(&mut self, audited: Vec<(Arc<Stream>, Range<u64>, u64)>) {
         if self.is_read() || self.tickets.len() > MAX_TICKETS {
             self.tickets.clear();
         }
         let mut unrecorded = AuditedOffsets::new();
-        for (stream, offsets) in audited {
+        for (stream, offsets, count) in audited {
             let stream_id = stream.identity.stream_id;
             if !self.tickets.get(&stream_id).is_some_and(|ticket| ticket.extend(&offsets)) {
-                let (_, all) = unrecorded.entry(stream_id).or_insert((stream, offsets.clone()));
+                let (_, all, rows) =
+                    unrecorded.entry(stream_id).or_insert((stream, offsets.clone(), 0));
+                *rows += count;
                 *all = all.start.min(offsets.start)..all.end.max(offsets.end);
             }
         }
@@ -288,7 +290,8 @@ async fn record(
     may_block: bool,
 ) -> Result<Tickets, Error> {
     let operation = if is_read { Operation::ReadFiltered } else { Operation::Follow };
-    let accesses = offsets.values().map(|(stream, offsets)| StreamAccess {
+    let accesses = offsets.values().map(|(stream, offsets, rows)| StreamAccess {
+        rows: *rows,
         filter: Some(&filter),
         is_open_ended: !is_read,
         may_block,
@@ -296,7 +299,7 @@ async fn record(
     });
     let accesses: Vec<StreamAccess<'_>> = accesses.collect();
     let tickets = reads.audit.accesses(&caller, &accesses).await?;
-    for (ticket, (_, offsets)) in tickets.iter().zip(offsets.values()) {
+    for (ticket, (_, offsets, _)) in tickets.iter().zip(offsets.values()) {
         ticket.add(offsets.start, offsets.end);
     }
     Ok(offsets.keys().copied().zip(tickets).collect())

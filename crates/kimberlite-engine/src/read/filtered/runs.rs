@@ -45,8 +45,8 @@ pub(super) struct WrittenRuns {
     /// If it is set, it takes the runs instead of `bytes`.
     pub(super) batch: Option<RunBatchWriter>,
     pub(super) count: usize,
-    /// The offsets in them that belong to streams of health data, run by run.
-    pub(super) audited: Vec<(Arc<Stream>, std::ops::Range<u64>)>,
+    /// The offsets in them that belong to streams of health data, and the number of events, run by run.
+    pub(super) audited: Vec<(Arc<Stream>, std::ops::Range<u64>, u64)>,
     /// The last block that was looked at, and the offset up to which.
     pub(super) last: Option<(MergedBlock, u64)>,
 }
@@ -284,7 +284,7 @@ impl RunWriter {
         self.bounds.bytes = self.bounds.bytes.saturating_sub((runs.bytes.len() - before) as u64);
         if identity.data_class == DataClass::Phi {
             let offset = |index: u32| header.first_offset + u64::from(index);
-            runs.audited.push((stream.clone(), offset(first)..offset(last) + 1));
+            runs.audited.push((stream.clone(), offset(first)..offset(last) + 1, count as u64));
         }
         Ok(header.first_offset + u64::from(looked))
     }

@@ -10,6 +10,7 @@ mod current_event;
 #[allow(unsafe_code)]
 mod current_query;
 mod fields;
+mod footprint;
 mod lookups;
 mod query_state;
 mod row_index;
@@ -20,5 +21,7 @@ pub(super) mod vfs;
 
 pub(super) use self::current_query::{QueryScope, may_continue};
 pub(super) use self::fields::{Field, extend_key};
+pub(super) use self::footprint::{ALL_OFFSETS, ScanKey, StatementTraits};
+pub(crate) use self::footprint::{Footprint, ScanKind, ScannedEvents};
 pub(super) use self::query_state::QueryState;
 pub(super) use self::row_index::{RowCursor, RowIndex};

@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode, StreamInfo};
 use rusqlite::ffi;
 
 use super::current_event::CurrentEvent;
+use super::footprint::Footprint;
 use super::lookups::Lookups;
 use super::value_sets::ValueSets;
 use crate::errors::overloaded;
@@ -59,6 +60,7 @@ struct CurrentQuery {
     retention: Option<Arc<RetentionRows>>,
     erasures: Option<Arc<[ErasureRow]>>,
     files: Option<Arc<QuerySpace>>,
+    footprint: Option<Arc<Footprint>>,
     deadline: Option<Instant>,
     timeout_ms: u64,
     failure: Option<Error>,
@@ -116,6 +118,15 @@ impl QueryState {
         self.lookups().clear(&self.account);
         drop(query);
         self.account.end();
+    }
+
+    /// Where scans note what they read, if the query is audited.
+    pub(crate) fn footprint(&self) -> Option<Arc<Footprint>> {
+        self.query().footprint.clone()
+    }
+
+    pub(crate) fn set_footprint(&self, footprint: Arc<Footprint>) {
+        self.query().footprint = Some(footprint);
     }
 
     /// The sets of the query's IN operators.

@@ -10,12 +10,14 @@ use kimberlite_wire::{Column, Error, ErrorCode, Value};
 
 use super::bound_stream::BoundStream;
 use super::compiler::Compiler;
-use super::conditions::key_bounds;
 use super::connection::{SqliteConnection, start_sqlite};
+use super::count_bounds::key_bounds;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::running::{QueryScope, QueryState};
+use crate::sql::running::{QueryScope, QueryState, StatementTraits};
 use crate::sql::tables::KeyBounds;
-use crate::sql::{ALL_EVENTS, EventTable, IndexedPath, QueryLimits, Snapshot, TableRead};
+use crate::sql::{
+    ACCESS_TABLE, ALL_EVENTS, EventTable, IndexedPath, QueryLimits, Snapshot, TableRead,
+};
 use crate::state::View;
 
 /// A statement is not cached if its connection holds more than this after a query.
@@ -44,8 +46,11 @@ pub(super) struct CompiledStatement {
     pub(super) view_reads: Vec<String>,
     /// Whether it reads `_events`.
     pub(super) reads_all_streams: bool,
-    /// Conditions that hold for every row that it sees.
-    pub(super) conditions: Vec<Condition>,
+    /// Whether it reads `_access`.
+    pub(super) reads_report: bool,
+    pub(super) traits: Arc<StatementTraits>,
+    /// The conditions of the rows that it counts.
+    conditions: Vec<Condition>,
     streams: Vec<Arc<BoundStream>>,
     /// Whether it only counts the rows of one table.
     is_count: bool,
@@ -76,6 +81,7 @@ impl CompiledStatement {
         let (statement, plan) = compiler.compile(&connection, sql, params)?;
         let streams = compiler.streams;
         let reads_all_streams = !plan.is_describe && compiler.schemas.contains_key(ALL_EVENTS);
+        let reads_report = !plan.is_describe && compiler.schemas.contains_key(ACCESS_TABLE);
         drop(scope);
         // Deleting a stream may hide a view from the caller.
         let hidden = || Error::new(ErrorCode::QuerySyntax, "a view's stream has just been deleted");
@@ -89,6 +95,8 @@ impl CompiledStatement {
             views: views.collect::<Result<_, _>>()?,
             view_reads: plan.view_reads,
             reads_all_streams,
+            reads_report,
+            traits: Arc::new(StatementTraits::of(&plan.sql, reads_all_streams)),
             conditions: plan.conditions,
             streams,
             is_count: plan.is_count,

@@ -18,11 +18,11 @@ use crate::sql::json::PathColumn;
 use crate::sql::running::QueryState;
 use crate::sql::tables::virtual_table::VirtualTable;
 use crate::sql::tables::{
-    ACCESS_TABLE, ASSUMED_EVENTS, AccessTable, AllEventsTable, AuditTable, ERASURES_TABLE,
-    ErasuresTable, MAX_PATHS, REMOVALS_TABLE, RemovalsTable, RetentionRow, RetentionTable,
-    StreamListTable, StreamTable, VIEWS_TABLE, ViewsTable,
+    ASSUMED_EVENTS, AccessTable, AllEventsTable, AuditTable, ERASURES_TABLE, ErasuresTable,
+    MAX_PATHS, REMOVALS_TABLE, RemovalsTable, RetentionRow, RetentionTable, StreamListTable,
+    StreamTable, VIEWS_TABLE, ViewsTable,
 };
-use crate::sql::{ALL_EVENTS, EventTable, HoldRow, IndexRow, PolicyRow, STREAM_LIST};
+use crate::sql::{ACCESS_TABLE, ALL_EVENTS, EventTable, HoldRow, IndexRow, PolicyRow, STREAM_LIST};
 use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
@@ -149,7 +149,7 @@ impl Catalog for Compiler<'_> {
     fn rows(&self, table: &str) -> u64 {
         match &*table.to_ascii_lowercase() {
             ALL_EVENTS => ASSUMED_EVENTS as u64,
-            // It cannot be read without a subject, so any order that supplies one must win.
+            // It cannot be read without a subject or a caller, so any order that supplies one must win.
             ACCESS_TABLE => 1 << 40,
             _ => self.stream(table).map_or(0, |s| s.count().saturating_sub(s.first_id())),
         }
@@ -158,6 +158,7 @@ impl Catalog for Compiler<'_> {
     fn index(&self, table: &str, column: &str) -> Index {
         match (table, column) {
             (ALL_EVENTS | ACCESS_TABLE, "subject") | (ALL_EVENTS, "position") => Index::Selective,
+            (ACCESS_TABLE, "principal" | "fingerprint" | "acting_for") => Index::Selective,
             (ALL_EVENTS, "stream" | "id" | "type" | "timestamp" | "timestamp_ns") => Index::Coarse,
             _ if self.stream(table).is_none() => Index::None,
             (_, "id" | "rowid" | "oid" | "_rowid_") => Index::Unique,

@@ -9,9 +9,9 @@ mod bound_stream;
 pub(super) mod cache;
 mod compiled;
 mod compiler;
-pub(super) mod conditions;
 #[allow(unsafe_code)]
 mod connection;
+mod count_bounds;
 mod errors;
 mod idle;
 pub(super) mod prepared;

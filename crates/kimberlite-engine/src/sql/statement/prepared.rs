@@ -11,12 +11,11 @@ use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use rusqlite::ffi;
 
 use super::compiled::{CompiledStatement, SHORT_STEPS};
-use super::conditions::EventScope;
 use super::connection::{RUN_STEPS, SqliteFailure};
 use super::errors;
 use super::idle::IdleStatements;
 use crate::sql::resources::limits::VALUE_BYTES;
-use crate::sql::running::QueryScope;
+use crate::sql::running::{Footprint, QueryScope};
 use crate::sql::tables::KeyBounds;
 use crate::sql::{EventTable, QueryLimits, Snapshot, TableRead};
 use crate::state::View;
@@ -97,9 +96,16 @@ impl PreparedStatement {
         &self.compiled.view_reads
     }
 
-    /// The events that the statement can see, given the parameters that it was prepared with.
-    pub(crate) fn scope(&self, params: &[Value]) -> EventScope {
-        EventScope::new(&self.compiled.conditions, params)
+    /// Whether the statement reads `_access`.
+    pub(crate) fn reads_report(&self) -> bool {
+        self.compiled.reads_report
+    }
+
+    /// Makes the run note what it reads. `params` are those that it was prepared with.
+    pub(crate) fn track_scans(&self, params: &[Value]) -> Arc<Footprint> {
+        let footprint = Arc::new(Footprint::new(self.compiled.traits.clone(), params));
+        self.compiled.state.set_footprint(footprint.clone());
+        footprint
     }
 
     /// Whether the statement only counts offsets, and reads no event.
@@ -175,6 +181,7 @@ impl PreparedStatement {
             batch: RowBatchBuilder::new(u32::try_from(columns.len()).unwrap_or(u32::MAX)),
             rows: 0,
             max_rows: self.max_rows,
+            footprint: state.footprint(),
             sink,
         };
         if let Some((table, bounds)) = &self.count {
@@ -182,7 +189,7 @@ impl PreparedStatement {
             output.batch.push_i64(i64::try_from(ids.end - ids.start).unwrap_or(i64::MAX));
             output.batch.finish_row();
             if output.finish_row()?.is_continue() {
-                output.flush();
+                output.flush(true);
             }
             return Ok(());
         }
@@ -197,7 +204,7 @@ impl PreparedStatement {
             match statement.step() {
                 ffi::SQLITE_ROW => {}
                 ffi::SQLITE_DONE => {
-                    output.flush();
+                    output.flush(true);
                     return Ok(());
                 }
                 code => {
@@ -221,6 +228,7 @@ struct RowOutput<'a> {
     batch: RowBatchBuilder,
     rows: u64,
     max_rows: u64,
+    footprint: Option<Arc<Footprint>>,
     sink: &'a mut dyn FnMut(Bytes) -> bool,
 }
 
@@ -236,14 +244,15 @@ impl RowOutput<'_> {
             );
             return Err(Error::new(ErrorCode::LimitExceeded, detail).with_value(self.max_rows));
         }
-        if self.batch.byte_len() < BATCH_BYTES || self.flush() {
+        if self.batch.byte_len() < BATCH_BYTES || self.flush(false) {
             return Ok(ControlFlow::Continue(()));
         }
         Ok(ControlFlow::Break(()))
     }
 
     /// Passes the batch on if it has rows; false if the sink wants no more.
-    fn flush(&mut self) -> bool {
+    fn flush(&mut self, is_last: bool) -> bool {
+        self.footprint.iter().for_each(|footprint| footprint.set_progress(self.rows, is_last));
         match self.batch.finish() {
             Some(batch) => (self.sink)(batch),
             None => true,

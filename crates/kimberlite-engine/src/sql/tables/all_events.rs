@@ -24,6 +24,7 @@ use super::position_merge::TieOrder;
 use super::scan_plan::{comparison_of, key_of};
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use super::wanted::WantedValues;
+use crate::sql::ALL_EVENTS;
 use crate::sql::running::QueryState;
 
 const SCHEMA: &CStr = c"CREATE TABLE x(stream TEXT, position INTEGER, \
@@ -203,7 +204,7 @@ impl VirtualTable for AllEventsTable {
 
     fn open(&self) -> AllEventsCursor {
         let scan = AllEventsScan::new(Arc::clone(&self.state));
-        AllEventsCursor(JoinScan::new(scan, Arc::clone(&self.state)))
+        AllEventsCursor(JoinScan::new(scan, Arc::clone(&self.state), Some(ALL_EVENTS)))
     }
 }
 

@@ -18,8 +18,8 @@ use super::join_table::JoinTable;
 use super::name_conditions::{NameConditions, NameFinder};
 use super::position_merge::{PositionMerge, TieOrder};
 use super::wanted::EventMatcher;
-use crate::sql::running::QueryState;
-use crate::sql::{FEW_STREAMS, PositionedTable, StreamDirectory};
+use crate::sql::running::{ALL_OFFSETS, QueryState};
+use crate::sql::{ALL_EVENTS, EventTable, FEW_STREAMS, PositionedTable, StreamDirectory};
 
 pub(super) const COLUMN_STREAM: c_int = 0;
 pub(super) const COLUMN_POSITION: c_int = 1;
@@ -308,6 +308,14 @@ impl RowSource for AllEventsScan {
             COLUMN_POSITION => current.position().map(Cell::unsigned),
             _ => current.events.cell(column - FIRST_EVENT_COLUMN),
         }
+    }
+
+    fn extent(&self, _: &EventScope) -> (&str, Range<u64>) {
+        (ALL_EVENTS, ALL_OFFSETS)
+    }
+
+    fn place(&self) -> Option<(&dyn EventTable, u64)> {
+        self.current.as_ref()?.events.place()
     }
 
     fn widen(&self, a: &EventScope, b: &EventScope) -> EventScope {

@@ -57,7 +57,7 @@ const NANOS: &str = "BIGINT";
 
 /// The fields of records that are columns of `_audit`, with their types. None may have the name of
 /// a column of `_streams` or `json_each`.
-pub(super) const AUDIT_FIELDS: [(&str, &str); 17] = [
+pub(super) const AUDIT_FIELDS: [(&str, &str); 20] = [
     ("event", TEXT),
     ("principal", TEXT),
     ("operation", TEXT),
@@ -75,4 +75,7 @@ pub(super) const AUDIT_FIELDS: [(&str, &str); 17] = [
     ("tenant_id", INTEGER),
     ("token", TEXT),
     ("detail", TEXT),
+    ("fingerprint", TEXT),
+    ("peer", TEXT),
+    ("rows", INTEGER),
 ];

@@ -19,9 +19,10 @@ use super::columns::{
 };
 use super::join_scan::RowSource;
 use super::join_table::JoinTable;
+use super::scan_audit::open_ended;
 use super::wanted::EventMatcher;
 use crate::sql::EventTable;
-use crate::sql::running::QueryState;
+use crate::sql::running::{ALL_OFFSETS, QueryState};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -152,6 +153,19 @@ impl RowSource for EventScan {
             COLUMN_PURPOSE => Cell::text_or_null(self.reader.origin(id)?.purpose.as_bytes()),
             _ => self.path(path_of(column))?,
         })
+    }
+
+    fn extent(&self, ids: &Range<u64>) -> (&str, Range<u64>) {
+        let table = self.reader.table();
+        // A subject that is searched in an empty stream is recorded too.
+        (
+            table.name(),
+            if table.count() == 0 { ALL_OFFSETS } else { open_ended(ids.clone(), table.count()) },
+        )
+    }
+
+    fn place(&self) -> Option<(&dyn EventTable, u64)> {
+        Some((self.reader.table(), self.at))
     }
 
     fn widen(&self, _: &Range<u64>, _: &Range<u64>) -> Range<u64> {

@@ -7,6 +7,7 @@
 //! in the same order.
 
 use std::ffi::c_int;
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
@@ -15,9 +16,12 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::attribute_scan::check;
 use super::block_reader::ReadEffort;
 use super::cell::Cell;
+use super::columns::{COLUMN_DATA, COLUMN_SUBJECT, COLUMN_TYPE};
 use super::join_table::JoinTable;
+use super::scan_audit::ScanAudit;
 use super::virtual_table::ColumnOutput;
 use super::wanted::{EventMatcher, WantedValues};
+use crate::sql::EventTable;
 use crate::sql::running::QueryState;
 
 /// Fewer probes than this may just be the branches of an OR.
@@ -50,6 +54,12 @@ pub(super) trait RowSource {
     fn id(&self) -> i64;
 
     fn cell(&mut self, column: c_int) -> Result<Cell<'_>, Error>;
+
+    /// The name of the table, and the offsets that a scan of a scope can reach.
+    fn extent(&self, scope: &Self::Scope) -> (&str, Range<u64>);
+
+    /// The current row's stream and offset. After the last row of a run, the offset is one further.
+    fn place(&self) -> Option<(&dyn EventTable, u64)>;
 
     /// A scope that contains both. Widening it repeatedly changes it only a few times.
     fn widen(&self, a: &Self::Scope, b: &Self::Scope) -> Self::Scope;
@@ -104,11 +114,31 @@ pub(super) struct JoinScan<S: RowSource> {
     mode: Mode<S::Scope>,
     join: Option<Join<S::Scope>>,
     is_abandoned: bool,
+    /// Set if the rows may include PHI.
+    audit: Option<ScanAudit>,
+    backwards: bool,
+    /// Whether the audit must see each row, and whether it has yet to see the current one.
+    checks_rows: bool,
+    is_unchecked: bool,
+    /// Whether SQLite has rows of a run whose end the audit does not know.
+    is_in_run: bool,
 }
 
 impl<S: RowSource> JoinScan<S> {
-    pub(super) fn new(source: S, state: Arc<QueryState>) -> JoinScan<S> {
-        JoinScan { source, state, mode: Mode::Empty, join: None, is_abandoned: false }
+    /// `audited` is the table's name, unless it has no PHI.
+    pub(super) fn new(source: S, state: Arc<QueryState>, audited: Option<&str>) -> JoinScan<S> {
+        JoinScan {
+            audit: audited.and_then(|table| Some(ScanAudit::new(state.footprint()?, table))),
+            source,
+            state,
+            mode: Mode::Empty,
+            join: None,
+            is_abandoned: false,
+            backwards: false,
+            checks_rows: false,
+            is_unchecked: false,
+            is_in_run: false,
+        }
     }
 
     pub(super) fn start(
@@ -116,8 +146,17 @@ impl<S: RowSource> JoinScan<S> {
         request: ScanRequest<S::Scope>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
-        self.mode = Mode::Empty;
+        self.end_audit();
+        (self.mode, self.backwards, self.is_unchecked) = (Mode::Empty, request.backwards, false);
         let Some(wanted) = &request.wanted else { return Ok(()) };
+        if let Some(audit) = &mut self.audit {
+            let (table, offsets) = self.source.extent(&request.scope);
+            match audit.is_complete(table) {
+                true => self.audit = None,
+                false => audit.begin(table, offsets, wanted),
+            }
+            self.checks_rows = self.audit.as_ref().is_some_and(ScanAudit::checks_rows);
+        }
         if let [subject] = &wanted.subjects[..]
             && let Some(table) = self.table_for(&request, may_continue)?
         {
@@ -128,7 +167,78 @@ impl<S: RowSource> JoinScan<S> {
         }
         self.mode = Mode::Source;
         let matcher = wanted.matcher().map(Arc::new);
-        self.source.start(&request.scope, matcher, request.backwards, may_continue)
+        self.source.start(&request.scope, matcher, request.backwards, may_continue)?;
+        self.find_admitted_row(may_continue)
+    }
+
+    /// Audits offsets that the cursor reads without returning their rows.
+    pub(super) fn audit_offsets(&mut self, ids: &Range<u64>) {
+        if let (Some(audit), Some((table, _))) = (&mut self.audit, self.source.place()) {
+            [ids.clone().next(), ids.clone().next_back()]
+                .into_iter()
+                .flatten()
+                .for_each(|offset| audit.pass(table, offset));
+        }
+    }
+
+    /// Continues to the first row from here that the audit admits, and notes it.
+    fn find_admitted_row(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        let mut withheld = 0;
+        while !self.has_no_row() {
+            if self.admits_row()? {
+                self.is_in_run = self.audit.is_some() && !self.checks_rows;
+                return Ok(());
+            }
+            withheld += 1;
+            let is_due = withheld % ROWS_BETWEEN_CHECKS == 0;
+            check(!is_due || (may_continue() && !self.state.is_short()))?;
+            self.step();
+            if self.has_no_row() {
+                self.find_row(may_continue)?;
+            }
+        }
+        self.end_audit();
+        Ok(())
+    }
+
+    fn admits_row(&mut self) -> Result<bool, Error> {
+        let Some(audit) = &mut self.audit else { return Ok(true) };
+        let (source, table) = (&mut self.source, copied_rows(&self.mode, &self.join));
+        let first = S::SUBJECT_COLUMN - COLUMN_SUBJECT;
+        if audit.checks_types() && !audit.admits_type(cell(source, table, first + COLUMN_TYPE)?) {
+            return Ok(false);
+        }
+        if let Some(field) = &audit.field {
+            let data = source.cell(first + COLUMN_DATA)?;
+            if !matches!(data, Cell::Blob(data) if field.matches(data)) {
+                return Ok(false);
+            } else if source.place().is_some_and(|(table, _)| !audit.enter_audited(table)) {
+                return Ok(true);
+            }
+        }
+        let place = source.place();
+        if audit.is_lookup() {
+            let offset = place.map_or(0, |(_, offset)| offset);
+            return Ok(audit.admits_subject(cell(source, table, S::SUBJECT_COLUMN)?, offset));
+        }
+        place.into_iter().for_each(|(table, offset)| audit.pass(table, offset));
+        Ok(true)
+    }
+
+    /// Tells the audit the last row that SQLite got of a run.
+    fn end_run(&mut self) {
+        if std::mem::take(&mut self.is_in_run)
+            && let (Some(audit), Some((table, offset))) = (&mut self.audit, self.source.place())
+        {
+            let step_back = if self.backwards { 1 } else { -1 };
+            let last = offset.wrapping_add_signed(step_back * i64::from(self.source.is_at_end()));
+            audit.pass(table, last);
+        }
+    }
+
+    fn end_audit(&mut self) {
+        self.end_run();
+        self.audit.iter_mut().for_each(ScanAudit::end);
     }
 
     /// Counts a probe, and returns the table if it should serve the probe.
@@ -169,12 +279,17 @@ impl<S: RowSource> JoinScan<S> {
     }
 
     fn table(&self) -> Option<&JoinTable> {
-        let Mode::Table { .. } = self.mode else { return None };
-        self.join.as_ref()?.table.as_ref()
+        copied_rows(&self.mode, &self.join)
     }
 
     #[inline]
     pub(super) fn advance(&mut self) {
+        self.step();
+        self.is_unchecked = self.checks_rows;
+    }
+
+    #[inline]
+    fn step(&mut self) {
         match &mut self.mode {
             Mode::Source => self.source.advance(),
             Mode::Table { has_row, .. } => *has_row = false,
@@ -184,6 +299,11 @@ impl<S: RowSource> JoinScan<S> {
 
     #[inline]
     pub(super) fn is_at_end(&self) -> bool {
+        self.is_unchecked || self.has_no_row()
+    }
+
+    #[inline]
+    fn has_no_row(&self) -> bool {
         match self.mode {
             Mode::Source => self.source.is_at_end(),
             Mode::Table { has_row, .. } => !has_row,
@@ -192,6 +312,15 @@ impl<S: RowSource> JoinScan<S> {
     }
 
     pub(super) fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        self.end_run();
+        self.is_unchecked = false;
+        if self.has_no_row() {
+            self.find_row(may_continue)?;
+        }
+        self.find_admitted_row(may_continue)
+    }
+
+    fn find_row(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
         let table = self.join.as_mut().and_then(|join| join.table.as_mut());
         let (Mode::Table { hash, scope, has_row }, Some(table)) = (&mut self.mode, table) else {
             return self.source.find_more(may_continue);
@@ -221,6 +350,29 @@ impl<S: RowSource> JoinScan<S> {
         self.source.note_current(table.id());
         table.cell(column)?.output(&self.state, output)
     }
+}
+
+impl<S: RowSource> Drop for JoinScan<S> {
+    fn drop(&mut self) {
+        self.end_audit();
+    }
+}
+
+/// The join's table, if the current rows come from it.
+fn copied_rows<'a, Scope>(
+    mode: &Mode<Scope>,
+    join: &'a Option<Join<Scope>>,
+) -> Option<&'a JoinTable> {
+    let Mode::Table { .. } = mode else { return None };
+    join.as_ref()?.table.as_ref()
+}
+
+fn cell<'a>(
+    source: &'a mut impl RowSource,
+    table: Option<&'a JoinTable>,
+    column: c_int,
+) -> Result<Cell<'a>, Error> {
+    table.map_or_else(|| source.cell(column), |table| table.cell(column))
 }
 
 impl<Scope> Join<Scope> {

@@ -27,6 +27,7 @@ mod operands;
 mod position_merge;
 mod removals;
 mod retention;
+mod scan_audit;
 mod scan_plan;
 mod stream;
 mod stream_list;
@@ -36,7 +37,7 @@ mod views;
 pub(super) mod virtual_table;
 mod wanted;
 
-pub(super) use self::access::{ACCESS_TABLE, AccessTable};
+pub(super) use self::access::AccessTable;
 pub(super) use self::all_events::{ASSUMED_EVENTS, AllEventsTable};
 pub(super) use self::audit::AuditTable;
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};

@@ -5,7 +5,7 @@ use std::ffi::{CStr, c_int};
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::bounds::{Comparison, KeyBounds};
 use super::columns::{
@@ -28,6 +28,8 @@ use crate::sql::running::QueryState;
 
 /// The columns whose conditions become a range of ids.
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
+/// A scan of PHI is reported for every subject, so even a short stream prefers some lookups.
+const AUDITED_SCAN_COST: f64 = 2_000.0;
 /// How many events a short run may count.
 const SHORT_EVENTS: u64 = 1_000;
 /// How many events are counted between two checks whether the query may continue.
@@ -99,12 +101,16 @@ impl VirtualTable for StreamTable {
         if plan.searched[1] || !times.is_empty() {
             request.set_plan_text(&format!("{}{times}", request.used()));
         }
-        request.respond(plan.number(), estimate.rows, estimate.cost(), estimate.is_one_row);
+        let is_lookup = estimate.is_one_row || plan.searched[1] || seek.is_some();
+        let is_audited_scan = !is_lookup && self.table.data_class() == DataClass::Phi;
+        let cost = estimate.cost() + if is_audited_scan { AUDITED_SCAN_COST } else { 0.0 };
+        request.respond(plan.number(), estimate.rows, cost, estimate.is_one_row);
     }
 
     fn open(&self) -> StreamCursor {
         let scan = EventScan::new(Arc::clone(&self.table), &self.state);
-        StreamCursor { rows: JoinScan::new(scan, Arc::clone(&self.state)), groups: None }
+        let audited = (self.table.data_class() == DataClass::Phi).then(|| self.table.name());
+        StreamCursor { rows: JoinScan::new(scan, Arc::clone(&self.state), audited), groups: None }
     }
 }
 
@@ -163,6 +169,7 @@ impl TableCursor for StreamCursor {
         self.groups = None;
         self.rows.start(request, may_continue)?;
         if plan.groups {
+            self.rows.audit_offsets(&ids);
             self.groups = Some(self.count_groups(ids, plan.backwards, may_continue)?);
         }
         Ok(())

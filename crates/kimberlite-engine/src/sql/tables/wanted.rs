@@ -17,7 +17,7 @@ pub(super) struct WantedValues {
     pub(super) types: Vec<Vec<u8>>,
     pub(super) subjects: Vec<Vec<u8>>,
     times: Option<RangeInclusive<i64>>,
-    field: Option<Arc<FieldProbe>>,
+    pub(super) field: Option<Arc<FieldProbe>>,
 }
 
 impl WantedValues {

@@ -10,6 +10,7 @@ use kimberlite_wire::*;
 use serde_json::{Value as Json, json};
 
 use super::site::*;
+use crate::audit_subjects::run;
 use crate::gated_disk::{GatedDisk, work_of};
 use crate::released::versions;
 use crate::sql_index::Random;
@@ -58,18 +59,21 @@ fn mentions(text: &str, subject: &str) -> bool {
 
 /// Compares each subject's receipt with a scan of the whole trail, and returns the total.
 fn compare_with_scan(officer: &Client, subjects: impl IntoIterator<Item = String>) -> usize {
-    let (mut trail, mut total) = (Vec::from_iter(officer.audited().iter().map(strings)), 0);
+    let (mut trail, mut total) = (Vec::new(), 0);
     for subject in subjects {
         let request =
             EraseRequest { reference: "ref".into(), dry_run: true, ..of_subject(&subject) };
         let found = officer.erase(request).unwrap().audit_records;
-        let own = officer.text("SELECT text FROM _audit ORDER BY id DESC LIMIT 1");
+        let new =
+            run(officer, "SELECT text FROM _audit WHERE id >= ?", &[&trail.len().to_string()]);
+        trail.extend(new.iter().map(|record| strings(&serde_json::from_str(record).unwrap())));
         let count = |records: &[Vec<String>]| {
             records.iter().filter(|texts| texts.iter().any(|t| mentions(t, &subject))).count()
         };
-        let expected = count(&trail) + count(&[vec!["root".into(), "ref".into()]]);
+        // The last record is that of this dry run.
+        let expected =
+            count(&trail[..trail.len() - 1]) + count(&[vec!["root".into(), "ref".into()]]);
         assert_eq!(found, expected as u64, "{subject:?}");
-        trail.push(strings(&serde_json::from_str(&own).unwrap()));
         total += expected;
     }
     total

@@ -334,9 +334,18 @@ impl Client {
         response!(self.call(Request::DeleteTenant(DeleteTenantRequest { tenant_id })), DeleteTenant)
     }
 
-    /// What the tenant's audit stream holds.
+    /// Lets the events of several subjects share blocks in the streams with a prefix.
+    pub fn pack_blocks(&self, prefix: &str) {
+        let policy =
+            SetPolicyRequest { prefix: prefix.into(), pack_blocks: true, ..Default::default() };
+        let officer = Client { caller: self.caller.allowing_removal(true).into(), ..self.clone() };
+        officer.call(Request::SetPolicy(policy)).expect("a policy");
+    }
+
+    /// What the tenant's audit stream holds, apart from the records of reading it.
     pub fn audited(&self) -> Vec<serde_json::Value> {
-        let rows = self.query("SELECT text FROM _audit ORDER BY id").expect("the audit");
+        let rows = self.query("SELECT text FROM _audit WHERE event NOT GLOB 'trail_*' ORDER BY id");
+        let rows = rows.expect("the audit");
         let text = |row: Vec<Value>| match row.into_iter().next() {
             Some(Value::String(text)) => serde_json::from_str(&text).expect("JSON"),
             other => panic!("not text: {other:?}"),

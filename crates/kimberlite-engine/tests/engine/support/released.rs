@@ -27,15 +27,20 @@ pub fn describe(engine: &Engine) -> String {
     let admins = [1, 2].map(|tenant| (tenant, client(engine, "admin", tenant, Role::Admin)));
     // The audit streams come first, because reading health data adds records to them.
     for (tenant, admin) in &admins {
+        // So does reading the records.
+        let mut summary = String::new();
+        let request = StreamInfoRequest { stream_id: 0, name: "_audit".to_string() };
+        match admin.call(Request::StreamInfo(request)).expect("the audit's end").body {
+            Response::StreamInfo(info) => {
+                describe_stream(&mut summary, *tenant, admin, &info.stream)
+            }
+            other => panic!("{other:?}"),
+        }
         let sql = "SELECT id, timestamp_ns, text FROM _audit ORDER BY id";
         for row in admin.query(sql).expect("the audit") {
             writeln!(out, "tenant {tenant} _audit {row:?}").expect("memory");
         }
-        let request = StreamInfoRequest { stream_id: 0, name: "_audit".to_string() };
-        match admin.call(Request::StreamInfo(request)).expect("the audit's end").body {
-            Response::StreamInfo(info) => describe_stream(&mut out, *tenant, admin, &info.stream),
-            other => panic!("{other:?}"),
-        }
+        out += &summary;
     }
     for (tenant, admin) in &admins {
         for info in admin.list(0, 0).expect("the streams").streams {

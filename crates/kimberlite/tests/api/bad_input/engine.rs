@@ -494,6 +494,10 @@ fn removal(table: &mut Table, engine: &Engine) {
         &["77"],
         || engine.record_skipped_erasures(77, 0, 0),
     );
+    table.holds("Engine::record_gap", "a position beyond the log", || {
+        let gap = kimberlite_engine::TrailGap::Restored;
+        engine.record_gap(gap, u64::MAX, &Default::default()).is_ok()
+    });
     table.holds("Engine::removal_records", "no position", || {
         engine.removal_records(u64::MAX) == Ok(vec![])
     });
@@ -516,6 +520,10 @@ fn grants(t: &mut Table, caller: &Caller) {
     t.holds("Grants::check", "256 grants, then 257", || {
         let check = |count| Grants::parse(&vec!["read:a"; count])?.check(Role::Reader);
         check(256).is_ok() && check(257).is_err()
+    });
+    t.holds("Caller::connected_with", "any text", || {
+        let connected = caller.connected_with("", "\"\0");
+        (connected.fingerprint(), connected.peer()) == ("", "\"\0")
     });
     t.refused("Caller::authenticated_as", "nobody", invalid, &["user"], || {
         caller.authenticated_as("")

@@ -2,14 +2,16 @@
 
 use std::ops::Range;
 
-use super::record::{AuditRecord, DeliveredRange, RecordKind};
-use super::subject_events::{EventPlace, StreamEvents};
+use super::record::{AuditRecord, DeliveredRange, RecordKind, RecordedScan, allows};
+use super::subject_events::EventPlace;
 
 /// In ascending order of precedence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Certainty {
     /// Not an access: the row says that accesses up to its record may be missing.
     Incomplete,
+    /// Not an access: the row counts the subject's events.
+    Stored,
     SameBlock,
     Possible,
     Certain,
@@ -19,6 +21,7 @@ impl Certainty {
     pub(super) fn name(self) -> &'static str {
         match self {
             Certainty::Incomplete => "incomplete",
+            Certainty::Stored => "stored",
             Certainty::SameBlock => "same_block",
             Certainty::Possible => "possible",
             Certainty::Certain => "certain",
@@ -33,20 +36,23 @@ pub(super) struct Disclosure {
     pub(super) events: u64,
     pub(super) first_offset: u64,
     pub(super) last_offset: u64,
+    /// Whether the caller asked for the subject by name.
+    pub(super) by_subject: bool,
 }
 
 impl Disclosure {
     pub(super) fn without_events(seen: Certainty) -> Disclosure {
-        Disclosure { seen, events: 0, first_offset: 0, last_offset: 0 }
+        Disclosure { seen, events: 0, first_offset: 0, last_offset: 0, by_subject: false }
     }
 
-    fn of(seen: Certainty, events: &[EventPlace]) -> Option<Disclosure> {
+    pub(super) fn of(seen: Certainty, events: &[EventPlace]) -> Option<Disclosure> {
         let (first_offset, last_offset) = (events.first()?.offset, events.last()?.offset);
-        Some(Disclosure { seen, events: events.len() as u64, first_offset, last_offset })
+        let events = events.len() as u64;
+        Some(Disclosure { seen, events, first_offset, last_offset, by_subject: false })
     }
 
     /// Two disclosures with the same certainty must not share events.
-    fn merge(self, other: Disclosure) -> Disclosure {
+    pub(super) fn merge(self, other: Disclosure) -> Disclosure {
         if self.seen != other.seen {
             return if self.seen > other.seen { self } else { other };
         }
@@ -55,6 +61,7 @@ impl Disclosure {
             events: self.events + other.events,
             first_offset: self.first_offset.min(other.first_offset),
             last_offset: self.last_offset.max(other.last_offset),
+            by_subject: self.by_subject || other.by_subject,
         }
     }
 }
@@ -65,23 +72,55 @@ pub(super) struct Coverage<'a> {
     pub(super) timestamp_ns: u64,
     /// Everything that was delivered, if its window has a closing record.
     pub(super) closed: Option<&'a [DeliveredRange]>,
+    /// A later restore has replaced the events after this position.
+    pub(super) last_position: u64,
 }
 
 impl Coverage<'_> {
-    pub(super) fn of_subject(&self, stream: &StreamEvents, subject: usize) -> Option<Disclosure> {
-        let types = &self.record.types;
-        let is_wanted =
-            |name: &[u8]| types.is_empty() || types.iter().any(|t| t.as_bytes() == name);
-        let wanted = stream.by_type(subject).filter(|(event_type, _)| is_wanted(event_type));
-        wanted.filter_map(|(_, events)| self.of_events(events)).reduce(Disclosure::merge)
+    /// The covered part of some events, in order, that have one subject and type. The record must
+    /// be about their stream.
+    pub(super) fn of_series(
+        &self,
+        (stream, subject, event_type): (&str, &str, &[u8]),
+        events: &[EventPlace],
+    ) -> Option<Disclosure> {
+        let record = self.record;
+        let Some(scans) = &record.scans else {
+            let is_wanted = allows(&record.subjects, subject.as_bytes())
+                && allows(&record.types, event_type)
+                && record.reads_partition_of(subject);
+            let found = is_wanted.then(|| self.of_events(events))??;
+            return Some(Disclosure { by_subject: !record.subjects.is_empty(), ..found });
+        };
+        let scans =
+            Vec::from_iter(scans.iter().filter(|s| s.includes(stream, subject, event_type)));
+        let is_by_subject = |scan: &&RecordedScan| !scan.about.is_empty() && !scan.by_field;
+        let of_event = |event: &EventPlace| {
+            let mut reading = scans.iter().copied().filter(|scan| scan.has_offset(event.offset));
+            let first = reading.next()?;
+            let by_subject = is_by_subject(&first) || reading.any(|scan| is_by_subject(&scan));
+            let found = Disclosure::of(Certainty::Possible, std::slice::from_ref(event))?;
+            Some(Disclosure { by_subject, ..found })
+        };
+        self.existing(events).iter().filter_map(of_event).reduce(Disclosure::merge)
+    }
+
+    /// The newest timestamp of an event that it can cover.
+    pub(super) fn until_ns(&self) -> u64 {
+        // Records without a last time are reads, or come from a release that had no subjects.
+        self.record.until_ns.unwrap_or(self.timestamp_ns)
+    }
+
+    /// The events that existed for the access.
+    fn existing<'e>(&self, events: &'e [EventPlace]) -> &'e [EventPlace] {
+        let until_ns = self.until_ns();
+        let precedes =
+            |e: &EventPlace| e.timestamp_ns <= until_ns && e.position <= self.last_position;
+        between(events, |e| e.position >= self.record.from_position, precedes)
     }
 
     fn of_events(&self, events: &[EventPlace]) -> Option<Disclosure> {
-        let record = self.record;
-        // Records without a last time are reads, or come from a release that had no subjects.
-        let until_ns = record.until_ns.unwrap_or(self.timestamp_ns);
-        let sent =
-            between(events, |e| e.position >= record.from_position, |e| e.timestamp_ns <= until_ns);
+        let (record, sent) = (self.record, self.existing(events));
         let sent = within(sent, record.sent(), |e| e.offset);
         let requested = within(sent, record.requested(), |e| e.offset);
         // Without an id, nothing can follow the first delivery.
@@ -172,7 +211,8 @@ mod tests {
         let json = format!(r#"{{"event":"{event}",{fields}}}"#);
         let (record, block) = (AuditRecord::parse(0, json.as_bytes()).unwrap(), block_of(offset));
         let place = EventPlace { offset, position: block.start, timestamp_ns: block.start, block };
-        let coverage = Coverage { record: &record, timestamp_ns: 6, closed: None };
+        let coverage =
+            Coverage { record: &record, timestamp_ns: 6, closed: None, last_position: u64::MAX };
         coverage.of_events(&[place]).map_or("-", |disclosure| disclosure.seen.name())
     }
 

@@ -29,6 +29,10 @@ impl ChargedMemory {
         self.bytes -= bytes;
     }
 
+    pub(super) fn clear(&mut self) {
+        self.shrink(self.bytes);
+    }
+
     /// Appends to a list, and charges for its capacity.
     pub(super) fn push<T>(&mut self, list: &mut Vec<T>, item: T) -> Result<(), Error> {
         if list.len() == list.capacity() {

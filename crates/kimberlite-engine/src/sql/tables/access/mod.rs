@@ -2,20 +2,23 @@
 //!
 //! A scan finds the subject's events through the attribute index, then compares them with each
 //! audit record. It reads the trail backwards, so that the record which closes a window is known
-//! before the start records that it makes exact.
+//! before the start records that it makes exact. A scan by caller instead finds the caller's records,
+//! and then the events that each one covers.
 //!
 //! Invariants: no access is omitted unless a row says that the report is incomplete, and no column
 //! contains event data, because auditors may read this table.
 
 mod access_time;
+mod by_caller;
 mod coverage;
 mod memory;
 mod prefilter;
 mod record;
 mod removed;
+mod row;
 mod scan;
 mod subject_events;
 mod table;
 mod trail_index;
 
-pub(crate) use self::table::{ACCESS_TABLE, AccessTable};
+pub(crate) use self::table::AccessTable;

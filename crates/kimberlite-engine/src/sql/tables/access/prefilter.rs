@@ -13,6 +13,7 @@ pub(super) struct Prefilter {
     subjects: Finder<'static>,
     stream: Finder<'static>,
     all_streams: Finder<'static>,
+    carried: Finder<'static>,
 }
 
 impl Prefilter {
@@ -21,6 +22,7 @@ impl Prefilter {
             subjects: Finder::new(br#""subjects":[""#),
             stream: Finder::new(br#""stream":""#),
             all_streams: Finder::new(br#""all_streams":"#),
+            carried: Finder::new(br#""accessed_ns":"#),
         }
     }
 
@@ -33,7 +35,9 @@ impl Prefilter {
     ) -> bool {
         let is_other =
             |name: &[u8]| events.stream_number(name).is_none() && !removed.may_have(name);
-        self.has_other_subjects(json, events) || self.has_other_streams(json, is_other)
+        // A restore may have left out the events that a carried record is about.
+        self.has_other_subjects(json, events)
+            || (self.has_other_streams(json, is_other) && self.carried.find(json).is_none())
     }
 
     fn has_other_subjects(&self, json: &[u8], events: &SubjectEvents) -> bool {

@@ -9,6 +9,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, Operation};
 use serde::Deserialize;
 
 use crate::grants::{Action, Grants};
+use crate::sql::ALL_EVENTS;
 
 #[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
@@ -17,9 +18,17 @@ pub(super) enum RecordKind {
     QueryStarted,
     LogRead,
     LogReadEnded,
+    /// Earlier records may be missing.
+    #[serde(alias = "log_truncated", alias = "loss_accepted")]
+    DatabaseRestored,
     #[default]
     #[serde(other)]
     Other,
+}
+
+impl RecordKind {
+    /// The names of [`RecordKind::DatabaseRestored`].
+    pub(super) const GAPS: [&str; 3] = ["database_restored", "log_truncated", "loss_accepted"];
 }
 
 /// Offsets, or positions of the log, that an open-ended access received.
@@ -36,6 +45,46 @@ struct QueriedStream<'a> {
     stream: Cow<'a, str>,
 }
 
+/// The events that a statement has read with one kind of scan. Empty lists allow every value.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct RecordedScan {
+    stream: String,
+    /// Sorted, like the offsets.
+    pub(super) about: Vec<String>,
+    types: Vec<String>,
+    offsets: Vec<(u64, Option<u64>)>,
+    pub(super) by_field: bool,
+}
+
+impl RecordedScan {
+    pub(super) fn includes(&self, stream: &str, subject: &str, event_type: &[u8]) -> bool {
+        (self.stream == ALL_EVENTS || self.stream == stream)
+            && allows(&self.about, subject.as_bytes())
+            && allows(&self.types, event_type)
+    }
+
+    pub(super) fn has_offset(&self, offset: u64) -> bool {
+        let before = &self.offsets[..self.offsets.partition_point(|(from, _)| *from <= offset)];
+        before.last().is_some_and(|(_, end)| end.is_none_or(|end| offset < end))
+    }
+}
+
+/// Whether a sorted list is empty or has a value.
+pub(super) fn allows(list: &[String], value: &[u8]) -> bool {
+    list.is_empty() || list.binary_search_by(|known| known.as_bytes().cmp(value)).is_ok()
+}
+
+/// An upper bound on some of the events that an access has received.
+pub(super) struct AccessPart<'a> {
+    /// `None` for all streams that the caller could read.
+    pub(super) streams: Option<Vec<&'a str>>,
+    /// Empty for all subjects.
+    pub(super) subjects: &'a [String],
+    pub(super) offsets: Vec<Range<u64>>,
+    pub(super) by_subject: bool,
+}
+
 /// docs/guides/audit.md describes the fields. Absent strings and lists are empty.
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -47,6 +96,10 @@ pub(super) struct AuditRecord<'a> {
     pub(super) acting_for: Cow<'a, str>,
     #[serde(borrow)]
     pub(super) purpose: Cow<'a, str>,
+    #[serde(borrow)]
+    pub(super) fingerprint: Cow<'a, str>,
+    #[serde(borrow)]
+    pub(super) peer: Cow<'a, str>,
     #[serde(borrow)]
     operation: Cow<'a, str>,
     #[serde(borrow)]
@@ -63,6 +116,8 @@ pub(super) struct AuditRecord<'a> {
     count_only: bool,
     pub(super) subjects: Vec<String>,
     pub(super) types: Vec<String>,
+    pub(super) scans: Option<Vec<RecordedScan>>,
+    pub(super) rows: Option<u64>,
     partial: bool,
     #[serde(borrow)]
     partitions: Cow<'a, str>,
@@ -72,6 +127,11 @@ pub(super) struct AuditRecord<'a> {
     sent_end: Option<u64>,
     pub(super) from_position: u64,
     pub(super) clock_ns: u64,
+    /// The original time of a record that a restore has carried over.
+    pub(super) accessed_ns: Option<u64>,
+    /// The last position that a restore has kept.
+    pub(super) kept_position: Option<u64>,
+    pub(super) window_ms: Option<u64>,
     pub(super) until_ns: Option<u64>,
     pub(super) access_id: Option<String>,
     pub(super) delivered: Option<Vec<DeliveredRange>>,
@@ -81,11 +141,14 @@ pub(super) struct AuditRecord<'a> {
 impl<'a> AuditRecord<'a> {
     pub(super) fn parse(id: u64, json: &'a [u8]) -> Result<AuditRecord<'a>, Error> {
         let parsed = str::from_utf8(json).ok().and_then(|json| serde_json::from_str(json).ok());
-        parsed.ok_or_else(|| {
+        let mut record: AuditRecord<'a> = parsed.ok_or_else(|| {
             let detail =
                 format!("record {id} of _audit is malformed, so _access would be incomplete");
             Error::new(ErrorCode::Corruption, detail).with_value(id)
-        })
+        })?;
+        record.subjects.sort_unstable();
+        record.types.sort_unstable();
+        Ok(record)
     }
 
     /// Whether it starts an access that can return this tenant's events, or results derived from
@@ -95,7 +158,7 @@ impl<'a> AuditRecord<'a> {
             RecordKind::AccessStarted => self.operation != Operation::Verify.name(),
             RecordKind::QueryStarted => !self.count_only,
             RecordKind::LogRead => self.tenant_id == tenant_id,
-            RecordKind::LogReadEnded | RecordKind::Other => false,
+            RecordKind::LogReadEnded | RecordKind::DatabaseRestored | RecordKind::Other => false,
         }
     }
 
@@ -113,6 +176,35 @@ impl<'a> AuditRecord<'a> {
         let only = self.streams.is_empty().then_some(&*self.stream);
         let names = self.streams.iter().map(|queried| &*queried.stream).chain(only);
         (!is_of_log && !self.all_streams).then_some(names)
+    }
+
+    /// `closed` has the deliveries from the closing record, if there is one.
+    pub(super) fn parts(&self, closed: Option<&[DeliveredRange]>) -> Vec<AccessPart<'_>> {
+        let Some(scans) = &self.scans else {
+            // The deliveries of a backup are positions, which expired events no longer have.
+            let offsets = match closed.filter(|_| self.event != RecordKind::LogRead) {
+                Some(ranges) => ranges.iter().map(|range| range.sent_from..range.end).collect(),
+                None => Vec::from_iter([self.sent()]),
+            };
+            let (streams, subjects) = (self.stream_names().map(Vec::from_iter), &self.subjects);
+            return vec![AccessPart {
+                streams,
+                subjects,
+                offsets,
+                by_subject: !subjects.is_empty(),
+            }];
+        };
+        let parts = scans.iter().map(|scan| AccessPart {
+            streams: (scan.stream != ALL_EVENTS).then(|| vec![&scan.stream[..]]),
+            subjects: &scan.about,
+            offsets: scan
+                .offsets
+                .iter()
+                .map(|(from, end)| *from..end.unwrap_or(u64::MAX))
+                .collect(),
+            by_subject: !scan.about.is_empty() && !scan.by_field,
+        });
+        parts.collect()
     }
 
     /// Tests whether an access to all streams included the PHI stream with a name.

@@ -1,10 +1,9 @@
 //! Finds the accesses that covered events which were removed later. Their subjects are unknown.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use super::coverage::Coverage;
-use super::record::RecordKind;
+use super::record::AccessPart;
 use crate::sql::{ALL_EVENTS, AuditedStreams};
 use crate::state::{AppliedState, Stream};
 
@@ -53,30 +52,30 @@ impl RemovedStreams {
             && current.is_none_or(|stream| stream.identity.created_ns >= coverage.timestamp_ns)
     }
 
-    /// The first table whose removed events the access may have received.
-    pub(super) fn covered_by<'a>(&self, coverage: &Coverage<'a>) -> Option<&'a str> {
-        let &Coverage { record, timestamp_ns, closed } = coverage;
+    /// The first table whose removed events a part of an access may have received.
+    pub(super) fn covered_by<'a>(
+        &self,
+        coverage: &Coverage<'_>,
+        part: &AccessPart<'a>,
+    ) -> Option<&'a str> {
+        let &Coverage { record, timestamp_ns, .. } = coverage;
         if timestamp_ns > self.last_removal_ns.saturating_add(RECORDING_DELAY_NS) {
             return None;
         }
+        let sent = || part.offsets.iter().filter(|offsets| !offsets.is_empty());
         let is_covered = |stream: &Stream| {
-            let has_removed = |sent: Range<u64>| !sent.is_empty() && stream.has_removed(sent);
-            // The deliveries of a backup are positions, which expired events no longer have.
-            let was_sent = match closed.filter(|_| record.event != RecordKind::LogRead) {
-                Some(ranges) => ranges.iter().any(|range| has_removed(range.sent_from..range.end)),
-                None => has_removed(record.sent()),
-            };
-            was_sent && stream.identity.created_ns <= record.until_ns.unwrap_or(timestamp_ns)
+            stream.identity.created_ns <= coverage.until_ns()
+                && sent().any(|offsets| stream.has_removed(offsets.clone()))
         };
         let precedes_deletion = self.last_deletion_ns > 0
             && timestamp_ns <= self.last_deletion_ns.saturating_add(RECORDING_DELAY_NS)
-            && !record.sent().is_empty();
-        let Some(mut names) = record.stream_names() else {
+            && sent().next().is_some();
+        let Some(names) = &part.streams else {
             let was_readable = record.readable_streams();
             let mut readable = self.streams.iter().filter(|s| was_readable(&s.identity.name));
             return (precedes_deletion || readable.any(|s| is_covered(s))).then_some(ALL_EVENTS);
         };
-        names.find(|name| {
+        names.iter().copied().find(|name| {
             self.number(name.as_bytes()).is_some_and(|at| is_covered(&self.streams[at]))
                 || (precedes_deletion && self.was_deleted(name, coverage))
         })

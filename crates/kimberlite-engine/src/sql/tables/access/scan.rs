@@ -1,4 +1,4 @@
-//! One backward pass over the audit trail for a set of subjects.
+//! One backward pass over the audit trail, for a set of subjects or for a caller.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -7,99 +7,98 @@ use std::sync::Arc;
 use kimberlite_wire::Error;
 
 use super::access_time::access_ns;
+use super::by_caller::{CallerFilter, covered_events};
 use super::coverage::{Certainty, Coverage, Disclosure};
 use super::memory::ChargedMemory;
 use super::prefilter::Prefilter;
-use super::record::{AuditRecord, DeliveredRange};
+use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordKind};
 use super::removed::RemovedStreams;
+use super::row::{AccessRow, RecordColumns};
 use super::subject_events::SubjectEvents;
 use super::trail_index::TrailIndex;
 use crate::sql::running::QueryState;
 use crate::sql::tables::block_reader::BlockReader;
+use crate::sql::{ALL_EVENTS, AuditedStreams};
 use crate::state::stream_names::AUDIT_STREAM;
 
 /// The approximate size of an entry in [`AccessScan::closed`] without its ranges, in bytes.
 const CLOSED_BYTES: usize = 160;
 
-/// The columns that all rows of one record share.
-#[derive(Default)]
-pub(super) struct RecordColumns {
-    pub(super) id: u64,
-    pub(super) timestamp_ns: u64,
-    pub(super) principal: String,
-    pub(super) acting_for: String,
-    pub(super) purpose: String,
-    pub(super) operation: String,
-    pub(super) sql: String,
-    pub(super) by_subject: bool,
-}
-
-#[derive(Clone, Copy)]
-enum RowStream {
-    /// A number in [`SubjectEvents`].
-    WithEvents(usize),
-    /// The stream in [`AccessScan::removed_name`].
-    WithRemovals,
-    System(&'static str),
-}
-
-pub(super) struct AccessRow {
-    pub(super) subject: usize,
-    stream: RowStream,
-    pub(super) disclosure: Disclosure,
+/// What all scans of a cursor read in addition to the trail.
+pub(super) struct ReportSources {
+    pub(super) audited: AuditedStreams,
+    pub(super) removed: RemovedStreams,
 }
 
 pub(super) struct AccessScan {
+    /// It has no subjects if the scan is by caller.
     pub(super) events: SubjectEvents,
+    pub(super) caller: Option<CallerFilter>,
     pub(super) record: RecordColumns,
     /// The remaining rows of the current record. The last one is the current row.
     pub(super) rows: Vec<AccessRow>,
-    tenant_id: u64,
+    sources: Arc<ReportSources>,
     prefilter: Prefilter,
     /// The records to visit: those that an index lists, then the older ones.
     listed: Vec<u64>,
     unlisted: Range<u64>,
-    removed: Arc<RemovedStreams>,
-    /// The stream whose removed events the current record covers.
-    removed_name: String,
     /// The subjects for which no row says yet that events were removed.
-    unmarked: Vec<usize>,
+    unmarked: Vec<Arc<str>>,
     /// More records to visit while there are such subjects, newest first, and how many are done.
     about_removed: (Arc<Vec<u64>>, usize),
     /// Whether the scan ends at expired records, and has not reported that yet.
     pub(super) reaches_expired: bool,
+    /// See [`Coverage::last_position`].
+    last_position: u64,
     /// By access id, the deliveries of start records that the scan has not reached yet.
     closed: HashMap<String, Vec<DeliveredRange>>,
     memory: ChargedMemory,
+    /// The charge for the subjects in a caller's current rows.
+    row_memory: ChargedMemory,
 }
 
 impl AccessScan {
     pub(super) fn new(
-        events: SubjectEvents,
-        removed: &Arc<RemovedStreams>,
+        (events, caller): (SubjectEvents, Option<CallerFilter>),
+        sources: &Arc<ReportSources>,
         ids: Range<u64>,
         index: Option<&TrailIndex>,
-        tenant_id: u64,
         state: &Arc<QueryState>,
     ) -> AccessScan {
         let mut listed = index.map_or_else(Vec::new, |index| index.candidates(&events));
         listed.retain(|id| ids.contains(id));
         AccessScan {
-            removed: Arc::clone(removed),
-            removed_name: String::new(),
-            unmarked: (0..events.subjects.len()).collect(),
+            sources: Arc::clone(sources),
+            unmarked: events.subjects.clone(),
             about_removed: (index.map(|index| index.about_removed.clone()).unwrap_or_default(), 0),
             reaches_expired: false,
+            last_position: u64::MAX,
             events,
+            caller,
             record: RecordColumns::default(),
             rows: Vec::new(),
-            tenant_id,
             prefilter: Prefilter::new(),
             listed,
             unlisted: ids.start..index.map_or(ids.end, |index| index.first_id),
             closed: HashMap::new(),
             memory: ChargedMemory::new(state),
+            row_memory: ChargedMemory::new(state),
         }
+    }
+
+    /// Adds a row for each subject and stream that has events.
+    pub(super) fn add_inventory(&mut self) -> Result<(), Error> {
+        for stream in self.events.streams.iter().rev() {
+            for subject in stream.subjects().into_iter().rev() {
+                let series = stream.by_type(subject);
+                let stored = series.filter_map(|(_, all)| Disclosure::of(Certainty::Stored, all));
+                let Some(disclosure) = stored.reduce(Disclosure::merge) else { continue };
+                let subject = Some(self.events.subjects[subject].clone());
+                let row = AccessRow { subject, stream: stream.name.clone(), disclosure };
+                self.memory.push(&mut self.rows, row)?;
+            }
+        }
+        Ok(())
     }
 
     /// Continues to the next record that has rows, if there is one.
@@ -114,27 +113,19 @@ impl AccessScan {
             && let Some(id) = self.next_listed()
         {
             check()?;
-            self.visit(trail, id)?;
+            self.visit(trail, id, check)?;
         }
         trail.start(u64::MAX, true);
         while self.rows.is_empty()
             && let Some(id) = self.unlisted.next_back()
         {
             check()?;
-            self.visit(trail, id)?;
+            self.visit(trail, id, check)?;
         }
         if self.rows.is_empty() && std::mem::take(&mut self.reaches_expired) {
             self.add_expired_trail(trail)?;
         }
         Ok(())
-    }
-
-    pub(super) fn stream_name(&self, row: &AccessRow) -> &str {
-        match row.stream {
-            RowStream::WithEvents(number) => &self.events.streams[number].name,
-            RowStream::WithRemovals => &self.removed_name,
-            RowStream::System(name) => name,
-        }
     }
 
     /// Merges the two lists of the index.
@@ -148,59 +139,123 @@ impl AccessScan {
         Some(id)
     }
 
-    /// Adds a row for each subject in place of the expired records.
+    /// Marks the place of the expired records.
     fn add_expired_trail(&mut self, trail: &mut BlockReader) -> Result<(), Error> {
         let first_id = trail.table().first_id();
         let timestamp_ns = match first_id < trail.table().count() {
             true => trail.timestamp_ns(first_id)?,
-            false => self.removed.last_removal_ns,
+            false => self.sources.removed.last_removal_ns,
         };
         self.record = RecordColumns { id: first_id - 1, timestamp_ns, ..RecordColumns::default() };
-        let subjects = (0..self.events.subjects.len()).rev().collect();
-        self.add_without_events(subjects, RowStream::System(AUDIT_STREAM), Certainty::Incomplete)
+        self.add_gap(self.events.subjects.clone(), AUDIT_STREAM)?;
+        self.rows.reverse();
+        Ok(())
     }
 
-    /// Accounts for an access to removed events, unless it is already listed for a subject. It is
-    /// attributed only to subjects that it named. For the others, the newest one marks the gap.
-    fn add_removed(&mut self, coverage: &Coverage<'_>) -> Result<(), Error> {
-        let named = &coverage.record.subjects;
-        if self.removed.is_empty() || (named.is_empty() && self.unmarked.is_empty()) {
-            return Ok(());
-        }
-        let Some(name) = self.removed.covered_by(coverage) else { return Ok(()) };
-        name.clone_into(&mut self.removed_name);
-        let stream = RowStream::WithRemovals;
-        let mut listed: HashSet<usize> = self.rows.iter().map(|row| row.subject).collect();
-        if named.is_empty() {
-            let missing =
-                self.unmarked.extract_if(.., |subject| !listed.contains(subject)).collect();
-            return self.add_without_events(missing, stream, Certainty::Incomplete);
-        }
-        let named =
-            named.iter().filter_map(|subject| self.events.subject_number(subject.as_bytes()));
-        let missing = named.filter(|subject| listed.insert(*subject)).collect();
-        self.add_without_events(missing, stream, Certainty::Possible)
-    }
-
-    fn add_without_events(
-        &mut self,
-        subjects: Vec<usize>,
-        stream: RowStream,
-        seen: Certainty,
-    ) -> Result<(), Error> {
-        let disclosure = Disclosure::without_events(seen);
-        subjects.into_iter().try_for_each(|subject| {
-            self.memory.push(&mut self.rows, AccessRow { subject, stream, disclosure })
+    /// Says that accesses of the caller, or to these subjects, may be missing.
+    fn add_gap(&mut self, subjects: Vec<Arc<str>>, stream: &str) -> Result<(), Error> {
+        let (stream, disclosure) =
+            (Arc::<str>::from(stream), Disclosure::without_events(Certainty::Incomplete));
+        let of_caller = self.caller.is_some().then_some(None);
+        subjects.into_iter().map(Some).chain(of_caller).try_for_each(|subject| {
+            let row = AccessRow { subject, stream: stream.clone(), disclosure };
+            self.memory.push(&mut self.rows, row)
         })
     }
 
-    fn visit(&mut self, trail: &mut BlockReader, id: u64) -> Result<(), Error> {
-        let timestamp_ns = trail.timestamp_ns(id)?;
+    /// Accounts for an access to events that are gone, unless it is already listed for a subject.
+    /// It is attributed only to subjects that it named. For the others, the newest one marks the gap.
+    fn add_removed(&mut self, coverage: &Coverage<'_>) -> Result<(), Error> {
+        let (sources, is_carried) = (self.sources.clone(), coverage.record.accessed_ns.is_some());
+        if sources.removed.is_empty() && !is_carried {
+            return Ok(());
+        }
+        let mut listed: HashSet<Arc<str>> =
+            self.rows.iter().filter_map(|row| row.subject.clone()).collect();
+        let mut parts = coverage.record.parts(coverage.closed);
+        parts.sort_by_key(|part| part.subjects.is_empty());
+        for part in parts {
+            if !part.subjects.is_empty() {
+                // The restore may have left out the subject's events.
+                let first = part.streams.as_ref().and_then(|names| names.first().copied());
+                let dropped = is_carried.then(|| first.unwrap_or(ALL_EVENTS));
+                if let Some(stream) = sources.removed.covered_by(coverage, &part).or(dropped) {
+                    self.add_named(&part, stream, &mut listed)?;
+                }
+            } else if (self.caller.is_some() || !self.unmarked.is_empty())
+                && let Some(stream) = sources.removed.covered_by(coverage, &part)
+            {
+                let missing = self.unmarked.extract_if(.., |it| !listed.contains(it)).collect();
+                return self.add_gap(missing, stream);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_named(
+        &mut self,
+        part: &AccessPart<'_>,
+        stream: &str,
+        listed: &mut HashSet<Arc<str>>,
+    ) -> Result<(), Error> {
+        let (stream, by_subject) = (Arc::<str>::from(stream), part.by_subject);
+        let disclosure =
+            Disclosure { by_subject, ..Disclosure::without_events(Certainty::Possible) };
+        for subject in part.subjects {
+            let is_wanted =
+                self.caller.is_some() || self.events.subject_number(subject.as_bytes()).is_some();
+            if is_wanted && listed.insert(subject[..].into()) {
+                let subject = Some(subject[..].into());
+                let row = AccessRow { subject, stream: stream.clone(), disclosure };
+                self.memory.push(&mut self.rows, row)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn visit(
+        &mut self,
+        trail: &mut BlockReader,
+        id: u64,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let committed_ns = trail.timestamp_ns(id)?;
         let json = trail.data(id)?;
-        if self.prefilter.rules_out(json, &self.events, &self.removed) {
+        if match &self.caller {
+            Some(caller) => caller.rules_out(json),
+            None => self.prefilter.rules_out(json, &self.events, &self.sources.removed),
+        } {
             return Ok(());
         }
         let mut record = AuditRecord::parse(id, json)?;
+        let timestamp_ns = record.accessed_ns.unwrap_or(committed_ns);
+        if record.event == RecordKind::DatabaseRestored {
+            self.last_position = self.last_position.min(record.kept_position.unwrap_or(u64::MAX));
+            self.add_gap(self.events.subjects.clone(), AUDIT_STREAM)?;
+        } else if self.caller.as_ref().is_none_or(|caller| caller.matches(&record)) {
+            let closed = self.match_closing_record(&mut record)?;
+            if !record.discloses_events(self.sources.audited.tenant_id) {
+                return Ok(());
+            }
+            let (closed, last_position) = (closed.as_deref(), self.last_position);
+            let coverage = Coverage { record: &record, timestamp_ns, closed, last_position };
+            self.add_rows(&coverage, check)?;
+            self.add_removed(&coverage)?;
+        }
+        self.rows.reverse();
+        if !self.rows.is_empty() {
+            let clock_ns = if record.accessed_ns.is_some() { 0 } else { record.clock_ns };
+            self.record = RecordColumns::of(id, record, self.sources.audited.window_ms);
+            self.record.timestamp_ns = access_ns(trail, timestamp_ns, clock_ns)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps the deliveries of a closing record, or returns those that belong to a start record.
+    fn match_closing_record(
+        &mut self,
+        record: &mut AuditRecord<'_>,
+    ) -> Result<Option<Vec<DeliveredRange>>, Error> {
         while let Some((access_id, ranges)) = record.deliveries.pop_first() {
             self.memory.grow(CLOSED_BYTES + size_of_val(&ranges[..]))?;
             self.closed.insert(access_id, ranges);
@@ -209,43 +264,36 @@ impl AccessScan {
         if let Some(ranges) = &closed {
             self.memory.shrink(CLOSED_BYTES + size_of_val(&ranges[..]));
         }
-        if !record.discloses_events(self.tenant_id) {
-            return Ok(());
-        }
-        let coverage = Coverage { record: &record, timestamp_ns, closed: closed.as_deref() };
-        self.add_rows(&coverage)?;
-        self.add_removed(&coverage)?;
-        self.rows.reverse();
-        if !self.rows.is_empty() {
-            let clock_ns = record.clock_ns;
-            self.record = RecordColumns {
-                id,
-                timestamp_ns,
-                operation: record.operation().to_string(),
-                by_subject: !record.subjects.is_empty(),
-                principal: record.principal.into_owned(),
-                acting_for: record.acting_for.into_owned(),
-                purpose: record.purpose.into_owned(),
-                sql: record.sql.into_owned(),
-            };
-            self.record.timestamp_ns = access_ns(trail, timestamp_ns, clock_ns)?;
-        }
-        Ok(())
+        Ok(closed)
     }
 
-    fn add_rows(&mut self, coverage: &Coverage<'_>) -> Result<(), Error> {
+    fn add_rows(
+        &mut self,
+        coverage: &Coverage<'_>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if self.caller.is_some() {
+            self.row_memory.clear();
+            let audited = &self.sources.audited;
+            let rows = covered_events(coverage, audited, &mut self.row_memory, check)?;
+            return rows.into_iter().try_for_each(|row| self.memory.push(&mut self.rows, row));
+        }
         let (record, events) = (coverage.record, &self.events);
-        let add_stream = |stream: usize| {
-            let (in_stream, stream) = (&events.streams[stream], RowStream::WithEvents(stream));
+        let add_stream = |number: usize| {
+            let stream = &events.streams[number];
             let mut subjects = match &record.subjects[..] {
-                [] => in_stream.subjects_within(record.sent()),
+                [] => stream.subjects_within(record.sent()),
                 named => named.iter().filter_map(|s| events.subject_number(s.as_bytes())).collect(),
             };
             subjects.sort_unstable();
             subjects.dedup();
-            subjects.retain(|subject| record.reads_partition_of(&events.subjects[*subject]));
-            for subject in subjects {
-                if let Some(disclosure) = coverage.of_subject(in_stream, subject) {
+            for number in subjects {
+                let subject = &events.subjects[number];
+                let covered = stream.by_type(number).filter_map(|(event_type, series)| {
+                    coverage.of_series((&stream.name, subject, event_type), series)
+                });
+                if let Some(disclosure) = covered.reduce(Disclosure::merge) {
+                    let (subject, stream) = (Some(subject.clone()), stream.name.clone());
                     self.memory.push(&mut self.rows, AccessRow { subject, stream, disclosure })?;
                 }
             }
@@ -255,13 +303,12 @@ impl AccessScan {
             Some(names) => names
                 .filter_map(|name| events.stream_number(name.as_bytes()))
                 .filter(|at| record.stream_id.is_none_or(|id| id == events.streams[*at].stream_id))
-                .try_for_each(add_stream)?,
+                .try_for_each(add_stream),
             None => {
                 let is_granted = record.readable_streams();
                 let was_readable = |stream: &usize| is_granted(&events.streams[*stream].name);
-                (0..events.streams.len()).filter(was_readable).try_for_each(add_stream)?;
+                (0..events.streams.len()).filter(was_readable).try_for_each(add_stream)
             }
         }
-        Ok(())
     }
 }

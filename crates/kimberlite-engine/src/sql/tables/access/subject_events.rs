@@ -10,12 +10,10 @@ use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::memory::ChargedMemory;
 use crate::sql::running::QueryState;
-use crate::sql::{AuditedStreams, EventTable};
+use crate::sql::{EventTable, FEW_STREAMS, StreamDirectory};
 
 /// The approximate overhead of an entry in a tree, in bytes.
-const ENTRY_BYTES: usize = 128;
-/// Up to this many streams are searched one by one.
-const FEW_STREAMS: usize = 64;
+pub(super) const ENTRY_BYTES: usize = 128;
 
 /// Every field is nondecreasing within a stream.
 pub(super) struct EventPlace {
@@ -29,8 +27,9 @@ pub(super) struct EventPlace {
 /// The events of the subjects in one stream.
 #[derive(Default)]
 pub(super) struct StreamEvents {
-    pub(super) name: String,
+    pub(super) name: Arc<str>,
     pub(super) stream_id: u64,
+    pub(super) data_class: &'static str,
     /// By subject number and event type, in order.
     series: BTreeMap<(usize, Box<[u8]>), Vec<EventPlace>>,
     /// The offset and subject number of each event, in order.
@@ -45,8 +44,15 @@ impl StreamEvents {
         if within.len() < self.series.len() {
             within.iter().map(|(_, subject)| *subject).collect()
         } else {
-            self.series.keys().map(|(subject, _)| *subject).collect()
+            self.subjects()
         }
+    }
+
+    /// The numbers of the subjects that have events here, in order.
+    pub(super) fn subjects(&self) -> Vec<usize> {
+        let mut subjects = Vec::from_iter(self.series.keys().map(|(subject, _)| *subject));
+        subjects.dedup();
+        subjects
     }
 
     /// Whether there is an event at these offsets.
@@ -65,17 +71,17 @@ impl StreamEvents {
 /// Subjects and streams are numbered by their indexes here.
 pub(super) struct SubjectEvents {
     /// Sorted.
-    pub(super) subjects: Vec<String>,
+    pub(super) subjects: Vec<Arc<str>>,
     /// The streams that have such events, sorted by name.
     pub(super) streams: Vec<StreamEvents>,
     memory: ChargedMemory,
 }
 
 impl SubjectEvents {
-    /// Searches the streams. `check` fails once the query must stop.
+    /// Searches streams, whose ids ascend. `check` fails once the query must stop.
     pub(super) fn find(
         mut subjects: Vec<String>,
-        AuditedStreams { stream_ids, directory, .. }: &AuditedStreams,
+        (directory, stream_ids): (&dyn StreamDirectory, &[u64]),
         state: &Arc<QueryState>,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<SubjectEvents, Error> {
@@ -84,21 +90,20 @@ impl SubjectEvents {
         subjects.sort_unstable();
         subjects.dedup();
         let filter = AttributeFilter::new(&[""; 0], &subjects);
+        let subjects = subjects.into_iter().map(Arc::from).collect();
         let mut found =
             SubjectEvents { subjects, streams: Vec::new(), memory: ChargedMemory::new(state) };
-        let candidates = match stream_ids.len() {
-            _ if filter.allows_all() => return Ok(found),
-            0..=FEW_STREAMS => None,
-            _ => directory.candidates(stream_ids, &filter, &|| check().is_ok()),
-        };
-        for stream_id in candidates.as_ref().unwrap_or(stream_ids) {
+        if filter.allows_all() {
+            return Ok(found);
+        }
+        for stream_id in &streams_with(&filter, (directory, stream_ids), check) {
             let Some(table) = directory.open(*stream_id)? else { continue };
             let mut events = StreamEvents { stream_id: *stream_id, ..Default::default() };
             table.search(&filter, check, &mut |block, view| {
                 found.add_block(&*table, block, view, &mut events)
             })?;
             if !events.by_offset.is_empty() {
-                events.name = table.name().to_string();
+                (events.name, events.data_class) = (table.name().into(), table.data_class().name());
                 found.memory.push(&mut found.streams, events)?;
             }
         }
@@ -113,32 +118,15 @@ impl SubjectEvents {
         view: BlockView<'_>,
         events: &mut StreamEvents,
     ) -> Result<(), Error> {
-        let BlockLocation { first_offset, timestamp_ns, index: position, .. } = *location;
-        let corrupt = || {
-            let name = table.name();
-            let detail = format!("stream {name:?} has a corrupt block at offset {first_offset}");
-            Error::new(ErrorCode::Corruption, detail).with_value(first_offset)
-        };
-        let Some(mut subjects) = view.attributes().column(Attribute::Subject) else {
-            return Ok(());
-        };
-        let mut types = view.attributes().column(Attribute::Type);
-        let block = first_offset..location.end_offset();
-        for offset in block.clone() {
-            let event_type = types.as_mut().map_or(Some(&[][..]), Iterator::next);
-            let (subject, event_type) = subjects.next().zip(event_type).ok_or_else(corrupt)?;
-            let Some(subject) = self.subject_number(subject) else { continue };
+        visit_events(table, location, &view, &mut |subject, event_type, place| {
+            let Some(subject) = self.subject_number(subject) else { return Ok(()) };
             let series = events.series.entry((subject, event_type.into())).or_default();
             if series.is_empty() {
                 self.memory.grow(ENTRY_BYTES + event_type.len())?;
             }
-            self.memory.push(
-                series,
-                EventPlace { offset, position, timestamp_ns, block: block.clone() },
-            )?;
-            self.memory.push(&mut events.by_offset, (offset, subject))?;
-        }
-        Ok(())
+            self.memory.push(&mut events.by_offset, (place.offset, subject))?;
+            self.memory.push(series, place)
+        })
     }
 
     pub(super) fn subject_number(&self, subject: &[u8]) -> Option<usize> {
@@ -149,4 +137,51 @@ impl SubjectEvents {
     pub(super) fn stream_number(&self, name: &[u8]) -> Option<usize> {
         self.streams.binary_search_by(|known| known.name.as_bytes().cmp(name)).ok()
     }
+}
+
+/// Those of some streams, whose ids ascend, that may have an event which passes a filter.
+pub(super) fn streams_with(
+    filter: &AttributeFilter,
+    (directory, stream_ids): (&dyn StreamDirectory, &[u64]),
+    check: &dyn Fn() -> Result<(), Error>,
+) -> Vec<u64> {
+    let may_continue = &|| check().is_ok();
+    let found = (stream_ids.len() > FEW_STREAMS).then(|| {
+        let Some(mut all) = directory.streams_with(filter, may_continue) else {
+            return directory.candidates(stream_ids, filter, may_continue);
+        };
+        all.retain(|id| stream_ids.binary_search(id).is_ok());
+        Some(all)
+    });
+    found.flatten().unwrap_or_else(|| stream_ids.to_vec())
+}
+
+/// Takes an event's subject, type and place.
+pub(super) type EventVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8], EventPlace) -> Result<(), Error>;
+
+/// Visits the events of a block that have a subject.
+pub(super) fn visit_events(
+    table: &dyn EventTable,
+    location: &BlockLocation,
+    view: &BlockView<'_>,
+    visit: EventVisitor<'_>,
+) -> Result<(), Error> {
+    let BlockLocation { first_offset, timestamp_ns, index: position, .. } = *location;
+    let corrupt = || {
+        let name = table.name();
+        let detail = format!("stream {name:?} has a corrupt block at offset {first_offset}");
+        Error::new(ErrorCode::Corruption, detail).with_value(first_offset)
+    };
+    let Some(mut subjects) = view.attributes().column(Attribute::Subject) else { return Ok(()) };
+    let mut types = view.attributes().column(Attribute::Type);
+    let block = first_offset..location.end_offset();
+    for offset in block.clone() {
+        let event_type = types.as_mut().map_or(Some(&[][..]), Iterator::next);
+        let (subject, event_type) = subjects.next().zip(event_type).ok_or_else(corrupt)?;
+        if !subject.is_empty() {
+            let place = EventPlace { offset, position, timestamp_ns, block: block.clone() };
+            visit(subject, event_type, place)?;
+        }
+    }
+    Ok(())
 }

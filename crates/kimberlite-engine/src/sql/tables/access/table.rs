@@ -4,41 +4,56 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 use std::sync::Arc;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::access_time::first_candidate;
+use super::by_caller::CallerFilter;
 use super::coverage::Certainty;
 use super::removed::RemovedStreams;
-use super::scan::AccessScan;
+use super::row::AccessRow;
+use super::scan::{AccessScan, ReportSources};
 use super::subject_events::SubjectEvents;
 use super::trail_index::{TrailIndex, hash};
-use crate::sql::running::QueryState;
+use crate::sql::running::{ALL_OFFSETS, QueryState, ScanKey};
 use crate::sql::tables::block_reader::BlockReader;
 use crate::sql::tables::bounds::{Comparison, KeyOperand};
+use crate::sql::tables::cell::Cell as Value;
 use crate::sql::tables::operands::Operands;
 use crate::sql::tables::scan_plan::comparison_of;
 use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
-use crate::sql::{AuditedStreams, EventTable};
-
-pub(crate) const ACCESS_TABLE: &str = "_access";
+use crate::sql::{ACCESS_TABLE, EventTable};
 
 // `column` knows each by its number, so new ones come last.
 const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, subject TEXT, seen TEXT, \
     principal TEXT, acting_for TEXT, purpose TEXT, operation TEXT, stream TEXT, events INTEGER, \
     first_offset INTEGER, last_offset INTEGER, timestamp_ns INTEGER HIDDEN, \
-    by_subject INTEGER HIDDEN, sql TEXT HIDDEN)";
+    by_subject INTEGER HIDDEN, sql TEXT HIDDEN, kimberlite$fingerprint TEXT HIDDEN, \
+    kimberlite$peer TEXT HIDDEN, kimberlite$rows INTEGER HIDDEN, \
+    kimberlite$until_ns INTEGER HIDDEN, kimberlite$inventory INTEGER HIDDEN, \
+    kimberlite$data_class TEXT HIDDEN)";
 const COLUMN_ID: c_int = 0;
 const COLUMN_TIMESTAMP: c_int = 1;
 const COLUMN_SUBJECT: c_int = 2;
+const COLUMN_PRINCIPAL: c_int = 4;
+const COLUMN_ACTING_FOR: c_int = 5;
 const COLUMN_TIMESTAMP_NS: c_int = 12;
+const COLUMN_FINGERPRINT: c_int = 15;
+const COLUMN_UNTIL_NS: c_int = 18;
+const COLUMN_INVENTORY: c_int = 19;
 
-// Operand 0 holds the subjects, and operand 1 the earliest time.
-const PLAN_NO_SUBJECT: c_int = 0;
-const PLAN_WHOLE_TRAIL: c_int = 1;
-const PLAN_SINCE_SECONDS: c_int = 2;
-const PLAN_SINCE_NANOS: c_int = 3;
+/// In the order of [`CallerFilter::values`].
+const CALLER_COLUMNS: [c_int; 3] = [COLUMN_PRINCIPAL, COLUMN_ACTING_FOR, COLUMN_FINGERPRINT];
+const TIME_COLUMNS: [c_int; 3] = [COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS, COLUMN_UNTIL_NS];
+
+/// A plan has a bit for each column with an operand. Operands are in the order of their columns.
+fn operand_of(plan: c_int, column: c_int) -> Option<usize> {
+    (plan >> column & 1 == 1).then(|| (plan & ((1 << column) - 1)).count_ones() as usize)
+}
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
+const NANOS_PER_MILLI: u64 = 1_000_000;
+/// The longest audit window that a server accepts.
+const MAX_WINDOW_MS: u64 = 3_600_000;
 /// How many records or blocks are read between two checks whether the query may continue.
 const STEPS_BETWEEN_CHECKS: u32 = 32;
 
@@ -76,30 +91,44 @@ impl VirtualTable for AccessTable {
     }
 
     fn plan(&self, request: &mut PlanRequest<'_>) {
-        let (mut subject, mut since) = (None, None);
-        for (index, (column, operator, usable)) in request.conditions().into_iter().enumerate() {
-            match (column, comparison_of(operator).filter(|_| usable)) {
-                (COLUMN_SUBJECT, Some(Comparison::Equal)) if request.is_binary(index) => {
-                    subject = subject.or(Some(index));
-                }
-                (COLUMN_TIMESTAMP, Some(Comparison::Above | Comparison::AtLeast)) => {
-                    since = Some((index, PLAN_SINCE_SECONDS));
-                }
-                (COLUMN_TIMESTAMP_NS, Some(Comparison::Above | Comparison::AtLeast)) => {
-                    since = Some((index, PLAN_SINCE_NANOS));
-                }
-                _ => {}
+        let conditions = request.conditions();
+        let mut plan: c_int = 0;
+        let mut find = |column: c_int| {
+            conditions.iter().enumerate().position(|(index, &(own, operator, usable))| {
+                own == column
+                    && match comparison_of(operator).filter(|_| usable) {
+                        Some(Comparison::Above | Comparison::AtLeast) => {
+                            TIME_COLUMNS.contains(&column)
+                        }
+                        Some(Comparison::Equal) if column == COLUMN_INVENTORY => {
+                            !request.is_list(index)
+                        }
+                        Some(Comparison::Equal) => {
+                            (column == COLUMN_SUBJECT || CALLER_COLUMNS.contains(&column))
+                                && request.is_binary(index)
+                        }
+                        _ => false,
+                    }
+            })
+        };
+        let found = Vec::from_iter((0..=COLUMN_INVENTORY).filter_map(|it| Some((it, find(it)?))));
+        let has_subject = found.iter().any(|(column, _)| *column == COLUMN_SUBJECT);
+        for (column, index) in found {
+            let is_used = !(has_subject && CALLER_COLUMNS.contains(&column));
+            if is_used && request.observe(index, plan.count_ones().cast_signed()) {
+                plan |= 1 << column;
             }
         }
-        if !subject.is_some_and(|index| request.observe(index, 0)) {
-            // SQLite chooses this plan only if no join order supplies a subject.
-            return request.respond(PLAN_NO_SUBJECT, 1 << 40, 1e60, false);
+        let is_by = |column: &c_int| operand_of(plan, *column).is_some();
+        if !is_by(&COLUMN_SUBJECT) && !CALLER_COLUMNS.iter().any(is_by) {
+            // SQLite chooses this plan only if no join order supplies a subject or a caller.
+            return request.respond(plan, 1 << 40, 1e60, false);
         }
         if let [(COLUMN_ID | COLUMN_TIMESTAMP | COLUMN_TIMESTAMP_NS, true)] = request.order()[..] {
             request.consume_order();
         }
-        let since = since.filter(|(index, _)| request.observe(*index, 1));
-        request.respond(since.map_or(PLAN_WHOLE_TRAIL, |(_, plan)| plan), 100, 1e9, false);
+        // Rows that mark a gap differ between the two, so the choice must not depend on sizes.
+        request.respond(plan, 100, if is_by(&COLUMN_SUBJECT) { 1e9 } else { 1e20 }, false);
     }
 
     fn open(&self) -> AccessCursor {
@@ -111,7 +140,7 @@ impl VirtualTable for AccessTable {
 pub(crate) struct AccessCursor {
     state: Arc<QueryState>,
     /// The trail and the streams. Every run requests them, which checks its caller's role.
-    sources: Option<(BlockReader, AuditedStreams, Arc<RemovedStreams>)>,
+    sources: Option<(BlockReader, Arc<ReportSources>)>,
     has_scanned: bool,
     /// Built for the second scan, which indicates a join.
     index: Option<TrailIndex>,
@@ -134,29 +163,43 @@ impl TableCursor for AccessCursor {
         if state.is_short() {
             return Err(Error::new(ErrorCode::Cancelled, "the query is not short"));
         }
-        let (trail, audited, removed) = match &mut self.sources {
+        let (trail, sources) = match &mut self.sources {
             Some(sources) => sources,
             none => {
                 let trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
                 let audited = state.snapshot()?.audited_streams()?.ok_or_else(denied)?;
-                let removed = Arc::new(RemovedStreams::of(&audited));
-                none.insert((trail, audited, removed))
+                let removed = RemovedStreams::of(&audited);
+                none.insert((trail, Arc::new(ReportSources { audited, removed })))
             }
         };
-        let events = SubjectEvents::find(subjects(plan, operands)?, audited, state, &check)?;
-        let (table, tenant_id) = (trail.table(), audited.tenant_id);
-        let mut ids = table.first_id_at_or_after(since_ns(plan, operands))?..table.count();
-        let reaches_expired = ids.start > 0 && ids.start == table.first_id();
+        let ReportSources { audited, removed } = &**sources;
+        let (subjects, caller) = wanted(plan, operands)?;
+        let inventory = operand_of(plan, COLUMN_INVENTORY).map(|number| operands.key(number));
+        let is_inventory = inventory == Some(KeyOperand::Integer(1));
+        let stream_ids = if is_inventory { &audited.listed_ids } else { &audited.stream_ids };
+        let events =
+            SubjectEvents::find(subjects, (&*audited.directory, stream_ids), state, &check)?;
+        note_subjects(state, &events);
+        let table = trail.table();
+        let since_ns = since_ns(plan, operands, audited.window_ms);
+        let mut ids = table.first_id_at_or_after(since_ns)?..table.count();
+        let reaches_expired = ids.start > 0 && ids.start == table.first_id() && !is_inventory;
         ids.start = first_candidate(trail, ids.start)?;
-        if events.subjects.is_empty() || (events.streams.is_empty() && removed.is_empty()) {
+        if is_inventory || (events.subjects.is_empty() && caller.is_none()) {
             ids.start = ids.end;
-        } else if std::mem::replace(&mut self.has_scanned, true) && self.index.is_none() {
-            let index = TrailIndex::build(trail, ids.clone(), tenant_id, removed, state, &check)?;
-            self.index = Some(index);
+        } else if caller.is_none()
+            && std::mem::replace(&mut self.has_scanned, true)
+            && self.index.is_none()
+        {
+            let (ids, tenant_id) = (ids.clone(), audited.tenant_id);
+            self.index = Some(TrailIndex::build(trail, ids, tenant_id, removed, state, &check)?);
         }
-        let index = self.index.as_ref().filter(|_| !ids.is_empty());
-        let scan = AccessScan::new(events, removed, ids, index, tenant_id, state);
-        self.scan.insert(scan).reaches_expired = reaches_expired;
+        let index = self.index.as_ref().filter(|_| !ids.is_empty() && caller.is_none());
+        let scan = self.scan.insert(AccessScan::new((events, caller), sources, ids, index, state));
+        scan.reaches_expired = reaches_expired;
+        if is_inventory {
+            return scan.add_inventory();
+        }
         self.find_more(may_continue)
     }
 
@@ -182,65 +225,113 @@ impl TableCursor for AccessCursor {
     fn id(&self) -> i64 {
         let key = self.scan.as_ref().and_then(|scan| {
             let row = scan.rows.last()?;
-            Some((scan.record.id, scan.events.subjects.get(row.subject)?, scan.stream_name(row)))
+            Some((scan.record.id, &row.subject, &row.stream))
         });
         hash(key).cast_signed()
     }
 
     fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
         let current = self.scan.as_ref().and_then(|scan| Some((scan, scan.rows.last()?)));
-        let Some((scan @ AccessScan { events, record, .. }, row)) = current else {
-            output.null();
-            return Ok(());
-        };
-        let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-        // A row that marks a gap must not suggest that the record's principal saw this subject.
-        let is_gap = row.disclosure.seen == Certainty::Incomplete;
-        match column {
-            4 | 7 if is_gap => output.text(""),
-            5 | 6 | 14 if is_gap => output.null(),
-            COLUMN_ID => output.integer(signed(record.id)),
-            COLUMN_TIMESTAMP => output.integer(signed(record.timestamp_ns / NANOS_PER_SECOND)),
-            COLUMN_SUBJECT => output.text(&events.subjects[row.subject]),
-            3 => output.text(row.disclosure.seen.name()),
-            4 => output.text(&record.principal),
-            5 => output.text_or_null(&record.acting_for),
-            6 => output.text_or_null(&record.purpose),
-            7 => output.text(&record.operation),
-            8 => output.text(scan.stream_name(row)),
-            9 => output.integer(signed(row.disclosure.events)),
-            10 => output.integer(signed(row.disclosure.first_offset)),
-            11 => output.integer(signed(row.disclosure.last_offset)),
-            COLUMN_TIMESTAMP_NS => output.integer(signed(record.timestamp_ns)),
-            13 => output.integer(record.by_subject.into()),
-            14 => output.text_or_null(&record.sql),
-            _ => output.null(),
-        }
-        Ok(())
+        let value = current.map_or(Value::Null, |(scan, row)| value_of(scan, row, column));
+        value.output(&self.state, output)
     }
 }
 
-fn subjects(plan: c_int, operands: &Operands<'_>) -> Result<Vec<String>, Error> {
-    if plan == PLAN_NO_SUBJECT {
-        let detail = "the table _access needs exact subjects; add WHERE subject = ? or subject IN \
-                      (?, ?), or join on subject, without LIKE or COLLATE";
+fn value_of<'a>(scan: &'a AccessScan, row: &'a AccessRow, column: c_int) -> Value<'a> {
+    let (record, disclosure) = (&scan.record, &row.disclosure);
+    let text = |text: &'a str| Value::Text(text.as_bytes());
+    let text_or_null = |text: &'a str| Value::text_or_null(text.as_bytes());
+    // A row that marks a gap must not suggest that the record's principal saw this subject.
+    let is_gap = disclosure.seen == Certainty::Incomplete;
+    // It must pass the query's conditions on a caller, however.
+    let of_gap = |at: usize| scan.caller.as_ref()?.values[at].as_ref()?.first().map(|it| text(it));
+    match column {
+        COLUMN_PRINCIPAL if is_gap => of_gap(0).unwrap_or(text("")),
+        COLUMN_ACTING_FOR if is_gap => of_gap(1).unwrap_or(Value::Null),
+        COLUMN_FINGERPRINT if is_gap => of_gap(2).unwrap_or(Value::Null),
+        7 if is_gap => text(""),
+        6 | 14 | 16 | 17 if is_gap => Value::Null,
+        COLUMN_ID => Value::unsigned(record.id),
+        COLUMN_TIMESTAMP => Value::unsigned(record.timestamp_ns / NANOS_PER_SECOND),
+        COLUMN_SUBJECT => row.subject.as_deref().map_or(Value::Null, text),
+        3 => text(disclosure.seen.name()),
+        COLUMN_PRINCIPAL => text(&record.principal),
+        COLUMN_ACTING_FOR => text_or_null(&record.acting_for),
+        6 => text_or_null(&record.purpose),
+        7 => text(&record.operation),
+        8 => text(&row.stream),
+        9 => Value::unsigned(disclosure.events),
+        10 => Value::unsigned(disclosure.first_offset),
+        11 => Value::unsigned(disclosure.last_offset),
+        COLUMN_TIMESTAMP_NS => Value::unsigned(record.timestamp_ns),
+        13 => Value::Integer(disclosure.by_subject.into()),
+        14 => text_or_null(&record.sql),
+        COLUMN_FINGERPRINT => text_or_null(&record.fingerprint),
+        16 => text_or_null(&record.peer),
+        17 => record.rows.map_or(Value::Null, Value::unsigned),
+        COLUMN_UNTIL_NS => {
+            let window_ns = record.window_ms.saturating_mul(NANOS_PER_MILLI);
+            Value::unsigned(record.timestamp_ns.saturating_add(window_ns))
+        }
+        COLUMN_INVENTORY => Value::Integer((disclosure.seen == Certainty::Stored).into()),
+        20 => match scan.events.stream_number(row.stream.as_bytes()) {
+            Some(number) => text(scan.events.streams[number].data_class),
+            None if is_gap => Value::Null,
+            None => text(DataClass::Phi.name()),
+        },
+        _ => Value::Null,
+    }
+}
+
+/// The subjects that a scan is about, or else its caller.
+fn wanted(
+    plan: c_int,
+    operands: &Operands<'_>,
+) -> Result<(Vec<String>, Option<CallerFilter>), Error> {
+    let strings = |column: c_int| -> Result<Option<Vec<String>>, Error> {
+        let Some(number) = operand_of(plan, column) else { return Ok(None) };
+        let texts = operands.texts(number).ok_or_else(|| {
+            let detail = "a subject or caller in _access is compared with a value that is not a \
+                          valid one, or with more than 10000 values; pass strings, and use a join \
+                          for a longer list";
+            Error::new(ErrorCode::QueryExecution, detail)
+        })?;
+        Ok(Some(Vec::from_iter(texts.into_iter().filter_map(|text| String::from_utf8(text).ok()))))
+    };
+    if let Some(subjects) = strings(COLUMN_SUBJECT)? {
+        return Ok((subjects, None));
+    }
+    let [principals, persons, fingerprints] = CALLER_COLUMNS.map(strings);
+    let values = [principals?, persons?, fingerprints?];
+    if values.iter().all(Option::is_none) {
+        let detail = "the table _access needs exact subjects or a caller; add WHERE subject = ?, \
+                      subject IN (?, ?) or a join on subject, or do the same with principal, \
+                      fingerprint or acting_for, without LIKE or COLLATE";
         return Err(Error::new(ErrorCode::QueryExecution, detail));
     }
-    let texts = operands.texts(0).ok_or_else(|| {
-        let detail = "_access.subject is compared with a value that is not a valid subject, or with \
-                      more than 10000 values; pass strings, and use a join for a longer list";
-        Error::new(ErrorCode::QueryExecution, detail)
-    })?;
-    Ok(texts.into_iter().filter_map(|text| String::from_utf8(text).ok()).collect())
+    Ok((Vec::new(), Some(CallerFilter::new(values))))
 }
 
-/// A time before which no row matches. SQLite still checks the condition.
-fn since_ns(plan: c_int, operands: &Operands<'_>) -> u64 {
-    let unit_ns = if plan == PLAN_SINCE_SECONDS { NANOS_PER_SECOND } else { 1 };
-    match operands.key(1) {
-        KeyOperand::Integer(since) => u64::try_from(since).unwrap_or(0).saturating_mul(unit_ns),
+/// Adds the subjects of a report to the query's own audit record.
+fn note_subjects(state: &QueryState, events: &SubjectEvents) {
+    let Some(footprint) = state.footprint() else { return };
+    let key = ScanKey::by_subject(ACCESS_TABLE.into(), Vec::new(), ALL_OFFSETS);
+    let stored = events.streams.iter().flat_map(|stream| stream.subjects());
+    let stored = stored.map(|number| &*events.subjects[number]);
+    let named = events.subjects.iter().filter_map(|subject| footprint.constant(subject.as_bytes()));
+    named.chain(stored).for_each(|subject| footprint.add(&key, Some(subject), ALL_OFFSETS));
+}
+
+/// A time before which no record has a matching row. SQLite still checks the conditions.
+fn since_ns(plan: c_int, operands: &Operands<'_>, window_ms: u64) -> u64 {
+    let bound = |column| match operand_of(plan, column).map(|number| operands.key(number)) {
+        Some(KeyOperand::Integer(since)) => u64::try_from(since).unwrap_or(0),
         _ => 0,
-    }
+    };
+    let window_ns = window_ms.max(MAX_WINDOW_MS).saturating_mul(NANOS_PER_MILLI);
+    let of_repeats = bound(COLUMN_UNTIL_NS).saturating_sub(window_ns);
+    let of_seconds = bound(COLUMN_TIMESTAMP).saturating_mul(NANOS_PER_SECOND);
+    of_repeats.max(of_seconds).max(bound(COLUMN_TIMESTAMP_NS))
 }
 
 /// Returns a function that is cheap to call often, and fails soon after the query must stop.

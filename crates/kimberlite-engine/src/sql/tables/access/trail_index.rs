@@ -8,7 +8,7 @@ use kimberlite_wire::Error;
 
 use super::coverage::Coverage;
 use super::memory::ChargedMemory;
-use super::record::AuditRecord;
+use super::record::{AccessPart, AuditRecord, RecordKind};
 use super::removed::RemovedStreams;
 use super::subject_events::SubjectEvents;
 use crate::sql::running::QueryState;
@@ -61,18 +61,24 @@ impl TrailIndex {
             let timestamp_ns = trail.timestamp_ns(id)?;
             let record = AuditRecord::parse(id, trail.data(id)?)?;
             // A scan holds a closing record until it reaches the start record, so it must visit both.
-            let offsets = if record.access_id.is_some() || !record.deliveries.is_empty() {
+            let is_gap = record.event == RecordKind::DatabaseRestored;
+            let offsets = if record.access_id.is_some() || !record.deliveries.is_empty() || is_gap {
                 0..u64::MAX
             } else if record.discloses_events(tenant_id) {
                 record.sent()
             } else {
                 continue;
             };
-            let coverage = Coverage { record: &record, timestamp_ns, closed: None };
-            if !removed.is_empty()
-                && record.subjects.is_empty()
-                && (!record.deliveries.is_empty() || removed.covered_by(&coverage).is_some())
-            {
+            let timestamp_ns = record.accessed_ns.unwrap_or(timestamp_ns);
+            let coverage =
+                Coverage { record: &record, timestamp_ns, closed: None, last_position: u64::MAX };
+            let parts = record.parts(None);
+            let covers_removed = |part: &AccessPart<'_>| {
+                part.subjects.is_empty()
+                    && (!record.deliveries.is_empty()
+                        || removed.covered_by(&coverage, part).is_some())
+            };
+            if !removed.is_empty() && parts.iter().any(covers_removed) {
                 memory.push(&mut about_removed, id)?;
             }
             let mut add = |key: IndexKey<'_>| {
@@ -81,15 +87,15 @@ impl TrailIndex {
                     IndexEntry { key_hash: hash(key), id, offsets: offsets.clone() },
                 )
             };
-            match record.stream_names() {
-                _ if !record.subjects.is_empty() => {
-                    record
-                        .subjects
-                        .iter()
-                        .try_for_each(|subject| add(IndexKey::Subject(subject)))?;
+            for part in &parts {
+                part.subjects.iter().try_for_each(|subject| add(IndexKey::Subject(subject)))?;
+                match &part.streams {
+                    _ if !part.subjects.is_empty() => {}
+                    Some(names) if !is_gap => {
+                        names.iter().try_for_each(|name| add(IndexKey::Stream(name)))?;
+                    }
+                    _ => add(IndexKey::AllStreams)?,
                 }
-                Some(names) => names.map(IndexKey::Stream).try_for_each(add)?,
-                None => add(IndexKey::AllStreams)?,
             }
         }
         entries.sort_unstable_by_key(|entry| entry.key_hash);

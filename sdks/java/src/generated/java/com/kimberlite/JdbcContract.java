@@ -52,7 +52,13 @@ final class JdbcContract {
                             "*",
                             "timestamp_ns",
                             "sql",
-                            "by_subject"),
+                            "by_subject",
+                            "fingerprint",
+                            "peer",
+                            "rows",
+                            "until_ns",
+                            "inventory",
+                            "data_class"),
                     List.of("id", "subject", "stream"))),
             Map.entry("_audit", new Table(
                     List.of(
@@ -77,7 +83,10 @@ final class JdbcContract {
                             "calls",
                             "tenant_id",
                             "token",
-                            "detail"),
+                            "detail",
+                            "fingerprint",
+                            "peer",
+                            "rows"),
                     List.of("id"))),
             Map.entry("_erasures", new Table(
                     List.of(

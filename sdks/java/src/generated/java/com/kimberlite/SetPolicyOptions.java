@@ -117,8 +117,8 @@ public final class SetPolicyOptions {
     }
 
     /**
-     * Uses the denser block layout of a database without removal, in which subjects can share
-     * blocks.
+     * Uses the denser block layout, in which subjects can share blocks and so appear in each
+     * other's proofs.
      *
      * @param packBlocks the option's value
      * @return a copy with this option

@@ -1,0 +1,239 @@
+//! The audit records of SQL statements.
+//!
+//! A start record's `subjects`, `types` and offsets are an upper bound for all its streams, which
+//! is all that released versions read. Unless that bound is exact, `scans` lists what was read.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kimberlite_wire::block::{Hash as Sha256, content_hash};
+use kimberlite_wire::codec::{Field, put_bytes};
+use kimberlite_wire::{DataClass, Error, EventBatch};
+use serde_json::{Value, json};
+
+use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_record, recorded};
+use crate::caller::Requester;
+use crate::grants::Grants;
+use crate::sql::{ACCESS_TABLE, ALL_EVENTS, ScanKind, ScannedEvents, TableRead};
+use crate::state::View;
+
+/// A statement whose rows or error are about to be sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StatementAccess<'a> {
+    pub(crate) sql: &'a str,
+    pub(crate) params: &'a [kimberlite_wire::Value],
+    pub(crate) streams: &'a [TableRead],
+    pub(crate) views: &'a [Arc<View>],
+    /// Whether it reads `_events`, and so can see every stream that the grants allow.
+    pub(crate) all_streams: bool,
+    pub(crate) grants: Option<&'a Grants>,
+    /// False if it is audited only because it reads `trail_tables`.
+    pub(crate) reads_phi: bool,
+    pub(crate) trail_tables: &'a [&'static str],
+    /// What it has read, and no earlier record of this run covers.
+    pub(crate) scans: &'a [ScannedEvents],
+    /// Whether this run has such a record.
+    pub(crate) is_continued: bool,
+    /// The number of its rows, if it has ended and sends them all under this record.
+    pub(crate) rows: Option<u64>,
+    pub(crate) position: u64,
+    /// Whether the query asked for that position.
+    pub(crate) is_past: bool,
+    /// The timestamp of the newest event that it can see.
+    pub(crate) newest_ns: u64,
+    /// Whether it only counts offsets, and reads no event.
+    pub(crate) is_count: bool,
+}
+
+/// A statement with its parameters and what it has read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct AuditedStatement {
+    /// The hash of the stored part of its text.
+    sql_sha256: Sha256,
+    /// Identifies repeats. It is never recorded, because it would confirm guessed parameters.
+    input_hash: Sha256,
+    /// The position that a query of the past asked for.
+    past: Option<u64>,
+    reads_phi: bool,
+}
+
+impl AuditedStatement {
+    pub(super) fn of(access: &StatementAccess<'_>) -> AuditedStatement {
+        let (stored, mut input) = (truncated_sql(access.sql), Vec::new());
+        put_bytes(&mut input, &access.sql.as_bytes()[stored.len()..]);
+        // A replaced view may read other streams, so it needs a new record.
+        (access.views.len() as u64).put(&mut input);
+        access.views.iter().for_each(|view| view.version.put(&mut input));
+        (access.params.len() as u64).put(&mut input);
+        access.params.iter().for_each(|value| value.put(&mut input));
+        for scan in access.scans {
+            put_bytes(&mut input, scan.table.as_bytes());
+            (scan.kind as u8).put(&mut input);
+            scan.types.put(&mut input);
+            scan.subjects.put(&mut input);
+            scan.offsets.put(&mut input);
+        }
+        AuditedStatement {
+            sql_sha256: content_hash(stored.as_bytes()),
+            input_hash: content_hash(&input),
+            // A record of a query of the past covers no other position, least of all the present.
+            past: access.is_past.then_some(access.position),
+            reads_phi: access.reads_phi,
+        }
+    }
+}
+
+/// The field `params_sha256`, which links the records of one window. It does not depend on the
+/// parameters: even a keyed hash would confirm a guess to anyone who can run the same statement.
+fn window_digest(Requester { origin, .. }: Requester<'_>, window_name: &str) -> String {
+    let text = format!("{window_name} {} {}", origin.written_by, origin.acting_for);
+    hex(&content_hash(text.as_bytes()))
+}
+
+/// The part of a statement that is stored.
+fn truncated_sql(sql: &str) -> &str {
+    let mut end = sql.len().min(MAX_SQL_BYTES);
+    while !sql.is_char_boundary(end) {
+        end -= 1;
+    }
+    &sql[..end]
+}
+
+/// The first run of a statement within a window.
+pub(super) fn query_started(
+    by: Requester<'_>,
+    access: &StatementAccess<'_>,
+    statement: &AuditedStatement,
+    terms: &StartTerms<'_>,
+) -> Result<EventBatch, Error> {
+    let StatementAccess { sql, position, reads_phi, .. } = *access;
+    let mut fields = json!({
+        "event": if reads_phi { "query_started" } else { "trail_read" },
+        "sql": truncated_sql(sql),
+        "sql_sha256": hex(&statement.sql_sha256),
+        "params_sha256": window_digest(by, terms.window_name),
+        "position": position,
+        "past": statement.past.is_some(),
+        "window_ms": terms.window_ms,
+    });
+    let (reports, scans): (Vec<_>, Vec<_>) =
+        access.scans.iter().partition(|scan| &*scan.table == ACCESS_TABLE);
+    let reported = union(&reports, |scan| &scan.subjects);
+    add_list(&mut fields, if reads_phi { "report_subjects" } else { "subjects" }, &reported);
+    if reads_phi {
+        fields["until_ns"] = json!(terms.until_ns);
+        add_streams(&mut fields, access);
+        add_scans(&mut fields, access, &scans);
+    }
+    if !access.trail_tables.is_empty() {
+        fields["trail_tables"] = json!(access.trail_tables);
+    }
+    for view in access.views {
+        fields["views"][view.name.as_str()] = json!(view.version);
+    }
+    for (name, is_set) in [("count_only", access.is_count), ("continued", access.is_continued)] {
+        if is_set {
+            fields[name] = json!(true);
+        }
+    }
+    if let Some(rows) = access.rows {
+        fields["rows"] = json!(rows);
+    }
+    if sql.len() > MAX_SQL_BYTES {
+        fields["sql_bytes"] = json!(sql.len());
+    }
+    encode_record(by, fields)
+}
+
+fn add_streams(fields: &mut Value, access: &StatementAccess<'_>) {
+    if access.all_streams {
+        fields["all_streams"] = json!(true);
+        let grants = access.grants.map(Grants::to_strings).unwrap_or_default();
+        return add_list(fields, "grants", recorded(&grants));
+    }
+    let stream = |it: &TableRead| json!({ "stream": it.name, "data_class": it.data_class.name() });
+    fields["streams"] = access.streams.iter().map(stream).collect();
+    if let [only] = access.streams {
+        fields["stream"] = json!(only.name);
+    }
+}
+
+fn add_scans(fields: &mut Value, access: &StatementAccess<'_>, scans: &[&ScannedEvents]) {
+    let is_scanned = |name: &str| scans.iter().any(|scan| *scan.table == *name);
+    let mut audited = access.streams.iter().filter(|stream| stream.data_class == DataClass::Phi);
+    let is_same = |a: &ScannedEvents, b: &ScannedEvents| {
+        (&a.subjects, &a.types, &a.offsets) == (&b.subjects, &b.types, &b.offsets)
+    };
+    let is_exact = match access.all_streams {
+        true => is_scanned(ALL_EVENTS),
+        false => audited.all(|stream| is_scanned(&stream.name)),
+    } && scans.iter().all(|scan| {
+        scan.kind != ScanKind::ByField
+            && scan.offsets.ranges().count() == 1
+            && is_same(scan, scans[0])
+    });
+    let subjects = union(scans, |scan| &scan.subjects);
+    add_list(fields, "subjects", if is_exact { &subjects } else { recorded(&subjects) });
+    add_list(fields, "types", &union(scans, |scan| &scan.types));
+    let ranges = || scans.iter().flat_map(|scan| scan.offsets.ranges());
+    if let Some(from_offset @ 1..) = ranges().map(|range| range.start).min() {
+        fields["from_offset"] = json!(from_offset);
+    }
+    if let Some(end_offset) = ranges().map(|range| range.end).max().filter(|end| *end < u64::MAX) {
+        fields["end_offset"] = json!(end_offset);
+    }
+    if !is_exact && !access.is_count {
+        fields["scans"] = scans.iter().map(|scan| scan_fields(scan)).collect();
+    }
+}
+
+/// The subjects have another key here, because a search for `subjects` must find the upper bound.
+fn scan_fields(scan: &ScannedEvents) -> Value {
+    let range = |range: std::ops::Range<u64>| {
+        json!([range.start, Some(range.end).filter(|end| *end < u64::MAX)])
+    };
+    let offsets: Value = scan.offsets.ranges().map(range).collect();
+    let mut fields = json!({ "stream": *scan.table, "offsets": offsets });
+    add_list(&mut fields, "about", &scan.subjects);
+    add_list(&mut fields, "types", &scan.types);
+    if scan.kind == ScanKind::ByField {
+        fields["by_field"] = json!(true);
+    }
+    fields
+}
+
+/// The values of all scans; empty if one of them allows every value.
+fn union(scans: &[&ScannedEvents], list: fn(&ScannedEvents) -> &Vec<String>) -> Vec<String> {
+    if scans.iter().any(|scan| list(scan).is_empty()) {
+        return Vec::new();
+    }
+    let values: BTreeSet<&String> = scans.iter().flat_map(|scan| list(scan)).collect();
+    values.into_iter().cloned().collect()
+}
+
+/// The end of a window for a statement.
+pub(super) fn query_ended(
+    by: Requester<'_>,
+    statement: &AuditedStatement,
+    window_name: &str,
+    totals: &AccessTotals,
+    window_ms: u64,
+) -> Result<EventBatch, Error> {
+    let mut fields = json!({
+        "event": if statement.reads_phi { "query_ended" } else { "trail_read_ended" },
+        "sql_sha256": hex(&statement.sql_sha256),
+        "params_sha256": window_digest(by, window_name),
+        "past": statement.past.is_some(),
+        "calls": totals.calls,
+        "rows": totals.events,
+        "window_ms": window_ms,
+    });
+    if let Some(position) = statement.past {
+        fields["position"] = json!(position);
+    }
+    encode_record(by, fields)
+}
+
+fn hex(hash: &Sha256) -> String {
+    hash.iter().map(|byte| format!("{byte:02x}")).collect()
+}

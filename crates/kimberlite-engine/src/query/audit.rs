@@ -1,0 +1,115 @@
+//! Records what a query has read, before its caller gets a row or an error.
+//!
+//! A statement that ends within its first batch of rows has one record. A longer one has another
+//! before each batch that depends on events which no earlier record covers.
+
+use std::sync::Arc;
+
+use kimberlite_wire::{DataClass, Error, QueryRequest};
+
+use crate::audit::{AuditTicket, StatementAccess};
+use crate::caller::Caller;
+use crate::read::{AsOf, ReadPath, TenantSnapshot};
+use crate::sql::{ACCESS_TABLE, Footprint, PreparedStatement, TableRead};
+use crate::state::View;
+use crate::state::stream_names::{AUDIT_STREAM, is_audit};
+
+/// It copies what the statement reads, because a statement cannot be shared between threads.
+pub(super) struct QueryAudit<'a> {
+    reads: &'a ReadPath,
+    caller: &'a Caller,
+    request: &'a QueryRequest,
+    snapshot: &'a TenantSnapshot,
+    tables: Vec<TableRead>,
+    views: Vec<Arc<View>>,
+    trail_tables: Vec<&'static str>,
+    all_streams: bool,
+    reads_phi: bool,
+    is_count: bool,
+    footprint: Arc<Footprint>,
+    /// The ticket of the first record, and whether that has the number of rows.
+    first: Option<(AuditTicket, bool)>,
+}
+
+impl<'a> QueryAudit<'a> {
+    /// `None` unless the statement can read PHI or the trail.
+    pub(super) fn begin(
+        reads: &'a ReadPath,
+        (caller, request): (&'a Caller, &'a QueryRequest),
+        snapshot: &'a TenantSnapshot,
+        prepared: &PreparedStatement,
+    ) -> Result<Option<QueryAudit<'a>>, Error> {
+        let (tables, all_streams) = (prepared.tables(), prepared.reads_all_streams());
+        let reads_phi = tables.iter().any(|table| table.data_class == DataClass::Phi)
+            || (all_streams && snapshot.has_phi()?);
+        let mut trail_tables = Vec::from_iter(prepared.reads_report().then_some(ACCESS_TABLE));
+        trail_tables.extend(tables.iter().any(|it| is_audit(&it.name)).then_some(AUDIT_STREAM));
+        if !reads_phi && trail_tables.is_empty() {
+            return Ok(None);
+        }
+        let (tenant, principal) = (caller.tenant_id(), caller.principal());
+        if !reads_phi && reads.applied.catalogue().tenant(tenant).is_none() {
+            // A deleted tenant's trail takes no more records.
+            tracing::warn!(tenant, principal, "the audit trail of a deleted tenant is read");
+            return Ok(None);
+        }
+        Ok(Some(QueryAudit {
+            reads,
+            caller,
+            request,
+            snapshot,
+            tables: tables.to_vec(),
+            views: prepared.views().to_vec(),
+            trail_tables,
+            all_streams,
+            reads_phi,
+            is_count: prepared.is_count(),
+            footprint: prepared.track_scans(&request.params),
+            first: None,
+        }))
+    }
+
+    /// Ends once everything that the statement has read so far has a durable record.
+    pub(super) async fn record(&mut self, has_ended: bool) -> Result<(), Error> {
+        let (scans, (rows, is_finished)) = (self.footprint.take(), self.footprint.progress());
+        if scans.is_empty() && self.first.is_some() {
+            return Ok(());
+        }
+        let rows = (self.first.is_none() && (has_ended || is_finished)).then_some(rows);
+        let access = StatementAccess {
+            sql: &self.request.sql,
+            params: &self.request.params,
+            streams: &self.tables,
+            views: &self.views,
+            all_streams: self.all_streams,
+            grants: self.caller.grants(),
+            reads_phi: self.reads_phi,
+            trail_tables: &self.trail_tables,
+            scans: &scans,
+            is_continued: self.first.is_some(),
+            rows,
+            position: self.snapshot.position,
+            is_past: self.snapshot.as_of != AsOf::Now,
+            newest_ns: match (self.reads_phi, self.all_streams) {
+                // Otherwise each read of the trail would see the last one's record, and need its own.
+                (false, _) => 0,
+                (true, true) => self.snapshot.newest_of_all_ns()?,
+                (true, false) => self.snapshot.newest_event_ns(&self.tables)?,
+            },
+            is_count: self.is_count,
+        };
+        let ticket = self.reads.audit.statement(self.caller, &access).await?;
+        self.first.get_or_insert((ticket, rows.is_some()));
+        Ok(())
+    }
+
+    /// Records the rest of a run that has ended, even with an error, which can reveal data too.
+    pub(super) async fn finish(mut self) -> Result<(), Error> {
+        self.record(true).await?;
+        let (rows, _) = self.footprint.progress();
+        if let Some((ticket, has_rows)) = self.first {
+            ticket.add_rows(rows, has_rows);
+        }
+        Ok(())
+    }
+}

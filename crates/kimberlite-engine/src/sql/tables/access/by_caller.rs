@@ -1,0 +1,209 @@
+//! Finds a caller's audit records, and the subjects whose events each one covers.
+//!
+//! The work for a record grows with the events that it covers, and its memory with their subjects.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::AttributeFilter;
+use kimberlite_wire::Error;
+use memchr::memmem::Finder;
+
+use super::coverage::{Coverage, Disclosure};
+use super::memory::ChargedMemory;
+use super::record::{AccessPart, AuditRecord, RecordKind};
+use super::row::AccessRow;
+use super::subject_events::{ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events};
+use crate::sql::{AuditedStreams, PositionedTable};
+use crate::state::OffsetSet;
+
+/// The fields by which a caller can be selected.
+pub(super) const CALLER_FIELDS: [&str; 3] = ["principal", "acting_for", "fingerprint"];
+
+/// The assumed size of an event, and the most that is loaded at a time, in bytes.
+const EVENT_BYTES: u64 = 256;
+const MAX_LOAD_BYTES: u64 = 256 << 10;
+
+pub(super) struct CallerFilter {
+    /// The wanted values of each of [`CALLER_FIELDS`]; `None` for any.
+    pub(super) values: [Option<Vec<String>>; 3],
+    /// Finds the text of a field, if only one value of it is wanted.
+    finder: Option<Finder<'static>>,
+    marker: Finder<'static>,
+}
+
+impl CallerFilter {
+    pub(super) fn new(values: [Option<Vec<String>>; 3]) -> CallerFilter {
+        let finder = CALLER_FIELDS.iter().zip(&values).find_map(|(field, values)| {
+            let [value] = values.as_deref()? else { return None };
+            let text = format!("\"{field}\":{}", serde_json::Value::from(&value[..]));
+            Some(Finder::new(&text).into_owned())
+        });
+        CallerFilter { values, finder, marker: Finder::new(br#""event":""#) }
+    }
+
+    /// Rules out most records of other callers without parsing them.
+    pub(super) fn rules_out(&self, json: &[u8]) -> bool {
+        let is_marker = || {
+            self.marker.find_iter(json).any(|at| {
+                let event = &json[at + self.marker.needle().len()..];
+                RecordKind::GAPS.iter().any(|name| event.starts_with(name.as_bytes()))
+            })
+        };
+        self.finder.as_ref().is_some_and(|finder| finder.find(json).is_none()) && !is_marker()
+    }
+
+    pub(super) fn matches(&self, record: &AuditRecord<'_>) -> bool {
+        let own = [&record.principal, &record.acting_for, &record.fingerprint];
+        let mut pairs = own.into_iter().zip(&self.values);
+        pairs.all(|(own, wanted)| wanted.as_ref().is_none_or(|all| all.iter().any(|it| it == own)))
+    }
+}
+
+/// What to read of one stream.
+#[derive(Default)]
+struct StreamSearch<'a> {
+    /// The offsets in which any subject is covered.
+    offsets: OffsetSet,
+    /// The subjects that may be covered elsewhere.
+    subjects: BTreeSet<&'a str>,
+}
+
+/// The rows for the events that a record covers, by stream and subject.
+pub(super) fn covered_events(
+    coverage: &Coverage<'_>,
+    audited: &AuditedStreams,
+    memory: &mut ChargedMemory,
+    check: &dyn Fn() -> Result<(), Error>,
+) -> Result<Vec<AccessRow>, Error> {
+    let (record, mut rows) = (coverage.record, Vec::new());
+    let mut searches = BTreeMap::<u64, StreamSearch<'_>>::new();
+    for part in record.parts(coverage.closed) {
+        for stream_id in streams_of(&part, record, audited, check) {
+            let search = searches.entry(stream_id).or_default();
+            search.subjects.extend(part.subjects.iter().map(String::as_str));
+            let all = part.offsets.iter().filter(|_| part.subjects.is_empty());
+            all.for_each(|offsets| search.offsets.insert(offsets.clone()));
+        }
+    }
+    let was_readable = record.readable_streams();
+    for (stream_id, search) in searches {
+        check()?;
+        let Some(table) = audited.directory.open(stream_id)? else { continue };
+        if record.stream_names().is_none() && !was_readable(table.name()) {
+            continue;
+        }
+        let mut found = HashMap::<Arc<str>, Disclosure>::new();
+        search.visit(&*table, coverage, check, &mut |subject, event_type, place| {
+            let subject = String::from_utf8_lossy(subject);
+            let series = (table.name(), &*subject, event_type);
+            let Some(new) = coverage.of_series(series, &[place]) else { return Ok(()) };
+            match found.get_mut(&*subject) {
+                Some(known) => *known = known.merge(new),
+                None => {
+                    memory.grow(ENTRY_BYTES + size_of::<AccessRow>() + subject.len())?;
+                    found.insert(subject.into(), new);
+                }
+            }
+            Ok(())
+        })?;
+        let stream = Arc::<str>::from(table.name());
+        rows.extend(found.into_iter().map(|(subject, disclosure)| AccessRow {
+            subject: Some(subject),
+            stream: stream.clone(),
+            disclosure,
+        }));
+    }
+    rows.sort_unstable_by(|a, b| (&a.stream, &a.subject).cmp(&(&b.stream, &b.subject)));
+    Ok(rows)
+}
+
+/// The audited streams in which a part may cover events.
+fn streams_of(
+    part: &AccessPart<'_>,
+    record: &AuditRecord<'_>,
+    audited: &AuditedStreams,
+    check: &dyn Fn() -> Result<(), Error>,
+) -> Vec<u64> {
+    let AuditedStreams { stream_ids, directory, .. } = audited;
+    let Some(names) = &part.streams else {
+        if !part.subjects.is_empty() {
+            let filter = AttributeFilter::new(&[""; 0], part.subjects);
+            return streams_with(&filter, (&**directory, stream_ids), check);
+        }
+        let spans = directory.spans(stream_ids, false).into_iter();
+        return spans
+            .filter(|(_, span)| span.end > record.from_position)
+            .map(|(id, _)| id)
+            .collect();
+    };
+    let catalogue = audited.applied.catalogue();
+    let id_of = |name: &&str| {
+        let id = catalogue.tenant(audited.tenant_id)?.by_name(name)?.identity.stream_id;
+        let is_same = record.stream_id.is_none_or(|recorded| recorded == id);
+        (is_same && stream_ids.binary_search(&id).is_ok()).then_some(id)
+    };
+    names.iter().filter_map(id_of).collect()
+}
+
+impl StreamSearch<'_> {
+    /// Visits each event that may be covered once.
+    fn visit(
+        &self,
+        table: &dyn PositionedTable,
+        coverage: &Coverage<'_>,
+        check: &dyn Fn() -> Result<(), Error>,
+        visit: EventVisitor<'_>,
+    ) -> Result<(), Error> {
+        if !self.subjects.is_empty() {
+            let filter = AttributeFilter::new(&[""; 0], &Vec::from_iter(&self.subjects));
+            let mut if_elsewhere = |subject: &[u8], event_type: &[u8], place: EventPlace| match self
+                .offsets
+                .contains(place.offset)
+            {
+                true => Ok(()),
+                false => visit(subject, event_type, place),
+            };
+            table.search(&filter, check, &mut |block, view| {
+                visit_events(table, block, &view, &mut if_elsewhere)
+            })?;
+        }
+        if self.offsets.is_empty() {
+            return Ok(());
+        }
+        let start = match coverage.record.from_position {
+            0 => 0,
+            position => table.count_at(position - 1)?,
+        };
+        let end = table.first_id_at_or_after(coverage.until_ns().saturating_add(1))?;
+        let existing = start.max(table.first_id())..end.min(table.count());
+        self.offsets.within(existing).try_for_each(|ids| visit_range(table, ids, check, visit))
+    }
+}
+
+fn visit_range(
+    table: &dyn PositionedTable,
+    ids: Range<u64>,
+    check: &dyn Fn() -> Result<(), Error>,
+    visit: EventVisitor<'_>,
+) -> Result<(), Error> {
+    let mut if_wanted = |subject: &[u8], event_type: &[u8], place: EventPlace| {
+        if ids.contains(&place.offset) { visit(subject, event_type, place) } else { Ok(()) }
+    };
+    let mut next = ids.start;
+    while next < ids.end {
+        let (from, mut result) = (next, Ok(()));
+        let max_bytes = (ids.end - from).saturating_mul(EVENT_BYTES).min(MAX_LOAD_BYTES);
+        table.visit(from, max_bytes as usize, false, &mut |view| {
+            next = view.end_offset();
+            if result.is_ok() && view.header.first_offset < ids.end {
+                let block = check().and_then(|()| table.block_of(view.header.first_offset));
+                result = block.and_then(|block| visit_events(table, &block, view, &mut if_wanted));
+            }
+        })?;
+        result?;
+        next = next.max(from + 1);
+    }
+    Ok(())
+}

@@ -1,0 +1,49 @@
+//! The rows of `_access`.
+
+use std::sync::Arc;
+
+use super::coverage::Disclosure;
+use super::record::AuditRecord;
+
+/// The columns that all rows of one record share.
+#[derive(Default)]
+pub(super) struct RecordColumns {
+    pub(super) id: u64,
+    pub(super) timestamp_ns: u64,
+    /// For this long after the timestamp, repeats had no record of their own.
+    pub(super) window_ms: u64,
+    pub(super) principal: String,
+    pub(super) acting_for: String,
+    pub(super) fingerprint: String,
+    pub(super) peer: String,
+    pub(super) purpose: String,
+    pub(super) operation: String,
+    pub(super) sql: String,
+    pub(super) rows: Option<u64>,
+}
+
+impl RecordColumns {
+    /// `window_ms` applies to a record of a release that did not store it.
+    pub(super) fn of(id: u64, record: AuditRecord<'_>, window_ms: u64) -> RecordColumns {
+        RecordColumns {
+            id,
+            timestamp_ns: 0,
+            window_ms: record.window_ms.unwrap_or(window_ms),
+            operation: record.operation().to_string(),
+            principal: record.principal.into_owned(),
+            acting_for: record.acting_for.into_owned(),
+            fingerprint: record.fingerprint.into_owned(),
+            peer: record.peer.into_owned(),
+            purpose: record.purpose.into_owned(),
+            sql: record.sql.into_owned(),
+            rows: record.rows,
+        }
+    }
+}
+
+pub(super) struct AccessRow {
+    /// `None` in a row that marks a gap in a caller's accesses.
+    pub(super) subject: Option<Arc<str>>,
+    pub(super) stream: Arc<str>,
+    pub(super) disclosure: Disclosure,
+}
