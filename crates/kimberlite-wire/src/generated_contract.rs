@@ -259,6 +259,7 @@ pub mod sql_table {
                 "requested_ns",
                 "until_ns",
                 "reference_hash",
+                "unnotified",
             ],
         ),
         (

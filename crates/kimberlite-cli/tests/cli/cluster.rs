@@ -359,3 +359,24 @@ fn backups_of_member_directories_block_requests() {
     }
     dev.stop();
 }
+
+/// Every member, also a follower, returns the id of the attestation that it was asked for.
+#[test]
+fn every_member_attests() {
+    let mut home = Home::new();
+    let dev = DevCluster::start(&mut home, "127.0.0.1:0");
+    for (number, member) in voters(&home, 3).iter().enumerate() {
+        let (address, hash) = (text(member, "client_address"), format!("{number:064}"));
+        let sql = format!("SELECT id FROM _attestations WHERE manifest = '{hash}'");
+        let attested = wait_for("an attestation", || {
+            let result = home.run(&["query", &sql, "-f", "csv", "-a", address]);
+            assert!(matches!(result.code, 0 | 5), "{result:?}");
+            (result.code == 0).then_some(result.out)
+        });
+        let id = attested.lines().last().unwrap();
+        let record =
+            home.ok(&["query", &format!("SELECT text FROM _audit WHERE id = {id}"), "-f", "csv"]);
+        assert!(record.contains(&hash) && !record.contains("peer"), "{record}");
+    }
+    dev.stop();
+}

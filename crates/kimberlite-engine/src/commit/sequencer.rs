@@ -173,9 +173,15 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::DeleteTenant { caller, tenant_id } => {
                 self.delete_tenant(caller, *tenant_id).map(Some)
             }
-            WriteOperation::Audit { tenant_id, events, .. }
-            | WriteOperation::OwnAudit { tenant_id, events } => {
+            WriteOperation::Audit { tenant_id, events, .. } => {
                 self.audit(*tenant_id, events).map(|()| None)
+            }
+            WriteOperation::OwnAudit { tenant_id, events } => {
+                // The proof of an attestation discloses its whole block.
+                self.finish_append_entry();
+                let result = self.audit(*tenant_id, events);
+                self.finish_append_entry();
+                result.map(|()| None)
             }
             WriteOperation::LedgerHeads { tenant_id, heads, .. } => {
                 self.add_heads(*tenant_id, heads).map(|()| None)

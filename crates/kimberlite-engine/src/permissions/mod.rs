@@ -77,9 +77,10 @@ pub(crate) fn check_reader(
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
-/// Whether a caller may query `_erasures`, `_holds`, `_indexes` and `_policies`.
+/// Whether a caller may query `_attestations`, `_erasures`, `_holds`, `_indexes` and `_policies`.
 pub(crate) fn check_retention_tables(role: Role, grants: Option<&Grants>) -> Result<(), Error> {
-    let detail = "reading _erasures, _holds, _indexes or _policies needs the role Auditor or Admin";
+    let detail = "reading _attestations, _erasures, _holds, _indexes or _policies needs the role \
+                  Auditor or Admin";
     check_audit_grant(role, grants)?;
     if may_read_audit(role, grants) {
         return Ok(());

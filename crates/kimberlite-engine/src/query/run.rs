@@ -40,6 +40,7 @@ pub(crate) async fn run_query(
     let position = as_of::resolve(&queries, as_of, &mut deadline).await?;
     let mut snapshot = TenantSnapshot::new(&queries.reads, &caller, position, as_of);
     snapshot.erasures = Some(queries.removals.clone());
+    snapshot.caller = Some(caller.clone());
     snapshot.views =
         queries.reads.applied.catalogue().tenant(caller.tenant_id()).map(|t| t.views.clone());
     let snapshot = Arc::new(snapshot);

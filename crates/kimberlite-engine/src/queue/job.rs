@@ -86,6 +86,7 @@ pub(crate) enum WriteOperation {
         spares_reserve: bool,
     },
     /// Like `Audit`, for what the server does on its own, such as applying its configuration.
+    /// The records share their block with no others.
     OwnAudit {
         tenant_id: u64,
         events: EventBatch,

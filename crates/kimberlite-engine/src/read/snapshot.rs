@@ -21,9 +21,9 @@ use crate::grants::{Action, Grants};
 use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
-    AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS, HoldRow,
-    IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow, RetentionRows,
-    Snapshot, StreamDirectory, TableRead,
+    Attestation, AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS,
+    HoldRow, IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow,
+    RetentionRows, Snapshot, StreamDirectory, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, FieldIndex, Stream, View, Views};
 use crate::sync::{Mutex, lock};
@@ -56,6 +56,7 @@ pub(crate) struct TenantSnapshot {
     audit_window_ms: u64,
     /// Only queries set these. Views have their current definitions, whatever the position.
     pub(crate) erasures: Option<Arc<dyn ErasureSource>>,
+    pub(crate) caller: Option<Arc<Caller>>,
     pub(crate) views: Option<Arc<Views>>,
 }
 
@@ -78,6 +79,7 @@ impl TenantSnapshot {
             grants: caller.grants().cloned(),
             audit_window_ms: reads.audit.window_ms(),
             erasures: None,
+            caller: None,
             views: None,
         }
     }
@@ -323,6 +325,18 @@ impl Snapshot for TenantSnapshot {
             return Err(Error::invalid(detail));
         }
         self.erasures.as_ref().map_or(Ok(Vec::new()), |source| source.rows(self.tenant_id, check))
+    }
+
+    fn attest(
+        &self,
+        attestation: &Attestation,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<u64, Error> {
+        permissions::check_retention_tables(self.role, self.grants.as_ref())?;
+        match (self.as_of, &self.erasures, &self.caller) {
+            (AsOf::Now, Some(source), Some(caller)) => source.attest(caller, attestation, check),
+            _ => Err(Error::invalid("_attestations cannot be queried as of the past")),
+        }
     }
 
     fn first_offset(&self, stream_id: u64) -> u64 {

@@ -5,15 +5,18 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Attribute, BackupState, Error};
 
+use super::attest::attest;
 use super::backup_report::{known_backups, member_reports};
 use super::members::MemberProgress;
 use super::pending_readers::{NotifiedReaders, prefetching_groups};
 use super::removal_path::RemovalPath;
 use super::request::{RequestState, audit_record};
 use super::rules::Rules;
+use super::unnotified::unnotified_readers;
+use crate::caller::Caller;
 use crate::clock::format_seconds;
 use crate::read::{ReadPath, StreamFinder};
-use crate::sql::{Blocker, ErasureRow, ErasureSource, ErasureSummary};
+use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 use crate::state::{
     OffsetSet, Selection, Stream, UNLISTED_BACKUPS, column_values, parse_block, stream_not_found,
 };
@@ -63,6 +66,7 @@ impl ErasureSource for RemovalPath {
                 erased: state.erased.events,
                 kept: state.kept_events().events,
                 requested_ns: state.started_ns,
+                unnotified: unnotified_readers(reads, tenant_id, &state)?,
                 reference: state.reference,
                 reference_hash,
             });
@@ -70,6 +74,15 @@ impl ErasureSource for RemovalPath {
             rows.extend(blockers.into_iter().map(row));
         }
         Ok(rows)
+    }
+
+    fn attest(
+        &self,
+        caller: &Caller,
+        attestation: &Attestation,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<u64, Error> {
+        attest(self, caller, attestation, check)
     }
 }
 

@@ -21,6 +21,7 @@ use super::request::{AUDITED_RANGES, RequestState};
 use super::resent::CallStart;
 use super::takeover::{call_id, take_over};
 use super::task::Task;
+use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
 use crate::queue::Deadline;
@@ -250,9 +251,12 @@ impl Attempt<'_> {
         erased_earlier: u64,
     ) -> Result<Option<EraseResponse>, Error> {
         let (tenant_id, mention) = (self.task.tenant_id, Mention::new(&self.request.subject));
-        let counted =
-            self.task.run(move |reads| Ok((mention.count_names(reads, tenant_id)?, mention)));
-        let ((names, mention), mut state) = (counted.await?, std::mem::take(&mut self.state));
+        let state = std::mem::take(&mut self.state);
+        let found = self.task.run(move |reads| {
+            let unnotified = unnotified_readers(reads, tenant_id, &state)?;
+            Ok((mention.count_names(reads, tenant_id)?, unnotified, mention, state))
+        });
+        let (names, unnotified, mention, mut state) = found.await?;
         let audit_records = state.audit_records.max(self.count_audit_records(&mention).await?);
         let closes = !self.request.dry_run
             && (self.keeps_more || state.needs_closing(self.task, &self.closing));
@@ -279,6 +283,7 @@ impl Attempt<'_> {
         let mut audit = closing_audit(request, &response);
         audit["other_mentions"] = if request.subject.is_empty() { Value::Null } else { names };
         audit["has_unfinished_calls"] = json!(is_interrupted);
+        audit[UNNOTIFIED] = json!(unnotified);
         let records = Vec::from_iter(closes.then_some(LedgerEntry::Erase(closing)));
         let recorded = task.record(records, vec![], audit).await?;
         Ok(recorded.map(|audit_offset| EraseResponse { audit_offset, ..response }))

@@ -4,6 +4,7 @@
 //! Invariant: a batch commits only if the tenant's holds, policies and removals are unchanged since
 //! its search began.
 
+mod attest;
 mod backup_report;
 mod blockers;
 mod carry_over;
@@ -32,6 +33,7 @@ mod settle;
 mod status;
 mod takeover;
 mod task;
+mod unnotified;
 mod usage;
 
 pub(crate) use self::backup_report::{own_report_files, report_backup};

@@ -1,7 +1,7 @@
 //! The state of an erasure request, folded from all ledger records and notes with its reference.
 //! Receipts, `removal_status` and `_erasures` derive from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -49,9 +49,9 @@ pub(super) struct RequestState {
     /// those events. Only [`RequestState::load_all`] sets it.
     pub(super) earlier_removal: u64,
     pub(super) unfinished: Vec<ErasureCall>,
-    /// The streams with records that no closing record has followed.
-    unclosed: BTreeSet<u64>,
-    closings: Vec<Closing>,
+    /// By stream, the lowest offset in the records that no closing record has followed.
+    pub(super) unclosed: BTreeMap<u64, u64>,
+    pub(super) closings: Vec<Closing>,
     listed: Vec<ListedCount>,
     settled: Vec<u64>,
     first_note: Option<u64>,
@@ -127,15 +127,16 @@ impl RequestState {
     pub(super) fn add(&mut self, record: &Erase) {
         let stream_id = record.stream_id;
         if record.is_closing() {
-            return self.unclosed.retain(|other| stream_id != 0 && *other != stream_id);
+            return self.unclosed.retain(|other, _| stream_id != 0 && *other != stream_id);
         }
         for range in &record.ranges {
             self.erased.add(stream_id, range.first_offset, range.end_offset);
             self.release(stream_id, range.first_offset..range.end_offset);
+            let lowest = self.unclosed.entry(stream_id).or_insert(range.first_offset);
+            *lowest = range.first_offset.min(*lowest);
         }
         self.shared += record.survivors;
         self.unsalted += record.unsalted;
-        self.unclosed.insert(stream_id);
     }
 
     /// Adds kept events, and returns whether any of them is new.

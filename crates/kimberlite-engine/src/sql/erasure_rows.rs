@@ -1,8 +1,10 @@
-//! The rows of `_erasures`, which the removal module computes.
+//! The rows of `_erasures` and `_attestations`, which the removal module computes.
 
 use std::sync::Arc;
 
 use kimberlite_wire::Error;
+
+use crate::caller::Caller;
 
 pub(crate) trait ErasureSource: Send + Sync {
     /// It may block. `check` fails once the query must stop.
@@ -11,6 +13,22 @@ pub(crate) trait ErasureSource: Send + Sync {
         tenant_id: u64,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<Vec<ErasureRow>, Error>;
+
+    /// Writes an audit record, and returns its offset. It blocks until the record is durable.
+    fn attest(
+        &self,
+        caller: &Caller,
+        attestation: &Attestation,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<u64, Error>;
+}
+
+/// What a caller asks the database to record in a form that can be proven.
+pub enum Attestation {
+    /// The caller has presented a file with this SHA-256 hash.
+    Manifest(String),
+    /// The erasure request with this reference is complete.
+    Erasure(String),
 }
 
 /// An erasure request and one thing that blocks it.
@@ -25,6 +43,8 @@ pub(crate) struct ErasureSummary {
     pub(crate) requested_ns: u64,
     pub(crate) erased: u64,
     pub(crate) kept: u64,
+    /// The readers that may have copies of its events, and take no removal notices.
+    pub(crate) unnotified: Vec<String>,
 }
 
 /// Empty and zero fields are NULL. The default stands for a complete request.

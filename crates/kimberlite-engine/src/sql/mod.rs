@@ -20,7 +20,7 @@ mod tables;
 
 use rusqlite::ffi;
 
-pub(crate) use erasure_rows::{Blocker, ErasureRow, ErasureSource, ErasureSummary};
+pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 pub(crate) use field_keys::{DeclaredIndexes, IndexedPath, canonical_path};
 pub use released::*;
 pub use resources::limits::QueryLimits;

@@ -8,7 +8,7 @@ use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo};
 
-use super::erasure_rows::ErasureRow;
+use super::erasure_rows::{Attestation, ErasureRow};
 use super::field_keys::IndexedPath;
 use crate::blocks::PartialReads;
 use crate::state::{AppliedState, FieldIndex, Hold, Policy, Stream, View};
@@ -65,6 +65,12 @@ pub trait Snapshot: Send + Sync {
     #[doc(hidden)]
     fn erasures(&self, _check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
         Ok(Vec::new())
+    }
+
+    /// Records a row of `_attestations`, and returns its id; or PERMISSION_DENIED.
+    #[doc(hidden)]
+    fn attest(&self, _: &Attestation, _: &dyn Fn() -> Result<(), Error>) -> Result<u64, Error> {
+        Err(Error::invalid("this snapshot has no audit trail"))
     }
 
     /// A stream's first offset that has not expired.

@@ -62,6 +62,13 @@ impl ReaderScope {
         ReaderScope(patterns)
     }
 
+    /// Whether it includes a stream. An empty scope is unknown, and may include any.
+    pub(crate) fn may_include(&self, name: &str, class: DataClass) -> bool {
+        let stream =
+            Pattern { class: class.number(), name: name.to_ascii_lowercase(), is_prefix: false };
+        self.0.is_empty() || self.0.iter().any(|own| own.covers(&stream))
+    }
+
     /// Whether it includes every stream that the other could.
     pub(crate) fn covers(&self, other: &ReaderScope) -> bool {
         self == other || other.0.iter().all(|theirs| self.0.iter().any(|own| own.covers(theirs)))

@@ -72,6 +72,7 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
             "requested_ns",
             "until_ns",
             "reference_hash",
+            "unnotified",
         ],
         [],
     ),

@@ -18,9 +18,9 @@ use crate::sql::json::PathColumn;
 use crate::sql::running::QueryState;
 use crate::sql::tables::virtual_table::VirtualTable;
 use crate::sql::tables::{
-    ASSUMED_EVENTS, AccessTable, AllEventsTable, AuditTable, ERASURES_TABLE, ErasuresTable,
-    MAX_PATHS, REMOVALS_TABLE, RemovalsTable, RetentionRow, RetentionTable, StreamListTable,
-    StreamTable, VIEWS_TABLE, ViewsTable,
+    ASSUMED_EVENTS, ATTESTATIONS_TABLE, AccessTable, AllEventsTable, AttestationsTable, AuditTable,
+    ERASURES_TABLE, ErasuresTable, MAX_PATHS, REMOVALS_TABLE, RemovalsTable, RetentionRow,
+    RetentionTable, StreamListTable, StreamTable, VIEWS_TABLE, ViewsTable,
 };
 use crate::sql::{ACCESS_TABLE, ALL_EVENTS, EventTable, HoldRow, IndexRow, PolicyRow, STREAM_LIST};
 use crate::state::stream_names::is_audit;
@@ -109,6 +109,8 @@ impl<'a> Compiler<'a> {
             // It has the access rules of `_holds`.
             state.retention()?;
             self.add(name, ErasuresTable(state));
+        } else if name.eq_ignore_ascii_case(ATTESTATIONS_TABLE) {
+            self.add(name, AttestationsTable(state));
         } else if name.eq_ignore_ascii_case(ACCESS_TABLE) {
             self.add(name, AccessTable::new(state)?);
         } else if name.eq_ignore_ascii_case(ALL_EVENTS) && snapshot.directory()?.is_some() {

@@ -26,7 +26,7 @@ impl VirtualTable for ErasuresTable {
         c"CREATE TABLE x(reference TEXT, state TEXT, requested INTEGER, erased INTEGER, \
           kept INTEGER, blocker TEXT, name TEXT, stream TEXT, events INTEGER, until INTEGER, \
           detail TEXT, requested_ns INTEGER HIDDEN, until_ns INTEGER HIDDEN, \
-          reference_hash BLOB HIDDEN)"
+          reference_hash BLOB HIDDEN, unnotified TEXT HIDDEN)"
     }
 
     fn state(&self) -> &QueryState {
@@ -82,6 +82,7 @@ impl TableCursor for ErasuresCursor {
             return Cell::Null.output(&self.state, output);
         };
         let unless_zero = |number| if number == 0 { Cell::Null } else { Cell::unsigned(number) };
+        let names;
         let cell = match column {
             0 => Cell::text_or_null(request.reference.as_bytes()),
             1 => Cell::Text(if blocker.kind.is_empty() { b"complete" } else { b"open" }),
@@ -96,7 +97,11 @@ impl TableCursor for ErasuresCursor {
             10 => Cell::text_or_null(blocker.detail.as_bytes()),
             11 => Cell::unsigned(request.requested_ns),
             12 => unless_zero(blocker.until_ns),
-            _ => Cell::Blob(&request.reference_hash),
+            13 => Cell::Blob(&request.reference_hash),
+            _ => {
+                names = serde_json::json!(request.unnotified).to_string();
+                Cell::Text(names.as_bytes())
+            }
         };
         cell.output(&self.state, output)
     }

@@ -7,6 +7,7 @@
 mod access;
 mod all_events;
 mod all_events_scan;
+mod attestations;
 mod attribute_scan;
 mod attributes;
 mod audit;
@@ -39,6 +40,7 @@ mod wanted;
 
 pub(super) use self::access::AccessTable;
 pub(super) use self::all_events::{ASSUMED_EVENTS, AllEventsTable};
+pub(super) use self::attestations::{ATTESTATIONS_TABLE, AttestationsTable};
 pub(super) use self::audit::AuditTable;
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};
 pub(super) use self::columns::MAX_PATHS;

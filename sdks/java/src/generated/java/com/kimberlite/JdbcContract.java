@@ -93,7 +93,8 @@ final class JdbcContract {
                             "*",
                             "requested_ns",
                             "until_ns",
-                            "reference_hash"),
+                            "reference_hash",
+                            "unnotified"),
                     List.of())),
             Map.entry("_events", new Table(
                     List.of(

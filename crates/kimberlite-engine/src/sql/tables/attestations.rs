@@ -1,0 +1,111 @@
+//! The table `_attestations`. Looking up a row records it in `_audit`, and the row has that
+//! record's id, so that the caller can prove it under a signed checkpoint.
+
+use std::ffi::{CStr, c_int};
+use std::sync::Arc;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::attribute_scan::check;
+use super::bounds::Comparison;
+use super::cell::Cell;
+use super::operands::Operands;
+use super::scan_plan::comparison_of;
+use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
+use crate::sql::Attestation;
+use crate::sql::running::QueryState;
+
+pub(crate) const ATTESTATIONS_TABLE: &str = "_attestations";
+
+// A plan's number is the column that it looks up, or `COLUMN_ID` if there is none.
+const COLUMN_ID: c_int = 0;
+const COLUMN_MANIFEST: c_int = 1;
+const COLUMN_ERASURE: c_int = 2;
+
+pub(crate) struct AttestationsTable(pub(crate) Arc<QueryState>);
+
+impl VirtualTable for AttestationsTable {
+    type Cursor = AttestationsCursor;
+
+    fn schema() -> &'static CStr {
+        c"CREATE TABLE x(id INTEGER, manifest TEXT, erasure TEXT)"
+    }
+
+    fn state(&self) -> &QueryState {
+        &self.0
+    }
+
+    fn plan(&self, request: &mut PlanRequest<'_>) {
+        for (index, (column, operator, usable)) in request.conditions().into_iter().enumerate() {
+            let is_equal = usable && matches!(comparison_of(operator), Some(Comparison::Equal));
+            if is_equal && matches!(column, COLUMN_MANIFEST | COLUMN_ERASURE) {
+                request.consume(index, 0);
+                return request.respond(column, 1, 1.0, true);
+            }
+        }
+        request.respond(COLUMN_ID, 1 << 40, 1e60, false);
+    }
+
+    fn open(&self) -> AttestationsCursor {
+        AttestationsCursor { state: self.0.clone(), row: None, is_at_end: true }
+    }
+}
+
+pub(crate) struct AttestationsCursor {
+    state: Arc<QueryState>,
+    row: Option<(u64, Attestation)>,
+    is_at_end: bool,
+}
+
+impl TableCursor for AttestationsCursor {
+    fn state(&self) -> &QueryState {
+        &self.state
+    }
+
+    fn filter(
+        &mut self,
+        plan: i32,
+        operands: &Operands<'_>,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<(), Error> {
+        // The commit blocks, so it needs a query thread.
+        check(!self.state.is_short())?;
+        // A second lookup is rejected, because a join could otherwise fill the audit trail.
+        let attestation = match (plan, operands.short_string(0), &self.row) {
+            (COLUMN_MANIFEST, Some(sha256), None) => Attestation::Manifest(sha256),
+            (COLUMN_ERASURE, Some(reference), None) => Attestation::Erasure(reference),
+            _ => {
+                let detail = "the table _attestations needs exactly one string to look up; add \
+                              WHERE manifest = ? or WHERE erasure = ?";
+                return Err(Error::new(ErrorCode::QueryExecution, detail));
+            }
+        };
+        let id = self.state.snapshot()?.attest(&attestation, &|| check(may_continue()))?;
+        (self.row, self.is_at_end) = (Some((id, attestation)), false);
+        Ok(())
+    }
+
+    fn advance(&mut self) {
+        self.is_at_end = true;
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.is_at_end
+    }
+
+    fn id(&self) -> i64 {
+        0
+    }
+
+    fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
+        let cell = match (column, &self.row) {
+            (COLUMN_ID, Some((id, _))) => Cell::unsigned(*id),
+            (COLUMN_MANIFEST, Some((_, Attestation::Manifest(text))))
+            | (COLUMN_ERASURE, Some((_, Attestation::Erasure(text)))) => {
+                Cell::Text(text.as_bytes())
+            }
+            _ => Cell::Null,
+        };
+        cell.output(&self.state, output)
+    }
+}
