@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
     holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, sign, streams, tail, transact, verify, views,
+    repair, restore, sign, streams, subject_request, tail, transact, verify, views,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -54,6 +54,7 @@ pub(crate) enum Command {
     Sign(sign::Args),
     Prove(prove::Args),
     Audit(audit::Args),
+    SubjectRequest(subject_request::Args),
     Holds(holds::Args),
     Policies(policies::Args),
     Quotas(quotas::Args),

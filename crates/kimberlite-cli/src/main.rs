@@ -10,6 +10,7 @@ mod failure;
 mod key_options;
 mod output;
 mod proof_files;
+mod reports;
 mod rows;
 mod shell;
 mod signals;
@@ -35,7 +36,7 @@ use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
     holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, sign, streams, tail, transact, verify, views,
+    repair, restore, sign, streams, subject_request, tail, transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -106,6 +107,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Sign(args) => runtime.block_on(sign::run(&args, signals)),
         Command::Prove(args) => runtime.block_on(prove::run(&args, signals)),
         Command::Audit(args) => runtime.block_on(audit::run(&args, signals)),
+        Command::SubjectRequest(args) => runtime.block_on(subject_request::run(&args, signals)),
         Command::Quotas(args) => runtime.block_on(quotas::run(&args, signals)),
         Command::Holds(args) => runtime.block_on(holds::run(&args, signals)),
         Command::Policies(args) => runtime.block_on(policies::run(&args, signals)),

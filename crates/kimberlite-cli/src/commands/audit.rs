@@ -14,9 +14,6 @@ use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
 use crate::time;
 
-/// The index of `events` in the report.
-const EVENTS_COLUMN: usize = 8;
-
 /// Reports who accessed a subject's events, oldest first
 ///
 /// Covers all PHI streams and requires the auditor or admin role. The column seen is certain if the
@@ -63,24 +60,49 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let params = subjects.chain([integer(args.since.unwrap_or(0))]).collect();
     let style = QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
     let work = async |client: Client| {
-        let mut out = match &args.output {
+        let out = match &args.output {
             None => Output::stdout(),
             Some(path) => Output::create(path, true)?,
         };
-        let mut has_gaps = false;
-        let inspect = |batch: &QueryResult| {
-            has_gaps |= batch.rows().any(|row| row.i64(EVENTS_COLUMN) == Ok(0));
-        };
-        let rows = inspect_statement_rows(&client, &sql, &style, &mut out, inspect);
-        signals.interruptible(rows).await?;
-        out.finish()?;
-        if has_gaps {
-            note(
-                "warning: the report may be incomplete because events or audit records were \
-                 erased or have expired; see the rows with 0 events",
-            );
-        }
+        warn_of_gaps(&signals.interruptible(report_rows(&client, &sql, &style, out)).await?);
         Ok(())
     };
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+}
+
+/// What the rows of a report amount to.
+#[derive(Default)]
+pub(super) struct ReportTotals {
+    /// The number of rows that are not `incomplete`.
+    pub(super) accesses: u64,
+    has_gaps: bool,
+}
+
+/// Writes a report whose rows come from `_access`, and completes the output.
+pub(super) async fn report_rows(
+    client: &Client,
+    sql: &str,
+    style: &QueryStyle,
+    mut out: Output,
+) -> CliResult<ReportTotals> {
+    let mut totals = ReportTotals::default();
+    let inspect = |batch: &QueryResult| {
+        for row in batch.rows() {
+            let is_marker = row.get::<String>("seen").is_ok_and(|seen| seen == "incomplete");
+            totals.accesses += u64::from(!is_marker);
+            totals.has_gaps |= is_marker || row.get::<i64>("events") == Ok(0);
+        }
+    };
+    inspect_statement_rows(client, sql, style, &mut out, inspect).await?;
+    out.finish()?;
+    Ok(totals)
+}
+
+pub(super) fn warn_of_gaps(totals: &ReportTotals) {
+    if totals.has_gaps {
+        note(
+            "warning: the report may be incomplete after an erasure, expiry, restore or repair; \
+             see the rows that are incomplete or have 0 events",
+        );
+    }
 }

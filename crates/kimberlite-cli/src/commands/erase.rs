@@ -3,18 +3,22 @@
 use std::path::PathBuf;
 
 use clap::ArgGroup;
-use kimberlite::{Client, EraseOptions, ErasureReceipt};
+use kimberlite::{Client, EraseOptions, ErasureReceipt, Value};
 
 use super::clock::print_warnings;
 use super::ranges::print_first_ranges;
-use super::removals::{RemovalOptions, check_kept, conclude, print_blockers, with_spinner};
+use super::removals::{
+    RemovalOptions, check_kept, conclude, print_blockers, print_unnotified, with_spinner,
+};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
 use crate::output::confirm::confirm;
 use crate::output::{Output, add_hint, note};
+use crate::reports::{UNNOTIFIED_SQL, distinct};
+use crate::rows::integer;
 use crate::signals::Signals;
 
-/// Permanently erases the events of a subject or a stream
+/// Permanently erases the events of subjects or of a stream
 ///
 /// Shows a dry run and asks first. Needs allow_removal. The exit code is 6 if a hold or retention
 /// period protects some of the events; the others are still erased. To finish an interrupted
@@ -31,9 +35,9 @@ pub(crate) struct Args {
     #[arg(long)]
     reference: String,
 
-    /// Erases only events with exactly this subject
+    /// Erases only events with exactly this subject; repeat for a person who has several
     #[arg(long, group = "selection")]
-    subject: Option<String>,
+    subject: Vec<String>,
 
     /// Erases only events of this stream
     #[arg(long, group = "selection", value_name = "NAME")]
@@ -67,28 +71,27 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 
 async fn erase(args: &Args, client: &Client) -> CliResult<()> {
     let file = args.receipt.as_ref().map(|path| Output::create(path, true)).transpose()?;
-    let (mut options, mut out) = (selection(args, client).await?, Output::stdout());
-    options.dry_run = true;
-    let preview = with_spinner("searching", client.erase(&args.reference, &options)).await?;
-    print_preview(&mut out, client, &preview).await?;
-    if new(&preview) == 0 && preview.kept == 0 {
-        let hint = args.subject.as_ref().map_or("", |_| "; subjects are compared byte for byte");
-        note(&format!("warning: no remaining event matches{hint}"));
-    } else if preview.erased_earlier > 0 {
-        note("warning: continuing the request with this reference; a new request needs a new one");
-    }
+    let (calls, mut out) = (selections(args, client).await?, Output::stdout());
+    let planned = preview(&mut out, client, &args.reference, &calls).await?;
     if args.removal.dry_run {
         return Ok(());
     }
-    let question = format!("Events to erase: {}. This cannot be undone. Erase?", new(&preview));
+    let question = format!("Events to erase: {planned}. This cannot be undone. Erase?");
     confirm(&question, args.removal.yes).await?;
     if file.is_some() {
         let signed = with_spinner("signing", client.signed_checkpoint(&Default::default())).await;
         signed.map_err(|e| e.during("nothing was erased, because --receipt needs a signature"))?;
     }
-    options.dry_run = false;
-    let receipt = with_spinner("erasing", client.erase(&args.reference, &options)).await;
-    let receipt = receipt.map_err(|e| add_hint(e, "the erasure may be incomplete; repeat it"))?;
+    // A receipt covers all earlier calls with its reference, so the last one covers the request.
+    let (mut erased, mut last) = (0, None);
+    for options in &calls {
+        let receipt = with_spinner("erasing", client.erase(&args.reference, options)).await;
+        let receipt =
+            receipt.map_err(|e| add_hint(e, "the erasure may be incomplete; repeat it"))?;
+        erased += new(&receipt);
+        last = Some(receipt);
+    }
+    let receipt = last.ok_or_else(|| Failure::usage("nothing is selected"))?;
     if let Some(mut file) = file {
         if receipt.proof.is_empty() {
             return Err(Failure::failed(
@@ -99,23 +102,69 @@ async fn erase(args: &Args, client: &Client) -> CliResult<()> {
         file.text(&receipt.proof)?;
         file.finish()?;
     }
-    let (erased, kept, position) = (new(&receipt), receipt.kept, receipt.position);
+    let (kept, position) = (receipt.kept, receipt.position);
     out.line(&format!("erased: {erased}, kept: {kept}; searched up to position {position}"))?;
     let blockers = print_blockers(&mut out, client, &args.reference).await;
     blockers.map_err(|e| e.during("the erasure is committed, but its state is unknown"))?;
+    let readers = print_readers(&mut out, client, &args.reference, &receipt).await;
+    readers.map_err(|e| e.during("the erasure is committed, but its readers are unknown"))?;
     out.flush()?;
     conclude(client, Some(&args.reference), args.removal.now).await?;
     check_kept(kept)
 }
 
-async fn selection(args: &Args, client: &Client) -> CliResult<EraseOptions> {
+/// The options of each call: one for each subject, or a single one without a subject.
+async fn selections(args: &Args, client: &Client) -> CliResult<Vec<EraseOptions>> {
     let mut options = EraseOptions::default();
-    (options.subject, options.prefix) = (args.subject.clone(), args.prefix.clone());
+    options.prefix.clone_from(&args.prefix);
     options.offsets.clone_from(&args.offsets);
     if let Some(name) = &args.stream {
         options.stream = Some(find_stream(client, name).await?.stream_id.into());
     }
-    Ok(options)
+    if args.subject.is_empty() {
+        return Ok(vec![options]);
+    }
+    Ok(distinct(&args.subject).into_iter().map(|name| options.clone().subject(name)).collect())
+}
+
+/// Prints the dry run of each call, and returns the number of events that they would erase.
+async fn preview(
+    out: &mut Output,
+    client: &Client,
+    reference: &str,
+    calls: &[EraseOptions],
+) -> CliResult<u64> {
+    let (mut planned, mut continues) = (0, false);
+    for options in calls {
+        let dry_run = options.clone().dry_run(true);
+        let preview = with_spinner("searching", client.erase(reference, &dry_run)).await?;
+        let subject = options.subject.as_ref().filter(|_| calls.len() > 1);
+        let label = subject.map_or(String::new(), |subject| format!(" for {subject:?}"));
+        out.line(&format!("dry run{label}: events to erase: {}", new(&preview)))?;
+        print_preview(out, client, reference, &preview).await?;
+        if new(&preview) == 0 && preview.kept == 0 {
+            let hint = options.subject.as_ref().map(|_| "; subjects are compared byte for byte");
+            note(&format!("warning: no remaining event matches{}", hint.unwrap_or_default()));
+        } else {
+            continues |= preview.erased_earlier > 0;
+        }
+        planned += new(&preview);
+    }
+    if continues {
+        note("warning: continuing the request with this reference; a new request needs a new one");
+    }
+    Ok(planned)
+}
+
+/// Prints the readers that the call with this receipt has found.
+async fn print_readers(
+    out: &mut Output,
+    client: &Client,
+    reference: &str,
+    receipt: &ErasureReceipt,
+) -> CliResult<()> {
+    let params = vec![Value::String(reference.to_string()), integer(receipt.position)];
+    print_unnotified(out, client, UNNOTIFIED_SQL, params).await
 }
 
 /// The events that this call erases.
@@ -126,9 +175,9 @@ fn new(receipt: &ErasureReceipt) -> u64 {
 async fn print_preview(
     out: &mut Output,
     client: &Client,
+    reference: &str,
     preview: &ErasureReceipt,
 ) -> CliResult<()> {
-    out.line(&format!("dry run: events to erase: {}", new(preview)))?;
     print_first_ranges(out, client, "  erase", &preview.ranges).await?;
     print_first_ranges(out, client, "  keep", &preview.kept_ranges).await?;
     let counts = [
@@ -141,6 +190,7 @@ async fn print_preview(
     for (count, label) in counts.iter().filter(|(count, _)| *count > 0) {
         out.line(&format!("  {label}: {count}"))?;
     }
+    print_readers(out, client, reference, preview).await?;
     if preview.kept > 0 {
         print_warnings(out, client).await?;
     }

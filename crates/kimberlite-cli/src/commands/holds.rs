@@ -7,6 +7,7 @@ use super::read::table_name;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note};
+use crate::reports::distinct;
 use crate::rows::{self, RowFormat};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, statement_rows};
@@ -22,6 +23,7 @@ fn list_sql(format: RowFormat) -> String {
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   kimberlite holds place case-12 --subject patient/9
+  kimberlite holds place case-13 --subject patient/7 --subject lab/1042
   kimberlite holds
   kimberlite holds release case-12"
 )]
@@ -78,10 +80,11 @@ enum Action {
     List(ListArgs),
     /// Holds existing and future events; without options, all of the tenant's
     Place(PlaceArgs),
-    /// Releases a hold; needs allow_removal
+    /// Releases holds; needs allow_removal
     Release {
-        /// The hold's name
-        name: String,
+        /// The name of each hold
+        #[arg(required = true)]
+        name: Vec<String>,
         #[command(flatten)]
         connection: ConnectionOptions,
     },
@@ -96,9 +99,10 @@ struct PlaceArgs {
     #[arg(long, value_name = "NAME")]
     stream: Option<String>,
 
-    /// Holds only events with exactly this subject
+    /// Holds only events with exactly this subject. If it is repeated, each subject gets a hold,
+    /// named NAME/1, NAME/2 and so on
     #[arg(long)]
-    subject: Option<String>,
+    subject: Vec<String>,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -106,39 +110,52 @@ struct PlaceArgs {
 
 /// Runs the action.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    let line = match &args.action {
+    let mut lines = Vec::new();
+    let result = match &args.action {
         None => return args.list.print(list_sql, signals).await,
         Some(Action::List(list)) => return list.print(list_sql, signals).await,
         Some(Action::Place(args)) => {
-            let work = async |client: Client| signals.interruptible(place(&client, args)).await;
-            args.connection.with_client(DatabaseMode::MustExist, signals, work).await?
+            let work = async |client: Client| {
+                signals.interruptible(place(&client, args, &mut lines)).await
+            };
+            args.connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
         Some(Action::Release { name, connection }) => {
-            let work = async |client: Client| signals.interruptible(release(&client, name)).await;
-            connection.with_client(DatabaseMode::MustExist, signals, work).await?
+            let work = async |client: Client| {
+                signals.interruptible(release(&client, name, &mut lines)).await
+            };
+            connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
     };
+    // The holds that were changed before a failure are reported too.
     let mut out = Output::stdout();
-    out.line(&escape::text(&line))?;
-    out.flush()
+    let printed = lines.iter().try_for_each(|line| out.line(&escape::text(line)));
+    result.and(printed.and_then(|()| out.flush()))
 }
 
-async fn place(client: &Client, args: &PlaceArgs) -> CliResult<String> {
+async fn place(client: &Client, args: &PlaceArgs, lines: &mut Vec<String>) -> CliResult<()> {
     let mut options = PlaceHoldOptions::default();
-    options.subject.clone_from(&args.subject);
     let mut table = String::from("_events");
     if let Some(name) = &args.stream {
         let info = find_stream(client, name).await?;
         (options.stream, table) = (Some(info.stream_id.into()), table_name(&info));
     }
-    let placed = client.place_hold(&args.name, &options).await?;
-    if let Some(subject) = &args.subject {
-        warn_if_unmatched(client, &table, subject).await;
+    let subjects = distinct(&args.subject);
+    for index in 0..subjects.len().max(1) {
+        let name = match subjects.len() {
+            0 | 1 => args.name.clone(),
+            _ => format!("{}/{}", args.name, index + 1),
+        };
+        options.subject = subjects.get(index).map(ToString::to_string);
+        lines.push(match client.place_hold(&name, &options).await?.created {
+            true => format!("placed hold {name}"),
+            false => format!("hold {name} is already in place"),
+        });
+        if let Some(subject) = &options.subject {
+            warn_if_unmatched(client, &table, subject).await;
+        }
     }
-    Ok(match placed.created {
-        true => format!("placed hold {}", args.name),
-        false => format!("hold {} is already in place", args.name),
-    })
+    Ok(())
 }
 
 /// A mistyped subject protects nothing. It is not an error, because holds also cover future events.
@@ -156,10 +173,13 @@ async fn warn_if_unmatched(client: &Client, table: &str, subject: &str) {
     note(&format!("warning: {}", escape::text(&warning)));
 }
 
-async fn release(client: &Client, name: &str) -> CliResult<String> {
-    if !client.release_hold(name).await?.released {
-        return Err(Failure::new(exit::NOT_FOUND, format!("there is no hold {name:?}"))
-            .hint("`kimberlite holds` lists all holds"));
+async fn release(client: &Client, names: &[String], lines: &mut Vec<String>) -> CliResult<()> {
+    for name in distinct(names) {
+        if !client.release_hold(name).await?.released {
+            return Err(Failure::new(exit::NOT_FOUND, format!("there is no hold {name:?}"))
+                .hint("`kimberlite holds` lists all holds"));
+        }
+        lines.push(format!("released hold {name}"));
     }
-    Ok(format!("released hold {name}"))
+    Ok(())
 }

@@ -2,6 +2,7 @@
 //! them, and `main` calls the one that was chosen.
 
 pub(crate) mod append;
+mod attestations;
 mod attribute_options;
 pub(crate) mod audit;
 pub(crate) mod backup;
@@ -36,6 +37,7 @@ pub(crate) mod restore;
 mod salvage;
 pub(crate) mod sign;
 pub(crate) mod streams;
+pub(crate) mod subject_request;
 pub(crate) mod tail;
 pub(crate) mod transact;
 pub(crate) mod verify;

@@ -1,13 +1,16 @@
 //! The command `kimberlite removals`, and what `erase` and `expire` have in common.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{Client, Error, ErrorCode, MemberRemoval, RemovalStatus, RemovalStatusOptions};
+use kimberlite::{
+    Client, Error, ErrorCode, MemberRemoval, RemovalStatus, RemovalStatusOptions, Value,
+};
 use kimberlite_backup::{Source, register};
 
+use super::attestations::attest;
 use super::clock::print_warnings;
 use super::holds::ListArgs;
 use crate::backup_keys::{BackupKeyOptions, encryption};
@@ -42,6 +45,8 @@ const BLOCKERS_SQL: &str = "SELECT coalesce('kept in ' || stream || ': ' || even
 
 const WORKERS_SQL: &str = "SELECT name FROM _erasures WHERE reference = ? AND blocker = 'worker'";
 
+const UNNOTIFIED_SQL: &str = "SELECT unnotified FROM _erasures WHERE reference = ? LIMIT 1";
+
 const STATE_SQL: &str = "SELECT DISTINCT state FROM _erasures WHERE reference = ?";
 
 /// Lists erased and expired events, or shows whether they have left the disks
@@ -52,7 +57,8 @@ const STATE_SQL: &str = "SELECT DISTINCT state FROM _erasures WHERE reference = 
   kimberlite removals
   kimberlite removals open
   kimberlite removals status request-81
-  kimberlite removals status --now"
+  kimberlite removals status --now
+  kimberlite removals statement request-81 --output request-81.statement"
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -75,6 +81,11 @@ enum Action {
     /// whether the request is open, complete or unknown; a backup keeps it open even with exit
     /// code 0.
     Status(StatusArgs),
+    /// Writes the database's signed statement that an erasure request is complete
+    ///
+    /// `kimberlite verify --proof` checks it without a database. Needs the admin or auditor role,
+    /// and a signing key in the database. The exit code is 6 while the request is open.
+    Statement(StatementArgs),
     /// States that a request's calls have been repeated, where the database cannot tell
     ///
     /// Clears the blockers `interrupted` and `unknown`, so repeat those calls first. It erases
@@ -106,6 +117,19 @@ struct StatusArgs {
     /// Compacts immediately and waits for every member; needs allow_removal
     #[arg(long)]
     now: bool,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct StatementArgs {
+    /// The erasure's reference
+    reference: String,
+
+    /// Writes to this new file
+    #[arg(short, long, value_name = "FILE")]
+    output: PathBuf,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -183,11 +207,27 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             let work = async |client: Client| signals.interruptible(settle(&client, args)).await;
             args.connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
+        Some(Action::Statement(args)) => {
+            let work = async |client: Client| signals.interruptible(state(&client, args)).await;
+            args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+        }
         Some(Action::Status(args)) => {
             let work = async |client: Client| signals.interruptible(show(&client, args)).await;
             args.connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
     }
+}
+
+async fn state(client: &Client, args: &StatementArgs) -> CliResult<()> {
+    let mut file = Output::create(&args.output, true)?;
+    // Without a signing key, this fails before the statement is recorded.
+    client.signed_checkpoint(&Default::default()).await?;
+    file.text(&attest(client, "erasure", &args.reference).await?)?;
+    file.finish()?;
+    let mut out = Output::stdout();
+    out.line("request: complete")?;
+    print_request_readers(&mut out, client, &args.reference).await?;
+    out.finish()
 }
 
 async fn settle(client: &Client, args: &SettleArgs) -> CliResult<()> {
@@ -237,6 +277,33 @@ pub(super) async fn print_blockers(
     }
 }
 
+/// Prints the readers without removal notices, which a statement returns as one JSON array.
+pub(super) async fn print_unnotified(
+    out: &mut Output,
+    client: &Client,
+    sql: &str,
+    params: Vec<Value>,
+) -> CliResult<()> {
+    let listed = match client.query_as::<(Option<String>,)>(sql, params).await {
+        Err(error) if is_table_unavailable(&error) => None,
+        rows => rows?.pop().and_then(|(names,)| serde_json::from_str::<Vec<String>>(&names?).ok()),
+    };
+    if listed.is_none() {
+        note("warning: cannot list the readers that take no removal notices");
+    }
+    listed.iter().flatten().try_for_each(|name| {
+        out.line(&format!("  reader {name:?} takes no removal notices; delete its copies yourself"))
+    })
+}
+
+async fn print_request_readers(
+    out: &mut Output,
+    client: &Client,
+    reference: &str,
+) -> CliResult<()> {
+    print_unnotified(out, client, UNNOTIFIED_SQL, vec![Value::String(reference.into())]).await
+}
+
 /// One column of a request's rows in `_erasures`, escaped for the terminal.
 async fn query_request(client: &Client, sql: &str, reference: &str) -> Result<Vec<String>, Error> {
     let rows = client.query_as::<(String,)>(sql, (reference,)).await?;
@@ -263,6 +330,7 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     if let Some(reference) = &args.reference {
         out.line(&format!("erased: {}, kept: {}", status.erased, status.kept))?;
         print_blockers(&mut out, client, reference).await?;
+        print_request_readers(&mut out, client, reference).await?;
     }
     if status.position > 0 {
         status.members.iter().try_for_each(|member| out.line(&describe(member)))?;

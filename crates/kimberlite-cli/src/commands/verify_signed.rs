@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Client, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
 
+use super::attestations::verify_manifest;
 use super::prove::warn_of_disclosure;
 use super::ranges::print_ranges;
 use crate::connect::{ConnectionOptions, DatabaseMode};
@@ -29,6 +30,11 @@ pub(crate) struct SignedOptions {
     #[arg(long, value_name = "FILE", group = "signed")]
     signed_checkpoint: Option<PathBuf>,
 
+    /// Verifies the directory of a subject's request without a database
+    #[arg(long, value_name = "DIRECTORY", group = "signed", requires = "origin",
+          conflicts_with_all = ["proof", "signed_checkpoint", "offline"])]
+    manifest: Option<PathBuf>,
+
     /// The database's public key, or a file that contains it; repeat to accept any of several
     #[arg(long, value_name = "KEY", requires = "signed")]
     public_key: Vec<String>,
@@ -48,7 +54,7 @@ pub(crate) struct SignedOptions {
 
 impl SignedOptions {
     pub(super) fn file(&self) -> Option<&PathBuf> {
-        self.proof.as_ref().or(self.signed_checkpoint.as_ref())
+        self.proof.as_ref().or(self.signed_checkpoint.as_ref()).or(self.manifest.as_ref())
     }
 
     /// Verifies the contents of [`SignedOptions::file`].
@@ -58,6 +64,9 @@ impl SignedOptions {
         connection: &ConnectionOptions,
         signals: &Signals,
     ) -> CliResult<()> {
+        if let (Some(directory), Some(origin)) = (&self.manifest, &self.origin) {
+            return verify_manifest(directory, &self.keys()?, origin);
+        }
         let (keys, text, mut out) = (self.keys()?, read_text(file)?, Output::stdout());
         if let Some(origin) = &self.origin {
             if self.proof.is_some() {

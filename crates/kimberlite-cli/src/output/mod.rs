@@ -187,7 +187,7 @@ impl Drop for PartialFile {
     }
 }
 
-fn already_exists(path: &Path) -> Failure {
+pub(crate) fn already_exists(path: &Path) -> Failure {
     Failure::new(crate::failure::exit::CONFLICT, format!("{} already exists", path.display()))
         .hint("choose another file, or remove it first")
 }

@@ -39,6 +39,7 @@ mod released;
 mod removal;
 mod resume;
 mod retention;
+mod subject_request;
 mod tables;
 #[cfg(target_os = "linux")]
 mod terminal;
