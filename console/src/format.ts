@@ -51,6 +51,11 @@ export function visible(text: string): string {
   );
 }
 
+/** Quotes a name, and makes its spaces visible. */
+export function quoted(name: string): string {
+  return `“${visible(name).replace(/\s/g, '␣')}”`;
+}
+
 /** Decodes UTF-8, or returns undefined. A prefix may end inside a character. */
 export function utf8(bytes: Uint8Array, isPrefix = false): string | undefined {
   try {

@@ -5,6 +5,7 @@ import './browser/screens.js';
 import './browser/editor.js';
 import './browser/navigation.js';
 import './browser/reports.js';
+import './browser/requests.js';
 import './browser/readers.js';
 import './browser/sessions.js';
 import './browser/scale.js';

@@ -122,9 +122,13 @@ export class User implements AsyncDisposable {
   }
 
   async download(button: string): Promise<string> {
+    return (await this.downloadBytes(button)).toString();
+  }
+
+  async downloadBytes(button: string): Promise<Buffer> {
     const [file] = await Promise.all([this.page.waitForEvent('download'), this.press(button)]);
     assert.doesNotMatch(file.suggestedFilename(), /patient/);
-    return readFileSync(await file.path(), 'utf8');
+    return readFileSync(await file.path());
   }
 
   /** Saves the screen in both color schemes if KIMBERLITE_SCREENSHOTS names a directory. */

@@ -1,25 +1,29 @@
-/** The erasure requests that are not complete, with a row for each thing that blocks one. */
+/** The erasure requests: what blocks each open one, and the statement of each complete one. */
 
 import type { VNode } from 'preact';
 import { useSession } from '../auth/session.js';
+import { download } from '../download.js';
 import { count, time } from '../format.js';
-import { useLoad } from '../ui/hooks.js';
-import { Badge, Loaded } from '../ui/parts.js';
+import { attest } from '../reports.js';
+import { useAction, useLoad } from '../ui/hooks.js';
+import { Badge, Failure, Loaded } from '../ui/parts.js';
 import { type Column, ListTable } from '../ui/table.js';
 
 interface BlockerRow {
   reference: string | null;
+  erased: number;
+  unnotified: string;
   requested: number;
-  blocker: string;
+  blocker: string | null;
   name: string | null;
   stream: string | null;
   events: number | null;
   until: number | null;
-  detail: string;
+  detail: string | null;
 }
 
-const OPEN = `SELECT reference, requested, blocker, name, stream, events, until, detail
-  FROM _erasures WHERE state = 'open'`;
+const REQUESTS = `SELECT reference, requested, erased, unnotified, blocker, name, stream, events,
+  until, detail FROM _erasures`;
 
 const COLUMNS: Column<BlockerRow>[] = [
   ['Reference', (row) => row.reference ?? 'Unknown'],
@@ -39,9 +43,39 @@ const COLUMNS: Column<BlockerRow>[] = [
   ['Details', (row) => row.detail, 'wrap'],
 ];
 
-export function OpenErasures({ round }: { round: number }): VNode {
+/** The database issues a statement only for a complete request, and otherwise names a blocker. */
+export function SaveStatement({ reference }: { reference: string }): VNode {
   const { client } = useSession();
-  const blockers = useLoad((signal) => client.query<BlockerRow>(OPEN, [], { signal }), [round]);
+  const saving = useAction();
+  const save = async (signal: AbortSignal): Promise<void> => {
+    // Without a signing key, this fails before the statement is recorded.
+    await client.signedCheckpoint({ signal });
+    download('erasure-statement.tlog-proof', [await attest(client, 'erasure', reference, signal)]);
+  };
+  return (
+    <div>
+      <button aria-busy={saving.busy} onClick={() => saving.run(save)}>
+        Download signed statement
+      </button>
+      <Failure error={saving.error} />
+    </div>
+  );
+}
+
+const COMPLETE_COLUMNS: Column<BlockerRow>[] = [
+  ...COLUMNS.slice(0, 2),
+  ['Erased', (row) => count(row.erased), 'number'],
+  ['Readers without notices', (row) => (JSON.parse(row.unnotified) as string[]).join(', '), 'wrap'],
+  [
+    'Statement',
+    ({ reference }) => reference && <SaveStatement key={reference} reference={reference} />,
+  ],
+];
+
+export function Erasures({ round }: { round: number }): VNode {
+  const { client } = useSession();
+  const blockers = useLoad((signal) => client.query<BlockerRow>(REQUESTS, [], { signal }), [round]);
+  const complete = blockers.value?.filter((row) => row.blocker === null).reverse() ?? [];
   return (
     <>
       <h2>Open erasure requests</h2>
@@ -50,11 +84,22 @@ export function OpenErasures({ round }: { round: number }): VNode {
           <ListTable
             label="Open erasure requests"
             columns={COLUMNS}
-            rows={rows}
+            rows={rows.filter((row) => row.blocker !== null)}
             empty="No erasure request is open."
           />
         )}
       </Loaded>
+      {complete.length > 0 && (
+        <>
+          <h2>Complete erasure requests</h2>
+          <ListTable
+            label="Complete erasure requests"
+            columns={COMPLETE_COLUMNS}
+            rows={complete}
+            empty=""
+          />
+        </>
+      )}
     </>
   );
 }

@@ -6,7 +6,7 @@ import { type Member, type ServerHealth, fetchHealth } from '../server.js';
 import { useLoad } from '../ui/hooks.js';
 import { Badge, Loaded } from '../ui/parts.js';
 import { type Column, Table } from '../ui/table.js';
-import { OpenErasures } from './erasures.js';
+import { Erasures } from './erasures.js';
 import { Readers } from './readers.js';
 import { RemovalProgress } from './removal.js';
 import { summarize } from './summary.js';
@@ -42,7 +42,7 @@ export function Health(): VNode {
       {status.value !== null && (
         <Loaded from={status}>{(health) => health && <Server health={health} />}</Loaded>
       )}
-      {rights.may.audit && <OpenErasures round={round} />}
+      {rights.may.audit && <Erasures round={round} />}
       <Readers round={round} />
       <Verification hasAudit={rights.may.audit} />
       {rights.may.seeRemovals && <RemovalProgress key={round} />}

@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { useSession } from '../auth/session.js';
 import { type CsvValue, csv, download } from '../download.js';
 import { count, time } from '../format.js';
+import { forSubjects } from '../reports.js';
 import { useAction, useLoad } from '../ui/hooks.js';
 import { Badge, Failure } from '../ui/parts.js';
 import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
@@ -28,7 +29,7 @@ const GAPS = "SELECT stream, timestamp FROM _access WHERE subject = ? AND seen =
 
 const REPORT = `SELECT id, datetime(timestamp, 'unixepoch') AS time_utc, subject, seen, principal,
   acting_for, purpose, operation, by_subject, stream, events, first_offset, last_offset
-  FROM _access WHERE subject = ? ORDER BY id, stream`;
+  FROM _access WHERE subject IN ({subjects}) ORDER BY id, subject, stream`;
 
 const START = [Number.MAX_SAFE_INTEGER, ''];
 
@@ -49,11 +50,13 @@ const COLUMNS: Column<AccessRow>[] = [
 ];
 
 /** Saves the whole report, including the rows that mark it as incomplete. */
-export function SaveAccessReport({ subject }: { subject: string }): VNode {
+export function SaveAccessReport({ subjects }: { subjects: readonly string[] }): VNode {
   const { client } = useSession();
   const saving = useAction();
   const save = async (signal: AbortSignal): Promise<void> => {
-    const { columns, tuples } = await client.query(REPORT, [subject], { signal });
+    const { columns, tuples } = await client.query(forSubjects(REPORT, subjects), subjects, {
+      signal,
+    });
     download('access-report.csv', [
       csv([columns.map(({ name }) => name), ...(tuples as CsvValue[][])]),
     ]);
@@ -98,7 +101,7 @@ export function Access({ subject }: { subject: string }): VNode {
       <Gaps subject={subject} />
       <PagedTable
         label="Accesses"
-        choice="access page"
+        choice={`access page of ${subject}`}
         columns={COLUMNS}
         empty="No access to this subject’s current events is recorded."
         keyOf={(row) => [row.id, row.stream]}
@@ -106,7 +109,7 @@ export function Access({ subject }: { subject: string }): VNode {
           pageOf(await client.query<AccessRow>(ACCESS, [subject, ...(after ?? START)], { signal }))
         }
       />
-      <SaveAccessReport subject={subject} />
+      <SaveAccessReport subjects={[subject]} />
       <p class="muted">
         Only PHI streams are audited. <b>Certain:</b> the events were delivered. <b>Possible:</b>{' '}
         they, or a result calculated from them, may have been. <b>Same block:</b> they were sent

@@ -1,41 +1,61 @@
 /** Erasure in three steps: a dry run, a typed confirmation and the receipt. */
 
-import type { ErasureReceipt } from '@kimberlite/wasm';
+import type { EraseSubjectOptions, ErasureReceipt } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { download } from '../download.js';
 import { count, plural, visible } from '../format.js';
+import { SaveStatement } from '../health/erasures.js';
 import { RemovalProgress } from '../health/removal.js';
-import { useAction, useLoad } from '../ui/hooks.js';
+import { UNNOTIFIED } from '../reports.js';
+import { type Load, useAction, useLoad } from '../ui/hooks.js';
 import { Facts, Failure, Field, Form, Loaded } from '../ui/parts.js';
 import { type Column, ListTable } from '../ui/table.js';
 import { SaveAccessReport } from './access.js';
 
 const TIMEOUT_MS = 600_000;
 
-export function Erasure({ subject }: { subject: string }): VNode {
+const erasesEvents = ({ erased }: ErasureReceipt): boolean => erased > 0;
+
+/** Counts the events that these calls erase, without those of earlier calls. */
+function newEvents(receipts: readonly ErasureReceipt[]): string {
+  return plural(
+    receipts.reduce((sum, call) => sum + call.erased - call.erasedEarlier, 0),
+    'event',
+  );
+}
+
+export function Erasure({ subjects }: { subjects: readonly string[] }): VNode {
   const { client } = useSession();
   const [reference, setReference] = useState('');
   const [typed, setTyped] = useState('');
-  const preview = useAction<ErasureReceipt>();
-  const erasure = useAction<ErasureReceipt>();
-  const options = { timeoutMs: TIMEOUT_MS };
+  const preview = useAction<ErasureReceipt[]>();
+  const erasure = useAction<ErasureReceipt[]>();
+  const eraseAll = async (options: EraseSubjectOptions): Promise<ErasureReceipt[]> => {
+    const receipts = [];
+    for (const subject of subjects) {
+      receipts.push(
+        await client.eraseSubject(reference, subject, { timeoutMs: TIMEOUT_MS, ...options }),
+      );
+    }
+    return receipts;
+  };
   const edit = (value: string): void => {
     preview.reset();
     setTyped('');
     setReference(value);
   };
-  if (erasure.value) return <Receipt reference={reference} receipt={erasure.value} />;
+  const [first, last] = [erasure.value?.at(0), erasure.value?.at(-1)];
+  // A receipt covers all earlier calls with its reference, so the last one covers the request.
+  if (first && last) {
+    return (
+      <Receipt reference={reference} receipt={{ ...last, erasedEarlier: first.erasedEarlier }} />
+    );
+  }
   return (
     <>
-      <Form
-        onSubmit={() =>
-          preview.run((signal) =>
-            client.eraseSubject(reference, subject, { ...options, dryRun: true, signal }),
-          )
-        }
-      >
+      <Form onSubmit={() => preview.run((signal) => eraseAll({ dryRun: true, signal }))}>
         <Field
           label="Reference"
           value={reference}
@@ -50,22 +70,31 @@ export function Erasure({ subject }: { subject: string }): VNode {
         <span class="muted hint">The reference is permanent, so it must not name a person.</span>
       </Form>
       <Loaded from={preview}>
-        {(receipt) => (
+        {(receipts) => (
           <section class="card stack" aria-label="Dry run">
-            <h2 aria-live="polite">
-              Dry run: {plural(receipt.erased - receipt.erasedEarlier, 'event')} would be erased
-            </h2>
-            <Outcome receipt={receipt} />
-            {receipt.erased > 0 && <ReportFirst subject={subject} />}
-            {receipt.erased > 0 && (
+            <h2 aria-live="polite">Dry run: {newEvents(receipts)} would be erased</h2>
+            {receipts.map((receipt, index) => (
+              <>
+                {subjects.length > 1 && <h3>{visible(subjects[index] ?? '')}</h3>}
+                <Outcome reference={reference} receipt={receipt} />
+              </>
+            ))}
+            {receipts.some(erasesEvents) && <ReportFirst subjects={subjects} />}
+            {receipts.some(erasesEvents) && (
               // No signal is passed, because leaving the screen must not interrupt an erasure.
-              <Form
-                onSubmit={() => erasure.run(() => client.eraseSubject(reference, subject, options))}
-              >
-                <Field label="Type the subject to confirm" value={typed} onValue={setTyped} />
+              <Form onSubmit={() => erasure.run(() => eraseAll({}))}>
+                <Field
+                  label={
+                    subjects.length > 1
+                      ? 'Type the subjects to confirm'
+                      : 'Type the subject to confirm'
+                  }
+                  value={typed}
+                  onValue={setTyped}
+                />
                 <button
                   class="danger"
-                  disabled={typed !== visible(subject)}
+                  disabled={typed !== visible(subjects.join(', '))}
                   aria-busy={erasure.busy}
                 >
                   Erase permanently
@@ -84,32 +113,53 @@ export function Erasure({ subject }: { subject: string }): VNode {
   );
 }
 
-function ReportFirst({ subject }: { subject: string }): VNode {
+function ReportFirst({ subjects }: { subjects: readonly string[] }): VNode {
   return (
     <>
       <p class="notice warn">
         Save the access report first if you need it. After the erasure, it can no longer list
         everyone who saw these events.
       </p>
-      <SaveAccessReport subject={subject} />
+      <SaveAccessReport subjects={subjects} />
     </>
   );
 }
 
-function Receipt({ reference, receipt }: { reference: string; receipt: ErasureReceipt }): VNode {
+interface Call {
+  reference: string;
+  receipt: ErasureReceipt;
+}
+
+/** Loads the readers that may have copies of a call's events, and take no removal notices. */
+function useUnnotified({ reference, receipt }: Call): Load<string[]> {
+  const { client } = useSession();
+  return useLoad(
+    async (signal) => {
+      const params = [reference, receipt.position];
+      const [row] = await client.query<{ names: string | null }>(UNNOTIFIED, params, { signal });
+      if (!row?.names) throw new Error('The readers without removal notices cannot be listed.');
+      return JSON.parse(row.names) as string[];
+    },
+    [reference, receipt.position],
+  );
+}
+
+function Receipt({ reference, receipt }: Call): VNode {
   const { proof, ...counts } = receipt;
+  const { busy, value: unnotified = null } = useUnnotified({ reference, receipt });
   const save = (): void =>
-    download('erasure-receipt.json', [JSON.stringify({ reference, ...counts }, null, 2)]);
+    download('erasure-receipt.json', [
+      JSON.stringify({ reference, ...counts, unnotified }, null, 2),
+    ]);
   return (
     <>
       <section class="card stack" aria-label="Receipt">
         <h2 aria-live="polite">
-          Receipt for {visible(reference)}:{' '}
-          {plural(receipt.erased - receipt.erasedEarlier, 'event')} erased
+          Receipt for {visible(reference)}: {newEvents([receipt])} erased
         </h2>
-        <Outcome receipt={receipt} />
+        <Outcome reference={reference} receipt={receipt} />
         <div class="toolbar">
-          <button class="primary" onClick={save}>
+          <button class="primary" disabled={busy} onClick={save}>
             Download receipt
           </button>
           {proof ? (
@@ -124,6 +174,7 @@ function Receipt({ reference, receipt }: { reference: string; receipt: ErasureRe
         </div>
       </section>
       <RemovalProgress reference={reference} />
+      {proof && <SaveStatement reference={reference} />}
     </>
   );
 }
@@ -151,8 +202,9 @@ function countByStream(receipt: ErasureReceipt): Map<number, StreamCount> {
   return streams;
 }
 
-function Outcome({ receipt }: { receipt: ErasureReceipt }): VNode {
+function Outcome({ reference, receipt }: Call): VNode {
   const { client } = useSession();
+  const unnotified = useUnnotified({ reference, receipt });
   const streams = countByStream(receipt);
   const names = useLoad(
     async (signal) => {
@@ -160,7 +212,7 @@ function Outcome({ receipt }: { receipt: ErasureReceipt }): VNode {
       const rows = await client.query<{ id: number; name: string }>(NAMES, [ids], { signal });
       return new Map(rows.map(({ id, name }) => [id, name]));
     },
-    [receipt],
+    [receipt.position],
   );
   const columns: Column<StreamCount>[] = [
     ['Stream', ({ id }) => names.value?.get(id) ?? `#${id}`],
@@ -176,6 +228,12 @@ function Outcome({ receipt }: { receipt: ErasureReceipt }): VNode {
           after it ends. Health lists the open requests and what blocks them.
         </p>
       )}
+      {unnotified.value?.map((name) => (
+        <p class="notice warn">
+          The reader {visible(name)} takes no removal notices. Delete its copies yourself.
+        </p>
+      ))}
+      <Failure error={unnotified.error} />
       <ListTable
         label="Affected streams"
         columns={columns}

@@ -1,11 +1,12 @@
 import type { Client, StreamEvent } from '@kimberlite/wasm';
 import { download } from '../download.js';
 import { exactTime, size, utf8 } from '../format.js';
+import { forSubjects } from '../reports.js';
 
 /** The file is assembled in memory. */
-const MAX_BYTES = 200_000_000;
+export const MAX_BYTES = 200_000_000;
 
-const STREAMS = 'SELECT DISTINCT stream FROM _events WHERE subject = ? ORDER BY stream';
+const STREAMS = 'SELECT DISTINCT stream FROM _events WHERE subject IN ({subjects}) ORDER BY stream';
 
 function line(stream: string, event: StreamEvent): string {
   const text = utf8(event.data);
@@ -27,17 +28,18 @@ function line(stream: string, event: StreamEvent): string {
   return `${JSON.stringify(fields)}\n`;
 }
 
-/** Downloads all of a subject's events as JSON lines, or nothing. Returns their number. */
-export async function exportSubject(
+/** Downloads all events of the subjects as JSON lines, or nothing. Returns their number. */
+export async function exportSubjects(
   client: Client,
-  subject: string,
+  subjects: readonly string[],
   signal: AbortSignal,
 ): Promise<number> {
   const lines = [];
   let bytes = 0;
   const encoder = new TextEncoder();
-  const options = { subjects: [subject], skipExpired: true, signal };
-  for (const { stream } of await client.query<{ stream: string }>(STREAMS, [subject], { signal })) {
+  const options = { subjects, skipExpired: true, signal };
+  const sql = forSubjects(STREAMS, subjects);
+  for (const { stream } of await client.query<{ stream: string }>(sql, subjects, { signal })) {
     const { streamId } = await client.streamInfo(stream, { signal });
     // The audit trail records what a read delivers, but only what a query may have returned.
     for await (const event of client.events(streamId, options)) {

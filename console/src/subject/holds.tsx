@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { time, visible } from '../format.js';
+import { quoted, time, visible } from '../format.js';
+import { forSubjects } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Dialog, Failure, Field, Form } from '../ui/parts.js';
 import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
@@ -15,20 +16,24 @@ interface HoldRow {
 }
 
 const HOLDS = `SELECT name, stream, subject, placed_by, placed FROM _holds
-  WHERE (subject = ? OR subject IS NULL) AND name > ? ORDER BY name LIMIT ${PAGE_ROWS + 1}`;
+  WHERE (subject IN ({subjects}) OR subject IS NULL) AND name > ?
+  ORDER BY name LIMIT ${PAGE_ROWS + 1}`;
 
 const ANY_EVENT = 'SELECT 1 FROM _events WHERE subject = ? LIMIT 1';
 
-function scope({ stream, subject }: HoldRow): string {
-  return `${subject === null ? 'every subject' : 'this subject'} in ${stream ?? 'all streams'}`;
+function scope({ stream, subject }: HoldRow, subjects: readonly string[]): string {
+  const who = subject !== null && subjects.length === 1 ? 'this subject' : subject;
+  return `${who ?? 'every subject'} in ${stream ?? 'all streams'}`;
 }
 
-const COLUMNS: Column<HoldRow>[] = [
-  ['Name', (row) => row.name],
-  ['Applies to', scope],
-  ['Placed by', (row) => row.placed_by],
-  ['Placed (UTC)', (row) => time(row.placed)],
-];
+function columnsFor(subjects: readonly string[]): Column<HoldRow>[] {
+  return [
+    ['Name', (row) => row.name],
+    ['Applies to', (row) => scope(row, subjects)],
+    ['Placed by', (row) => row.placed_by],
+    ['Placed (UTC)', (row) => time(row.placed)],
+  ];
+}
 
 function releaseColumn(onRelease: (hold: HoldRow) => void): Column<HoldRow> {
   return [
@@ -45,28 +50,35 @@ function Unmatched({ subject }: { subject: string }): VNode {
   return (
     <p class="notice warn" role="alert">
       The hold matches no events. It protects only future events with exactly the subject{' '}
-      <code>“{visible(subject).replaceAll(' ', '␣')}”</code>. Check its case and spaces.
+      <code>{quoted(subject)}</code>. Check its case and spaces.
     </p>
   );
 }
 
-export function Holds({ subject }: { subject: string }): VNode {
+export function Holds({ subjects }: { subjects: readonly string[] }): VNode {
   const { client, rights } = useSession();
   const [name, setName] = useState('');
   const [releasing, setReleasing] = useState<HoldRow>();
   const [changes, setChanges] = useState(0);
-  const [isUnmatched, setUnmatched] = useState(false);
+  const [unmatched, setUnmatched] = useState<string[]>([]);
   const change = useAction();
   const place = async (): Promise<void> => {
-    await client.placeHold(name, { subject });
+    setUnmatched([]);
+    for (const [index, subject] of subjects.entries()) {
+      // A hold has one subject, so several are numbered as by `kimberlite holds place`.
+      await client.placeHold(subjects.length > 1 ? `${name}/${index + 1}` : name, { subject });
+      setChanges((last) => last + 1);
+      const found = await client.query(ANY_EVENT, [subject]);
+      if (found.length === 0) setUnmatched((last) => [...last, subject]);
+    }
     setName('');
-    setChanges(changes + 1);
-    setUnmatched((await client.query(ANY_EVENT, [subject])).length === 0);
   };
+  const columns = columnsFor(subjects);
+  const sql = forSubjects(HOLDS, subjects);
   const release = async (hold: HoldRow): Promise<void> => {
     setReleasing(undefined);
     await client.releaseHold(hold.name);
-    setUnmatched(false);
+    setUnmatched([]);
     setChanges(changes + 1);
   };
   return (
@@ -86,16 +98,18 @@ export function Holds({ subject }: { subject: string }): VNode {
           <span class="muted hint">Held events cannot be erased and do not expire.</span>
         </Form>
       )}
-      {isUnmatched && <Unmatched subject={subject} />}
+      {unmatched.map((subject) => (
+        <Unmatched subject={subject} />
+      ))}
       <Failure error={change.error} />
       <PagedTable
         key={changes}
         label="Legal holds"
-        columns={rights.may.releaseHolds ? [...COLUMNS, releaseColumn(setReleasing)] : COLUMNS}
+        columns={rights.may.releaseHolds ? [...columns, releaseColumn(setReleasing)] : columns}
         empty="No legal hold applies to this subject."
         keyOf={(row) => row.name}
         load={async (after, signal) =>
-          pageOf(await client.query<HoldRow>(HOLDS, [subject, after ?? ''], { signal }))
+          pageOf(await client.query<HoldRow>(sql, [...subjects, after ?? ''], { signal }))
         }
       />
       {releasing && (
@@ -104,7 +118,8 @@ export function Holds({ subject }: { subject: string }): VNode {
           onClose={() => setReleasing(undefined)}
         >
           <p>
-            This hold protects {scope(releasing)}. Without it, those events can be erased or expire.
+            This hold protects {visible(scope(releasing, subjects))}. Without it, those events can
+            be erased or expire.
           </p>
           <div class="toolbar">
             <button class="danger" onClick={() => change.run(() => release(releasing))}>

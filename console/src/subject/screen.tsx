@@ -1,6 +1,7 @@
 /** Finds a subject, and shows everything about it. The server decides what the user may do. */
 
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { plural, visible } from '../format.js';
 import { navigate, useChoice } from '../routes.js';
@@ -9,21 +10,40 @@ import { useAction } from '../ui/hooks.js';
 import { Failure, Field, Form, Tabs } from '../ui/parts.js';
 import { Access } from './access.js';
 import { Erasure } from './erasure.js';
-import { exportSubject } from './export.js';
+import { exportSubjects } from './export.js';
 import { Holds } from './holds.js';
+import { Request } from './request.js';
 import { Timeline } from './timeline.js';
 
-/** Each view, and the right that it needs. */
+type View = (props: { subjects: readonly string[] }) => VNode;
+
+/** Repeats a view of one subject for each of them. */
+function separately(Single: (props: { subject: string }) => VNode): View {
+  return ({ subjects }) => (
+    <>
+      {subjects.map((subject) => (
+        <>
+          {subjects.length > 1 && <h2>{visible(subject)}</h2>}
+          <Single subject={subject} />
+        </>
+      ))}
+    </>
+  );
+}
+
+/** Each view, and whether a token may use it. */
 const VIEWS = {
-  Timeline: [Timeline, 'read'],
-  'Who saw it': [Access, 'audit'],
-  'Legal holds': [Holds, 'audit'],
-  Erasure: [Erasure, 'erase'],
-} as const;
+  Timeline: [separately(Timeline), ({ may }) => may.read],
+  'Who saw it': [separately(Access), ({ may }) => may.audit],
+  // Grants would silently leave streams out.
+  'Access request': [Request, ({ may, grants }) => may.read && may.audit && grants === null],
+  'Legal holds': [Holds, ({ may }) => may.audit],
+  Erasure: [Erasure, ({ may }) => may.erase],
+} satisfies Record<string, [View, (rights: Rights) => boolean]>;
 type ViewName = keyof typeof VIEWS;
 
-export function subjectViews({ may }: Rights): ViewName[] {
-  return (Object.keys(VIEWS) as ViewName[]).filter((name) => may[VIEWS[name][1]]);
+export function subjectViews(rights: Rights): ViewName[] {
+  return (Object.keys(VIEWS) as ViewName[]).filter((name) => VIEWS[name][1](rights));
 }
 
 export function SubjectScreen({ subject }: { subject: string | undefined }): VNode {
@@ -54,28 +74,39 @@ function Subject({ subject }: { subject: string }): VNode {
   const { client, rights } = useSession();
   const views = subjectViews(rights);
   const [view, setView] = useChoice('view', views[0] ?? 'Timeline');
+  const [subjects, setSubjects] = useChoice<readonly string[]>('subjects', [subject]);
+  const [other, setOther] = useState('');
   const exported = useAction<number>();
   const [View] = VIEWS[view];
   const show = (name: ViewName): void => {
     if (!exported.busy) exported.reset();
     setView(name);
   };
+  const add = (): void => {
+    exported.reset();
+    setSubjects([...new Set([...subjects, other])]);
+    setOther('');
+  };
   return (
     <>
       <div class="heading">
         <h1>
-          <small>Subject</small>
-          {visible(subject)}
+          <small>{subjects.length > 1 ? 'Subjects' : 'Subject'}</small>
+          {visible(subjects.join(', '))}
         </h1>
         {rights.may.read && (
           <button
             aria-busy={exported.busy}
-            onClick={() => exported.run((signal) => exportSubject(client, subject, signal))}
+            onClick={() => exported.run((signal) => exportSubjects(client, subjects, signal))}
           >
             Export events
           </button>
         )}
       </div>
+      <Form onSubmit={add}>
+        <Field label="Another subject of this person" value={other} onValue={setOther} required />
+        <button>Add subject</button>
+      </Form>
       <Failure error={exported.error} />
       {exported.value !== undefined && (
         <p class="notice good" role="status">
@@ -83,7 +114,8 @@ function Subject({ subject }: { subject: string }): VNode {
         </p>
       )}
       <Tabs label="Views" options={views} value={view} onValue={show} />
-      <View subject={subject} />
+      {/* A dry run must not outlive the subjects for which it was made. */}
+      <View key={subjects.length} subjects={subjects} />
     </>
   );
 }

@@ -57,7 +57,7 @@ export function Timeline({ subject }: { subject: string }): VNode {
     <>
       <PagedTable
         label="Timeline"
-        choice="timeline page"
+        choice={`timeline page of ${subject}`}
         columns={columns}
         empty="The streams that you can read have no events with exactly this subject."
         keyOf={(row) => [row.position, row.stream, row.id]}

@@ -93,7 +93,11 @@ test('only what a token may use is shown, and none of it is refused', async () =
     [add('b', 'auditor'), [], audit],
     [add('c', 'auditor', '--grant=read:_audit', '--grant=read:inbox'), [], audit],
     [add('d', 'admin', '--grant=read:inbox'), ['inbox'], ['Timeline']],
-    [add('e', 'admin'), ['inbox', 'visits'], ['Timeline', ...audit]],
+    [
+      add('e', 'admin'),
+      ['inbox', 'visits'],
+      ['Timeline', 'Who saw it', 'Access request', 'Legal holds'],
+    ],
   ];
   const unusable = {
     'requires your name': add('f', 'reader', '--require-actor'),

@@ -1,0 +1,159 @@
+/** A subject's request: the files of `kimberlite subject-request`, in one archive. */
+
+import { type Client, KeyUnavailableError } from '@kimberlite/wasm';
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useSession } from '../auth/session.js';
+import { type CsvValue, csv, download } from '../download.js';
+import { plural, quoted, size, utf8 } from '../format.js';
+import { ACCESSES, EVENTS, attest, forSubjects } from '../reports.js';
+import { useAction } from '../ui/hooks.js';
+import { Failure, Field, Form } from '../ui/parts.js';
+import { zip } from '../zip.js';
+import { MAX_BYTES } from './export.js';
+
+interface EventRow {
+  subject: string;
+  fields: string;
+  is_json: number;
+  data: Uint8Array;
+}
+
+interface Summary {
+  subjects: { subject: string; events: number }[];
+  accesses: number;
+  hasGaps: boolean;
+  isSigned: boolean;
+}
+
+const encode = (text: string): Uint8Array<ArrayBuffer> => new TextEncoder().encode(text);
+
+function hex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
+async function sha256(bytes: Uint8Array<ArrayBuffer>): Promise<string> {
+  return hex(new Uint8Array(await crypto.subtle.digest('SHA-256', bytes)));
+}
+
+/** JSON is copied as stored, so that no number is rounded. */
+function eventJson({ fields, is_json, data }: EventRow): string {
+  const text = utf8(data);
+  const base64 = (): string => btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(''));
+  const member =
+    text === undefined
+      ? `"data_base64": "${base64()}"`
+      : is_json
+        ? `"data": ${text}`
+        : `"text": ${JSON.stringify(text)}`;
+  return `\n${fields.replace(/\n}$/, '')},\n  ${member}\n}`;
+}
+
+async function hasSigningKey(client: Client, signal: AbortSignal): Promise<boolean> {
+  try {
+    await client.signedCheckpoint({ signal });
+    return true;
+  } catch (error) {
+    if (error instanceof KeyUnavailableError) return false;
+    throw error;
+  }
+}
+
+async function saveRequest(
+  client: Client,
+  reference: string,
+  names: readonly string[],
+  signal: AbortSignal,
+): Promise<Summary> {
+  // Browsers offer hash functions only to such pages.
+  if (!isSecureContext) throw new Error('This needs HTTPS. Use the kimberlite CLI instead.');
+  const isSigned = await hasSigningKey(client, signal);
+  const report = await client.query<{ seen: string; events: number }>(
+    forSubjects(ACCESSES, names),
+    names,
+    { signal },
+  );
+  const { position } = report;
+  const sql = forSubjects(EVENTS, names);
+  const rows = await client.queryAt<EventRow>(sql, names, { position }, { signal });
+  if (rows.reduce((bytes, row) => bytes + row.fields.length + row.data.length, 0) > MAX_BYTES) {
+    throw new Error(`The export exceeds ${size(MAX_BYTES)}. Use the kimberlite CLI instead.`);
+  }
+  const header = report.columns.map(({ name }) => name);
+  const files = new Map([
+    ['accesses.csv', encode(csv([header, ...(report.tuples as CsvValue[][])]))],
+    ['events.json', encode(`[${rows.map(eventJson).join(',')}\n]\n`)],
+  ]);
+  const hashes: Record<string, string> = {};
+  for (const [name, bytes] of files) hashes[name] = await sha256(bytes);
+  const subjects = names.map((subject) => ({
+    subject,
+    events: rows.filter((row) => row.subject === subject).length,
+  }));
+  // The audit trail keeps the manifest's hash, which must not confirm a guess of erased data.
+  const salt = hex(crypto.getRandomValues(new Uint8Array(16)));
+  const format = 'kimberlite-subject-request-1';
+  const fields = { format, reference, position, subjects, files: hashes, salt };
+  const manifest = encode(`${JSON.stringify(fields, null, 2)}\n`);
+  files.set('manifest.json', manifest);
+  if (isSigned) {
+    const proof = await attest(client, 'manifest', await sha256(manifest), signal);
+    files.set('manifest.tlog-proof', encode(proof));
+  }
+  download('subject-request.zip', zip(files, new Date()));
+  const accesses = report.filter(({ seen }) => seen !== 'incomplete').length;
+  const hasGaps = accesses < report.length || report.some(({ events }) => events === 0);
+  return { subjects, accesses, hasGaps, isSigned };
+}
+
+function Result({ subjects, accesses, hasGaps, isSigned }: Summary): VNode {
+  const events = subjects.reduce((sum, subject) => sum + subject.events, 0);
+  const warnings = [
+    ...subjects
+      .filter((entry) => entry.events === 0)
+      .map(({ subject }) => `No event has the subject ${quoted(subject)}. Check case and spaces.`),
+    hasGaps && 'The access report may be incomplete after an erasure, expiry, restore or repair.',
+    !isSigned && 'The manifest is unsigned, because the server has no signing key.',
+  ];
+  return (
+    <>
+      <p class="notice good" role="status">
+        Saved {plural(events, 'event')} and {plural(accesses, 'access record')}.
+      </p>
+      {warnings.filter(Boolean).map((warning) => (
+        <p class="notice warn" role="alert">
+          {warning}
+        </p>
+      ))}
+    </>
+  );
+}
+
+export function Request({ subjects }: { subjects: readonly string[] }): VNode {
+  const { client } = useSession();
+  const [reference, setReference] = useState('');
+  const saving = useAction<Summary>();
+  return (
+    <>
+      <Form onSubmit={() => saving.run((stop) => saveRequest(client, reference, subjects, stop))}>
+        <Field
+          label="Reference"
+          value={reference}
+          onValue={setReference}
+          placeholder="Ticket number"
+          required
+        />
+        <button class="primary" aria-busy={saving.busy}>
+          Download request
+        </button>
+      </Form>
+      <Failure error={saving.error} />
+      {saving.value && <Result {...saving.value} />}
+      <p class="muted">
+        The archive has the events, the access report and a signed manifest. Review it before you
+        send it, because it names staff, and events can mention other people. After extracting it,
+        the recipient can check it with <code>kimberlite verify --manifest</code>.
+      </p>
+    </>
+  );
+}
