@@ -96,6 +96,10 @@ kimberlite audit --subject patient/7
 kimberlite audit --subject patient/7 --since 30d --output accesses.csv
 # cut-end
 
+# cut-begin request
+kimberlite subject-request --subject patient/7 --reference request-79 --output request-79 --unsigned
+# cut-end
+
 # cut-begin verify
 kimberlite verify
 kimberlite verify visits --local    # reads every block and verifies the chain in this process

@@ -24,10 +24,12 @@ python3() { "$INTERPRETER" -S -W error "$@"; }
 GUIDE_SCRIPTS = {
     "access-control.md": "access.sh",
     "backup.md": "backup.sh",
+    "erasure.md": "erasure.sh",
     "proofs.md": "proofs.sh",
     "retention.md": "retention.sh",
     "server.md": "server.sh",
     "storage.md": "storage.sh",
+    "subject-requests.md": "subject-request.sh",
 }
 
 

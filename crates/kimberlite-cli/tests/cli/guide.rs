@@ -39,21 +39,3 @@ fn the_tour_runs() {
         assert!(out.contains(words), "{words}: {out}");
     }
 }
-
-/// The erased subject stays erased in a restored database, whose history still verifies.
-#[cfg(unix)]
-#[test]
-fn the_erasure_guide_runs() {
-    let out = run_script("erasure.sh");
-    for words in [
-        "keep visits: offset 1",
-        "erased: 2, kept: 0",
-        "reapplied the erasure",
-        "fracture",
-        "erased visits: offset 2",
-        "erasure_completed",
-    ] {
-        assert!(out.contains(words), "{words}: {out}");
-    }
-    assert!(!out.contains("asthma"), "{out}");
-}
