@@ -4,6 +4,8 @@ import type { Client } from '@kimberlite/wasm';
 
 export { default as ACCESSES } from '../../crates/kimberlite-cli/src/reports/accesses.sql';
 export { default as EVENTS } from '../../crates/kimberlite-cli/src/reports/events.sql';
+export { default as INVENTORY } from '../../crates/kimberlite-cli/src/reports/inventory.sql';
+export { default as SUBJECTS } from '../../crates/kimberlite-cli/src/reports/subjects.sql';
 export { default as UNNOTIFIED } from '../../crates/kimberlite-cli/src/reports/unnotified.sql';
 
 /** Replaces `{subjects}` with a parameter for each subject. */

@@ -94,6 +94,7 @@ kimberlite query 'SELECT id, timestamp, text FROM visits' --format arrow --outpu
 # cut-begin audit
 kimberlite audit --subject patient/7
 kimberlite audit --subject patient/7 --since 30d --output accesses.csv
+kimberlite audit --principal local --since 7d
 # cut-end
 
 # cut-begin request

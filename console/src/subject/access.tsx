@@ -1,10 +1,11 @@
+import type { Client } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useSession } from '../auth/session.js';
 import { type CsvValue, csv, download } from '../download.js';
-import { count, time } from '../format.js';
-import { forSubjects } from '../reports.js';
+import { count, quoted, time } from '../format.js';
+import { INVENTORY, forSubjects } from '../reports.js';
 import { useAction, useLoad } from '../ui/hooks.js';
-import { Badge, Failure } from '../ui/parts.js';
+import { Badge, Failure, Loaded } from '../ui/parts.js';
 import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
 
 interface AccessRow {
@@ -41,13 +42,32 @@ const COLUMNS: Column<AccessRow>[] = [
   ['Operation', (row) => (row.by_subject ? `${row.operation} of this subject` : row.operation)],
   ['Stream', (row) => row.stream],
   ['Events', (row) => count(row.events), 'number'],
-  [
-    'Seen',
-    ({ seen }) => (
-      <Badge tone={seen === 'certain' ? 'warn' : 'plain'}>{seen.replace('_', ' ')}</Badge>
-    ),
-  ],
+  ['Seen', (row) => <Seen seen={row.seen} />],
 ];
+
+export function Seen({ seen }: { seen: string }): VNode {
+  return <Badge tone={seen === 'certain' ? 'warn' : 'plain'}>{seen.replace('_', ' ')}</Badge>;
+}
+
+/** Returns a warning for each subject whose report would be empty whoever had read its events. */
+export async function unauditedWarnings(
+  client: Client,
+  subjects: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const sql = forSubjects(INVENTORY, subjects);
+  const rows = await client.query<{ subject: string; is_audited: number }>(sql, subjects, {
+    signal,
+  });
+  return subjects.flatMap((subject) => {
+    const [row, name] = [rows.find((found) => found.subject === subject), quoted(subject)];
+    if (row?.is_audited) return [];
+    return row
+      ? `The subject ${name} has no events in PHI streams, and other reads are not audited.`
+      : `No event has exactly the subject ${name}, so the report cannot show who saw it. ` +
+          'Check its case and spaces.';
+  });
+}
 
 /** Saves the whole report, including the rows that mark it as incomplete. */
 export function SaveAccessReport({ subjects }: { subjects: readonly string[] }): VNode {
@@ -85,7 +105,7 @@ function Gaps({ subject }: { subject: string }): VNode {
         <p class="notice warn">
           This report may be incomplete up to {time(timestamp)} UTC, because{' '}
           {stream === '_audit'
-            ? 'audit records have expired.'
+            ? 'audit records have expired, or the database was restored or repaired.'
             : 'events that were accessed have since been erased or have expired.'}
         </p>
       ))}
@@ -96,14 +116,26 @@ function Gaps({ subject }: { subject: string }): VNode {
 
 export function Access({ subject }: { subject: string }): VNode {
   const { client } = useSession();
+  const warnings = useLoad((signal) => unauditedWarnings(client, [subject], signal), [subject]);
+  // An empty table must not appear before the warning that explains it.
+  if (warnings.value === undefined) return <Loaded from={warnings}>{() => null}</Loaded>;
   return (
     <>
+      {warnings.value.map((warning) => (
+        <p class="notice warn" role="alert">
+          {warning}
+        </p>
+      ))}
       <Gaps subject={subject} />
       <PagedTable
         label="Accesses"
         choice={`access page of ${subject}`}
         columns={COLUMNS}
-        empty="No access to this subject’s current events is recorded."
+        empty={
+          warnings.value.length > 0
+            ? 'There is nothing to report.'
+            : 'No access to this subject’s current events is recorded.'
+        }
         keyOf={(row) => [row.id, row.stream]}
         load={async (after, signal) =>
           pageOf(await client.query<AccessRow>(ACCESS, [subject, ...(after ?? START)], { signal }))

@@ -5,11 +5,12 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { type CsvValue, csv, download } from '../download.js';
-import { plural, quoted, size, utf8 } from '../format.js';
+import { plural, size, utf8 } from '../format.js';
 import { ACCESSES, EVENTS, attest, forSubjects } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Failure, Field, Form } from '../ui/parts.js';
 import { zip } from '../zip.js';
+import { unauditedWarnings } from './access.js';
 import { MAX_BYTES } from './export.js';
 
 interface EventRow {
@@ -20,10 +21,9 @@ interface EventRow {
 }
 
 interface Summary {
-  subjects: { subject: string; events: number }[];
+  events: number;
   accesses: number;
-  hasGaps: boolean;
-  isSigned: boolean;
+  warnings: string[];
 }
 
 const encode = (text: string): Uint8Array<ArrayBuffer> => new TextEncoder().encode(text);
@@ -68,6 +68,7 @@ async function saveRequest(
   // Browsers offer hash functions only to such pages.
   if (!isSecureContext) throw new Error('This needs HTTPS. Use the kimberlite CLI instead.');
   const isSigned = await hasSigningKey(client, signal);
+  const warnings = await unauditedWarnings(client, names, signal);
   const report = await client.query<{ seen: string; events: number }>(
     forSubjects(ACCESSES, names),
     names,
@@ -102,25 +103,22 @@ async function saveRequest(
   }
   download('subject-request.zip', zip(files, new Date()));
   const accesses = report.filter(({ seen }) => seen !== 'incomplete').length;
-  const hasGaps = accesses < report.length || report.some(({ events }) => events === 0);
-  return { subjects, accesses, hasGaps, isSigned };
+  if (accesses < report.length || report.some(({ events }) => events === 0)) {
+    warnings.push(
+      'The access report may be incomplete after an erasure, expiry, restore or repair.',
+    );
+  }
+  if (!isSigned) warnings.push('The manifest is unsigned, because the server has no signing key.');
+  return { events: rows.length, accesses, warnings };
 }
 
-function Result({ subjects, accesses, hasGaps, isSigned }: Summary): VNode {
-  const events = subjects.reduce((sum, subject) => sum + subject.events, 0);
-  const warnings = [
-    ...subjects
-      .filter((entry) => entry.events === 0)
-      .map(({ subject }) => `No event has the subject ${quoted(subject)}. Check case and spaces.`),
-    hasGaps && 'The access report may be incomplete after an erasure, expiry, restore or repair.',
-    !isSigned && 'The manifest is unsigned, because the server has no signing key.',
-  ];
+function Result({ events, accesses, warnings }: Summary): VNode {
   return (
     <>
       <p class="notice good" role="status">
         Saved {plural(events, 'event')} and {plural(accesses, 'access record')}.
       </p>
-      {warnings.filter(Boolean).map((warning) => (
+      {warnings.map((warning) => (
         <p class="notice warn" role="alert">
           {warning}
         </p>

@@ -12,6 +12,7 @@ import { Access } from './access.js';
 import { Erasure } from './erasure.js';
 import { exportSubjects } from './export.js';
 import { Holds } from './holds.js';
+import { Investigation } from './investigation.js';
 import { Request } from './request.js';
 import { Timeline } from './timeline.js';
 
@@ -51,6 +52,7 @@ export function SubjectScreen({ subject }: { subject: string | undefined }): VNo
 }
 
 function Search(): VNode {
+  const { rights } = useSession();
   const [name, setName] = useChoice('subject', '');
   return (
     <>
@@ -66,6 +68,7 @@ function Search(): VNode {
         </Form>
         <p class="muted">The subject must match exactly, including case and spaces.</p>
       </div>
+      {rights.may.audit && <Investigation />}
     </>
   );
 }

@@ -44,6 +44,37 @@ test('an erasure stays listed with its blockers, and makes the access report inc
   await user.sees('No erasure request is open');
 });
 
+test('an auditor lists the subjects of a caller, and is warned of a mistyped subject', async () => {
+  await using server = new Server();
+  server.configure('console.enabled = true');
+  const token = server.addToken('inspector', 'auditor', '1');
+  await server.start();
+  const client = await server.connect();
+  const visits = await client.createStream('visits', DataClass.PHI);
+  for (const n of [7, 8, 9]) await client.append(visits, [{ subject: `patient/${n}`, data: '' }]);
+  await client.actingFor('doctor-1').read(visits, { subjects: ['patient/7'] });
+  await client.read(visits, { subjects: ['patient/8'] });
+  await using user = await User.signIn({ url: server.url, token });
+  const listed = async (): Promise<string[]> =>
+    (await user.rows('Accessed subjects')).map((row) => row.slice(0, 2).join());
+  await user.press('Subjects');
+  await user.enter('Name or fingerprint', 'clinic-app');
+  assert.deepEqual(await listed(), ['patient/7,certain', 'patient/8,certain']);
+  assert.match(await user.download('Download subjects'), /"patient\/8","certain",1,/);
+  await user.screenshot('investigation');
+  await user.page.getByLabel('Caller').selectOption('Person');
+  await user.enter('Name or fingerprint', 'doctor-1');
+  assert.deepEqual(await listed(), ['patient/7,certain']);
+  await user.enter('Until (UTC)', '2000-01-01T00:00');
+  await user.sees('No access by exactly “doctor-1”');
+
+  await user.findSubject('patient/7 ');
+  await user.sees('No event has exactly the subject “patient/7␣”');
+  await user.findSubject('patient/9');
+  await user.sees('No access to this subject’s current events is recorded');
+  assert.equal(await user.page.getByRole('alert').count(), 0);
+});
+
 test('a proof with other subjects is saved only after a warning', async () => {
   await using server = new Server();
   server.run('kimberlite', 'key', 'new', '--signing', 'test/db', 'sign.key');

@@ -134,6 +134,14 @@ pub(crate) fn parse_since(text: &str) -> Result<u64, String> {
     Ok(u64::try_from(now).unwrap_or(u64::MAX).saturating_sub(ago))
 }
 
+/// Like [`parse_since`], for the end of a period. It includes the whole day of a date, and
+/// otherwise the whole second.
+pub(crate) fn parse_until(text: &str) -> Result<u64, String> {
+    let is_date = calendar_time(text).is_some_and(|time| time.is_date());
+    let length_ns = if is_date { 86_400 * NS } else { NS };
+    parse_since(text).map(|ns| (ns - ns % NS).saturating_add(length_ns - 1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,37 +1,67 @@
-//! The command `kimberlite audit`: reports who accessed a subject's events.
+//! The command `kimberlite audit`: reports who accessed a subject's events, or whose events a
+//! caller accessed.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 
+use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{At, Client, QueryResult, Value};
 
 use super::query::{check_destination, output_format};
 use crate::connect::{ConnectionOptions, DatabaseMode};
-use crate::failure::CliResult;
-use crate::output::{Output, note};
+use crate::failure::{CliResult, Failure};
+use crate::output::{Output, escape, note};
+use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, bind_subjects, distinct};
 use crate::rows::{RowFormat, integer};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
 use crate::time;
 
-/// Reports who accessed a subject's events, oldest first
+/// Reports who accessed a subject's events, or whose events someone accessed
 ///
 /// Covers all PHI streams and requires the auditor or admin role. The column seen is certain if the
 /// events were requested and delivered, possible if the audit trail cannot rule that out (as for
 /// SQL), and same_block if they were only sent together with other requested events. A row with
-/// seen = incomplete means that erasure or expiry may hide accesses up to its time.
+/// seen = incomplete means that an erasure, expiry, restore or repair may hide accesses up to its
+/// time.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite audit --subject patient/7
-  kimberlite audit --subject patient/7 --since 30d --output report.csv")]
+  kimberlite audit --subject patient/7 --since 30d --output report.csv
+  kimberlite audit --principal billing --since 2026-03-01 --until 2026-03-31
+  kimberlite audit --person dr-lee --details")]
+#[command(group(ArgGroup::new("about").required(true)))]
 pub(crate) struct Args {
-    /// The exact subject; repeat to report several
-    #[arg(long, required = true, value_parser = NonEmptyStringValueParser::new())]
+    /// Lists the accesses to this exact subject, oldest first; repeat to report several
+    #[arg(long, group = "about", value_parser = NonEmptyStringValueParser::new())]
     subject: Vec<String>,
 
-    /// Reports accesses recorded since this time: RFC 3339, Unix seconds, or an age such as 30d
+    /// Lists the subjects accessed under this token name or single sign-on name
+    #[arg(long, group = "about", value_name = "NAME")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    principal: Option<String>,
+
+    /// Lists the subjects accessed with the token that has this fingerprint in _audit
+    #[arg(long, group = "about", value_parser = NonEmptyStringValueParser::new())]
+    fingerprint: Option<String>,
+
+    /// Lists the subjects accessed on behalf of this person, with any token
+    #[arg(long, group = "about", value_parser = NonEmptyStringValueParser::new())]
+    person: Option<String>,
+
+    /// Lists each access with its token and address, instead of one row for each subject
+    #[arg(long, conflicts_with = "subject")]
+    details: bool,
+
+    /// Reports accesses that may have happened since this time: RFC 3339, Unix seconds, or an age
+    /// such as 30d
     #[arg(long, value_name = "TIME", value_parser = time::parse_since)]
     since: Option<u64>,
+
+    /// Reports accesses up to this time; a date includes its whole day, in UTC
+    #[arg(long, value_name = "TIME", value_parser = time::parse_until)]
+    until: Option<u64>,
 
     /// The output format [default: inferred from the --output extension, otherwise table]
     #[arg(short, long, value_enum)]
@@ -45,29 +75,92 @@ pub(crate) struct Args {
     connection: ConnectionOptions,
 }
 
-/// Writes the subjects' rows of `_access`.
+impl Args {
+    /// The column of `_access` that selects the caller, and its value.
+    fn caller(&self) -> Option<(&'static str, &String)> {
+        let columns = ["principal", "fingerprint", "acting_for"];
+        let values = [&self.principal, &self.fingerprint, &self.person];
+        columns.into_iter().zip(values).find_map(|(column, value)| Some((column, value.as_ref()?)))
+    }
+
+    /// The report's statement and its parameters.
+    fn statement(&self, subjects: &[&str], format: RowFormat) -> (String, Vec<Value>) {
+        let period = [self.since.unwrap_or(0), self.until.unwrap_or(u64::MAX)].map(integer);
+        let (condition, mut params) = match self.caller() {
+            Some((column, value)) => (format!("{column} = ?"), vec![Value::String(value.clone())]),
+            None => bind_subjects("subject IN ({subjects})", subjects),
+        };
+        params.extend(period);
+        if let Some((column, _)) = self.caller().filter(|_| !self.details) {
+            return (SUBJECTS_SQL.replace("{caller}", column), params);
+        }
+        // A record also covers the repeats until `until_ns`. Older servers lack that column, so
+        // it is used only where it matters.
+        let latest = if self.since.is_some() { "until_ns" } else { "timestamp_ns" };
+        let sql = format!(
+            "SELECT {} AS recorded, subject, seen, principal, acting_for, purpose, operation, \
+             stream, events, id AS audit_id{} FROM _access WHERE {condition} AND {latest} >= ? \
+             AND (timestamp_ns <= ? OR seen = 'incomplete') ORDER BY id, subject, stream",
+            format.time_sql("timestamp"),
+            if self.details { ", fingerprint, peer, \"rows\"" } else { "" },
+        );
+        (sql, params)
+    }
+}
+
+/// Writes the selected rows of `_access`.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let format = output_format(args.format, args.output.as_deref());
     check_destination(format, args.output.as_deref())?;
-    let sql = format!(
-        "SELECT {} AS recorded, subject, seen, \
-         principal, acting_for, purpose, operation, stream, events, id AS audit_id FROM _access \
-         WHERE subject IN ({}) AND timestamp_ns >= ? ORDER BY id, subject, stream",
-        format.time_sql("timestamp"),
-        vec!["?"; args.subject.len()].join(", ")
-    );
-    let subjects = args.subject.iter().cloned().map(Value::String);
-    let params = subjects.chain([integer(args.since.unwrap_or(0))]).collect();
+    if args.since.zip(args.until).is_some_and(|(since, until)| until < since) {
+        return Err(Failure::usage("--until is earlier than --since"));
+    }
+    let subjects = distinct(&args.subject);
+    let (sql, params) = args.statement(&subjects, format);
     let style = QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
-    let work = async |client: Client| {
+    let report = async |client: Client| {
         let out = match &args.output {
             None => Output::stdout(),
             Some(path) => Output::create(path, true)?,
         };
-        warn_of_gaps(&signals.interruptible(report_rows(&client, &sql, &style, out)).await?);
+        let totals = report_rows(&client, &sql, &style, out).await?;
+        warn_of_gaps(&totals);
+        match args.caller() {
+            None => warn_of_unaudited(&client, &subjects).await,
+            Some((_, name)) if totals.accesses == 0 => note(&format!(
+                "warning: no access by exactly {name:?} was found; check its case and spaces"
+            )),
+            Some(_) => {}
+        }
         Ok(())
     };
+    let work = async |client: Client| signals.interruptible(report(client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+}
+
+/// Warns of each subject whose report would be empty whoever had read its events.
+pub(super) async fn warn_of_unaudited(client: &Client, subjects: &[&str]) {
+    let (sql, params) = bind_subjects(INVENTORY_SQL, subjects);
+    let found: HashMap<String, bool> = match client.query_as(&sql, params).await {
+        Ok(rows) => rows.into_iter().collect(),
+        Err(error) => {
+            let why = escape::text(&error.detail);
+            return note(&format!("warning: cannot check whether the subjects have events: {why}"));
+        }
+    };
+    for subject in subjects {
+        match found.get(*subject) {
+            Some(true) => {}
+            Some(false) => note(&format!(
+                "warning: the subject {subject:?} has no events in PHI streams, and reads of other \
+                 streams are not audited"
+            )),
+            None => note(&format!(
+                "warning: no event has the subject {subject:?}, so the report cannot show who saw \
+                 it; check its case and spaces"
+            )),
+        }
+    }
 }
 
 /// What the rows of a report amount to.

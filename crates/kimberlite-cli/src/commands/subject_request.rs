@@ -11,11 +11,11 @@ use kimberlite_log::os;
 use serde_json::{Value, json};
 
 use super::attestations::{MANIFEST_FILE, PROOF_FILE, attest, hash_file};
-use super::audit::{report_rows, warn_of_gaps};
+use super::audit::{report_rows, warn_of_gaps, warn_of_unaudited};
 use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, already_exists, note};
+use crate::output::{Output, already_exists};
 use crate::reports::{ACCESSES_SQL, EVENTS_SQL, bind_subjects, distinct};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
@@ -109,9 +109,7 @@ async fn write_files(args: &Args, client: &Client, directory: &Path) -> CliResul
         file.text(&proof)?;
         file.finish()?;
     }
-    for subject in subjects.iter().filter(|subject| counts[**subject] == 0) {
-        note(&format!("warning: no event has the subject {subject:?}; check its case and spaces"));
-    }
+    warn_of_unaudited(client, &subjects).await;
     warn_of_gaps(&report);
     let (events, accesses) = (counts.values().sum::<u64>(), report.accesses);
     Ok(format!("events: {events}, accesses: {accesses}; as of position {position}"))

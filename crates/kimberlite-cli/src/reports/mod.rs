@@ -11,6 +11,14 @@ pub(crate) const EVENTS_SQL: &str = include_str!("events.sql");
 /// The access report of a subject's request.
 pub(crate) const ACCESSES_SQL: &str = include_str!("accesses.sql");
 
+/// One row for each subject that a caller accessed in a period, with the strongest value of `seen`,
+/// which is the first alphabetically. An `incomplete` row covers all earlier times, so one that
+/// follows the period is included.
+pub(crate) const SUBJECTS_SQL: &str = include_str!("subjects.sql");
+
+/// Those of the subjects that have events, and whether any of these are in an audited stream.
+pub(crate) const INVENTORY_SQL: &str = include_str!("inventory.sql");
+
 /// The readers without removal notices that the erasure call with a reference and position found.
 pub(crate) const UNNOTIFIED_SQL: &str = include_str!("unnotified.sql");
 

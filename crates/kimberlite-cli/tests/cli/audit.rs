@@ -33,10 +33,69 @@ fn accesses_are_reported_by_subject() {
         assert_eq!(report("--subject 8 --subject 7"), expected);
         assert_eq!(report("--subject 8 --since 7d"), [expected[1]]);
         assert_eq!(report("--subject 7 --since 2200-01-01"), [""; 0]);
-        assert_eq!(report("--subject o'brien"), [""; 0]);
+        assert_eq!(report("--subject 7 --until 2000-01-01"), [""; 0]);
         run("audit --subject 7 --output report.csv");
         assert_eq!(std::fs::read_to_string(home.path("report.csv")).unwrap().lines().count(), 3);
         failed(&home.run(&["audit", "--subject", ""]), 2, &["--subject"]);
+    }
+}
+
+/// An auditor, who cannot read events, is warned of a subject that no report could cover.
+#[test]
+fn a_subject_without_audited_events_gets_a_warning() {
+    let (_server, home) = crate::subject_request::signing_server("auditor", "");
+    home.ok(&words("append visits seen --subject p7 --create phi"));
+    home.ok(&words("append rooms booked --subject guest --create non-phi"));
+    home.ok(&words("audit --subject p7 --token own"));
+    let subjects = ["p7 ", "p7", "guest"].map(|subject| ["--subject", subject]);
+    let report = home.run(&[&["audit", "--token", "own"], subjects.as_flattened()].concat());
+    failed(&report, 0, &["no event has the subject \"p7 \"", "\"guest\" has no events in PHI"]);
+    assert_eq!(report.err.lines().count(), 2);
+}
+
+/// A principal, a token and a person each select the subjects that they accessed in a period.
+#[test]
+fn accesses_are_reported_by_caller() {
+    let (_server, home) = crate::subject_request::signing_server("reader", "");
+    for subject in ["p7", "p8", "p9"] {
+        home.ok(&words(&format!("append visits seen --subject {subject} --create phi")));
+    }
+    home.ok(&words("read visits --subject p7 --token own --acting-for nurse"));
+    home.ok(&words("read visits --subject p8 --token own"));
+    home.ok(&words("read visits --subject p9 --acting-for nurse"));
+    let rows = |options: &str| json_lines(&home.ok(&words(&format!("audit -f ndjson {options}"))));
+    let subjects = |options: &str| {
+        Vec::from_iter(rows(options).iter().map(|row| row["subject"].as_str().unwrap())).join(" ")
+    };
+    assert_eq!(subjects("--principal own"), "p7 p8");
+    assert_eq!(subjects("--person nurse"), "p7 p9");
+    let first = rows("--principal own --details").remove(0);
+    assert!(first["peer"].as_str().unwrap().contains("127.0.0.1"), "{first}");
+    let (fingerprint, recorded) = (&first["fingerprint"], first["recorded"].as_str().unwrap());
+    assert_eq!(subjects(&format!("--fingerprint {}", fingerprint.as_str().unwrap())), "p7 p8");
+    for until in [recorded, &recorded[..10]] {
+        assert!(subjects(&format!("--principal own --until {until}")).starts_with("p7"));
+    }
+    for period in ["--until 2000-01-01", "--since 2200-01-01"] {
+        let report = home.run(&words(&format!("audit --principal own {period}")));
+        failed(&report, 0, &["no access by exactly \"own\""]);
+    }
+    failed(&home.run(&words("audit --principal own --since 1h --until 2h")), 2, &["--until"]);
+    failed(&home.run(&words("audit --principal own --subject p7")), 2, &["--subject"]);
+}
+
+/// A read that an earlier record covers is reported for a period that starts after that record.
+#[test]
+fn a_period_includes_repeats() {
+    let (_server, home) = crate::subject_request::signing_server("reader", "");
+    home.ok(&words("append visits seen --subject p7 --create phi"));
+    home.ok(&words("read visits --token own"));
+    let sql = "SELECT max(timestamp_ns) + 1 AS next FROM _audit WHERE principal = 'own'";
+    let next = json_lines(&home.ok(&["query", sql, "-f", "ndjson"]))[0]["next"].as_u64().unwrap();
+    home.ok(&words("read visits --token own"));
+    let since = format!("{}.{:09}", next / 1_000_000_000, next % 1_000_000_000);
+    for about in ["--subject p7", "--principal own"] {
+        assert!(home.ok(&words(&format!("audit {about} --since {since}"))).contains("certain"));
     }
 }
 
@@ -52,6 +111,11 @@ fn an_incomplete_report_says_so() {
     let saved = home.run(&words("audit --subject 7 --output report.csv"));
     assert!(saved.code == 0 && saved.err.contains("may be incomplete"), "{saved:?}");
     assert!(String::from_utf8_lossy(&home.file("report.csv")).contains(",7,incomplete,"));
+    // The marker is later than this period, but hides accesses within it.
+    for about in ["--subject 7", "--principal local"] {
+        let report = home.run(&words(&format!("audit {about} --until 2000-01-01")));
+        failed(&report, 0, &["may be incomplete"]);
+    }
 }
 
 /// An embedded database records a new key and the first use of `allow_removal`, each only once.

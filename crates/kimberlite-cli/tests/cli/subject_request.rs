@@ -28,7 +28,7 @@ fn clinic() -> Home {
 }
 
 /// A server with a signing key, and a second token `own` with this role and these options.
-fn signing_server(role: &str, options: &str) -> (Server, Home) {
+pub fn signing_server(role: &str, options: &str) -> (Server, Home) {
     let hash = TokenHash::of("own").unwrap();
     let entry = format!("name = 'own'\nrole = '{role}'\ntenants = [1]\nhash = '{hash}'");
     let own = ServerSettings::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
@@ -212,7 +212,7 @@ fn an_attestation_discloses_no_neighbour() {
     }
 }
 
-/// Several subjects are held and erased together, and a statement exists only once that is complete.
+/// Several subjects are held and erased together, and only a complete erasure gets a statement.
 #[test]
 fn a_completed_erasure_gets_a_statement() {
     let home = clinic();

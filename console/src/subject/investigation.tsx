@@ -1,0 +1,125 @@
+/** Lists the subjects that a principal, a token or a person accessed in a period. */
+
+import type { QueryResult } from '@kimberlite/wasm';
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useSession } from '../auth/session.js';
+import { type CsvValue, csv, download } from '../download.js';
+import { count, quoted } from '../format.js';
+import { SUBJECTS } from '../reports.js';
+import { useAction } from '../ui/hooks.js';
+import { Field, Form, Link, Loaded, Select } from '../ui/parts.js';
+import { type Column, ListTable } from '../ui/table.js';
+import { Seen } from './access.js';
+
+interface SubjectRow {
+  subject: string | null;
+  seen: string;
+  records: number;
+  first_recorded: string;
+  last_recorded: string;
+  streams: string;
+}
+
+/** The column of `_access` for each kind of caller. */
+const CALLERS = {
+  Principal: 'principal',
+  'Token fingerprint': 'fingerprint',
+  Person: 'acting_for',
+};
+type Kind = keyof typeof CALLERS;
+
+const shown = (time: string): string => time.replace('T', ' ').replace('Z', '');
+
+const COLUMNS: Column<SubjectRow>[] = [
+  ['Subject', ({ subject }) => subject && <Link section="subjects" name={subject} />],
+  ['Seen', (row) => <Seen seen={row.seen} />],
+  ['Audit records', (row) => count(row.records), 'number'],
+  ['First (UTC)', (row) => shown(row.first_recorded)],
+  ['Last (UTC)', (row) => shown(row.last_recorded)],
+  ['Streams', (row) => row.streams, 'wrap'],
+];
+
+const MAX_NS = 2n ** 63n - 1n;
+
+/** Converts the value of a time field, which is in UTC and has whole minutes, plus some minutes. */
+function nanoseconds(value: string, minutes: number): bigint {
+  const ns = BigInt(Date.parse(`${value}Z`) + minutes * 60_000) * 1_000_000n;
+  return ns < 0n ? 0n : ns > MAX_NS ? MAX_NS : ns;
+}
+
+function Report({ name, report }: { name: string; report: QueryResult<SubjectRow> }): VNode {
+  const gap = report.find((row) => row.seen === 'incomplete');
+  const header = report.columns.map((column) => column.name);
+  const save = (): void =>
+    download('accessed-subjects.csv', [csv([header, ...(report.tuples as CsvValue[][])])]);
+  return (
+    <>
+      {gap && (
+        <p class="notice warn" role="alert">
+          This list may be incomplete up to {shown(gap.last_recorded)} UTC, because of an erasure,
+          expiry, restore or repair.
+        </p>
+      )}
+      <ListTable
+        label="Accessed subjects"
+        columns={COLUMNS}
+        rows={report.filter((row) => row.seen !== 'incomplete')}
+        empty={`No access by exactly ${quoted(name)} was found. Check its case and spaces.`}
+      />
+      <div class="toolbar">
+        <button onClick={save}>Download subjects</button>
+      </div>
+    </>
+  );
+}
+
+export function Investigation(): VNode {
+  const { client } = useSession();
+  const [form, setForm] = useState({ kind: 'Principal' as Kind, name: '', since: '', until: '' });
+  const search = useAction<QueryResult<SubjectRow>>();
+  const edit = (change: Partial<typeof form>): void => {
+    search.reset();
+    setForm((last) => ({ ...last, ...change }));
+  };
+  const find = (signal: AbortSignal): Promise<QueryResult<SubjectRow>> => {
+    const since = form.since ? nanoseconds(form.since, 0) : 0n;
+    const until = form.until ? nanoseconds(form.until, 1) - 1n : MAX_NS;
+    if (until < since) throw new Error('The period ends before it starts.');
+    const sql = SUBJECTS.replace('{caller}', CALLERS[form.kind]);
+    return client.query<SubjectRow>(sql, [form.name, since, until], { signal });
+  };
+  return (
+    <section class="card stack">
+      <h2>Whose events did someone access?</h2>
+      <Form onSubmit={() => search.run(find)}>
+        <Select
+          label="Caller"
+          options={Object.keys(CALLERS) as Kind[]}
+          value={form.kind}
+          onValue={(kind) => edit({ kind })}
+        />
+        <Field
+          label="Name or fingerprint"
+          value={form.name}
+          onValue={(name) => edit({ name })}
+          required
+        />
+        <Field
+          label="From (UTC)"
+          type="datetime-local"
+          value={form.since}
+          onValue={(since) => edit({ since })}
+        />
+        <Field
+          label="Until (UTC)"
+          type="datetime-local"
+          value={form.until}
+          onValue={(until) => edit({ until })}
+        />
+        <button aria-busy={search.busy}>List subjects</button>
+      </Form>
+      <Loaded from={search}>{(report) => <Report name={form.name} report={report} />}</Loaded>
+    </section>
+  );
+}
