@@ -13,11 +13,19 @@ export function download(name: string, parts: BlobPart[]): void {
 
 export type CsvValue = string | number | bigint | boolean | null;
 
+// The CLI has the same rule. Both are tested with test-fixtures/spreadsheet-cells.json.
+const FORMULA = /^[\t\r\n]|^[\s\p{Cc}]*[=+\-@＝＋－＠]/u;
+/** A sum would skip a number such as `-40.00` if it had an apostrophe. */
+const SIGNED_NUMBER = /^ *[+-][$€£¥]?[.,]?\d[\d.,\u00a0\u202f]*(?:[eE][+-]?\d+)? *(?:[$€£¥%] *)?$/u;
+/** A spreadsheet whose separator is not a comma ignores the quotes, and starts a cell here. */
+const BREAK_BEFORE_FORMULA = /[;\t\r\n](?="*[=+\-@＝＋－＠])/gu;
+
 function csvField(value: CsvValue): string {
   if (typeof value !== 'string') return String(value ?? '');
-  // Spreadsheets evaluate these as formulas even inside quotes.
-  const isFormula = /^[\t\r\n]|^[\s\p{Cc}]*[=+\-@＝＋－＠]/u.test(value);
-  return `"${isFormula ? "'" : ''}${value.replaceAll('"', '""')}"`;
+  // Spreadsheets evaluate formulas even inside quotes.
+  const isFormula = FORMULA.test(value) && !SIGNED_NUMBER.test(value);
+  const text = value.replace(BREAK_BEFORE_FORMULA, "$&'");
+  return `"${isFormula ? "'" : ''}${text.replaceAll('"', '""')}"`;
 }
 
 /** Formats RFC 4180 CSV, with the byte order mark that Excel needs to recognize UTF-8. */

@@ -1,6 +1,7 @@
 /** Conversions and decisions that need no browser. */
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from '../../sdks/typescript/test/harness.mjs';
 import { renewing } from '../src/auth/oidc.js';
 import { csv } from '../src/download.js';
@@ -10,8 +11,11 @@ import { ticks } from '../src/sql/chart.js';
 import { errorSpan, limited, parameterNames, parameterValues } from '../src/sql/statement.js';
 
 test('CSV quotes text, disables formulas and keeps numbers exact', () => {
-  for (const text of ['=A1', '+1', '-1+1', '@SUM(A1)', ' =A1', '\tx', '\r=A1', '＝A1']) {
-    assert.equal(csv([[text]]), `\ufeff"'${text}"\r\n`);
+  const path = new URL('../../test-fixtures/spreadsheet-cells.json', import.meta.url);
+  const examples = JSON.parse(readFileSync(path, 'utf8')) as [string, string][];
+  assert.notEqual(examples.length, 0);
+  for (const [text, cell] of examples) {
+    assert.equal(csv([[text]]), `\ufeff"${cell.replaceAll('"', '""')}"\r\n`);
   }
   assert.equal(
     csv([['a","b\n', '', null, -1.5, 2n ** 62n]]),

@@ -74,7 +74,7 @@ impl Args {
     }
 
     fn format(&self) -> RowFormat {
-        output_format(self.format, self.output.as_deref())
+        output_format(self.format, self.output.as_deref()).for_data()
     }
 
     /// The settings from the options.

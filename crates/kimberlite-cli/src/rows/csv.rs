@@ -6,7 +6,7 @@ use kimberlite::{Column, QueryResult, ValueRef};
 
 use super::column_type::{ColumnType, displayed};
 use super::format::{RowFormat, RowWriter};
-use super::spreadsheet;
+use super::{formulas, spreadsheet};
 use crate::failure::CliResult;
 use crate::output::Output;
 use crate::output::escape;
@@ -18,6 +18,7 @@ pub(super) struct CsvWriter {
     names: Vec<String>,
     begun: bool,
     raw: bool,
+    guards_formulas: bool,
     for_spreadsheets: bool,
     /// Spreadsheets expect semicolons between cells where numbers have a decimal comma.
     decimal_comma: bool,
@@ -29,6 +30,7 @@ impl CsvWriter {
             names: columns.iter().map(|column| column.name.clone()).collect(),
             begun: false,
             raw,
+            guards_formulas: format != RowFormat::ExactCsv,
             for_spreadsheets: matches!(format, RowFormat::Excel | RowFormat::ExcelComma),
             decimal_comma: format == RowFormat::ExcelComma,
         }
@@ -37,6 +39,8 @@ impl CsvWriter {
     fn push_text(&self, line: &mut String, text: &str, index: usize) {
         if self.for_spreadsheets {
             self.push_field(line, &spreadsheet::protected(text), index);
+        } else if self.guards_formulas {
+            self.push_field(line, &formulas::guarded(text), index);
         } else {
             self.push_field(line, text, index);
         }
@@ -68,7 +72,7 @@ impl CsvWriter {
     /// separates cells at semicolons.
     fn push_field(&self, line: &mut String, text: &str, index: usize) {
         self.push_separator(line, index);
-        let has_semicolon = self.for_spreadsheets && text.contains(';');
+        let has_semicolon = self.guards_formulas && text.contains(';');
         let is_plain = !text.is_empty() && !text.contains([',', '"', '\n', '\r']);
         if is_plain && !has_semicolon && text.trim().len() == text.len() {
             line.push_str(text);
@@ -127,11 +131,8 @@ impl RowWriter for CsvWriter {
                     ValueRef::Bool(v) => self.push_field(&mut line, &v.to_string(), index),
                     // Spreadsheets do not recognize a time with a zone.
                     ValueRef::String(v) if self.for_spreadsheets && is_time(column, v) => {
-                        self.push_field(
-                            &mut line,
-                            &v.trim_end_matches('Z').replace('T', " "),
-                            index,
-                        );
+                        let time = v.trim_end_matches('Z').replace('T', " ");
+                        self.push_field(&mut line, &formulas::guarded(&time), index);
                     }
                     ValueRef::String(v) => self.push_text(&mut line, v, index),
                     ValueRef::Bytes(v) => match std::str::from_utf8(v) {

@@ -17,8 +17,12 @@ pub(crate) enum RowFormat {
     Json,
     /// One JSON object per line
     Ndjson,
-    /// Comma-separated values with a header line, as in RFC 4180
+    /// Comma-separated values with a header line, as in RFC 4180. Except in `query`, a string that
+    /// a spreadsheet would run as a formula gets an apostrophe
     Csv,
+    /// CSV whose strings are unchanged; see [`RowFormat::for_data`].
+    #[value(skip)]
+    ExactCsv,
     /// CSV for spreadsheets; preserves strings such as 007
     Excel,
     /// Like excel, with decimal commas and ; as the separator
@@ -40,6 +44,12 @@ impl RowFormat {
             "parquet" | "parq" | "pq" => Some(RowFormat::Parquet),
             _ => None,
         }
+    }
+
+    /// The format for rows that the user selected, which programs must be able to read back
+    /// exactly. All other rows are reports, which people open in spreadsheets.
+    pub(crate) fn for_data(self) -> RowFormat {
+        if self == RowFormat::Csv { RowFormat::ExactCsv } else { self }
     }
 
     /// The option's value, if the format is a binary file with one table.

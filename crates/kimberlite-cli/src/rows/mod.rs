@@ -6,6 +6,7 @@ mod column_type;
 mod columnar;
 mod csv;
 mod format;
+mod formulas;
 mod json;
 mod parquet;
 mod spreadsheet;
@@ -36,7 +37,7 @@ pub(crate) fn writer(
         RowFormat::Table => Box::new(table::TableWriter::new(columns, raw)),
         RowFormat::Json => Box::new(json::JsonWriter::new(columns, false)),
         RowFormat::Ndjson => Box::new(json::JsonWriter::new(columns, true)),
-        RowFormat::Csv | RowFormat::Excel | RowFormat::ExcelComma => {
+        RowFormat::Csv | RowFormat::ExactCsv | RowFormat::Excel | RowFormat::ExcelComma => {
             Box::new(csv::CsvWriter::new(columns, raw, format))
         }
         RowFormat::Arrow => Box::new(ColumnarWriter::<ArrowFile>::new(columns, &[])),

@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use super::formulas;
+
 /// The first letters of the months' names in the languages of many spreadsheets, and of nothing
 /// else that often stands beside a number.
 const MONTHS: &str = "jan feb mar apr may jun jul aug sep oct nov dec jän mär mrz mai okt dez fév \
@@ -14,14 +16,15 @@ const MONTHS: &str = "jan feb mar apr may jun jul aug sep oct nov dec jän mär 
 /// The text, after an apostrophe if it could run as a formula, and after a tab if it reads as a
 /// number, a date or a time.
 pub(super) fn protected(text: &str) -> Cow<'_, str> {
-    let is_signed = text.starts_with(['+', '-']);
-    let has_letters = text.contains(char::is_alphabetic);
-    if text.starts_with(['=', '@', '\t', '\r']) || is_signed && has_letters && !is_value(text) {
-        Cow::Owned(format!("'{text}"))
-    } else if is_signed || is_value(text) {
-        Cow::Owned(format!("\t{text}"))
+    let is_converted = match text.chars().next() {
+        Some('+' | '-') => !text.contains(char::is_alphabetic) || is_value(text),
+        _ => is_value(text),
+    };
+    // A tab suffices before a sign. Other formulas can consist of digits too, as `=1` does.
+    if is_converted && (text.starts_with(['+', '-']) || !formulas::starts_formula(text)) {
+        Cow::Owned(format!("\t{}", formulas::guarded_after_breaks(text)))
     } else {
-        Cow::Borrowed(text)
+        formulas::guarded(text)
     }
 }
 
@@ -100,7 +103,7 @@ mod tests {
         for text in values {
             assert_eq!(protected(text), format!("\t{text}"));
         }
-        for text in ["=1+1", "@SUM(1)", "+A1", "-cmd|' /C calc'!A0", "-x", "\t=1", "\r=1"] {
+        for text in ["=1+1", "@SUM(1)", "+A1", "-cmd|' /C calc'!A0", "-x", "\tx", " =1", "＝1"] {
             assert_eq!(protected(text), format!("'{text}"));
         }
         let others = [

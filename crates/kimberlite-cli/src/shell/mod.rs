@@ -187,7 +187,7 @@ impl Shell {
             }
             [".schema", name] => self.schema(name.trim_matches('"'), out).await,
             [".format", name] => {
-                let format = RowFormat::from_str(name, true).ok();
+                let format = RowFormat::from_str(name, true).ok().map(RowFormat::for_data);
                 let format = format.filter(|format| format.binary_name().is_none());
                 self.style.format = format.ok_or_else(|| {
                     Failure::usage(format!("{name:?} is not supported in the shell"))

@@ -195,6 +195,24 @@ fn spreadsheets_show_what_is_stored() {
     assert!(home.ok(&["query", sql, "--format", "csv"]).contains("\n\"=HYPERLINK("));
 }
 
+/// Reports disable a reader's formula and keep an amount, however CSV is chosen. A query of the
+/// same strings returns them exactly.
+#[test]
+fn reports_are_safe_in_spreadsheets() {
+    let home = Home::new();
+    home.ok(&["append", "s", "e", "--create", "phi", "--subject", "p"]);
+    home.ok(&["read", "s", "--acting-for=-40.00", "--purpose", "@A1;=2+3"]);
+    home.ok(&["audit", "--subject", "p", "--output", "report.csv"]);
+    let saved = String::from_utf8(home.file("report.csv")).unwrap();
+    for report in [saved, home.ok(&["audit", "--subject", "p", "--format", "csv"])] {
+        assert!(report.contains(",-40.00,\"'@A1;'=2+3\","), "{report}");
+    }
+    let sql = "SELECT acting_for, purpose AS \"=p\" FROM _access WHERE subject = 'p'";
+    home.ok(&["query", sql, "--output", "data.csv"]);
+    assert_eq!(home.file("data.csv"), b"acting_for,=p\r\n-40.00,@A1;=2+3\r\n");
+    assert!(home.ok(&["query", sql, "--format", "excel"]).contains("'@A1;'=2+3"));
+}
+
 /// CSV written by `query` can be imported with its empty texts and NULLs.
 #[test]
 fn there_and_back() {
