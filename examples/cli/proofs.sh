@@ -41,6 +41,16 @@ kimberlite append visits '{"reason": "fracture"}' --subject patient/9
 kimberlite sign --since march.checkpoint --output april.checkpoint
 # cut-end
 
+# cut-begin between
+kimberlite prove visits 0 --output april.tlog-proof
+kimberlite prove --between march.checkpoint april.tlog-proof --output april.consistency
+# cut-end
+
+# cut-begin compare
+kimberlite verify --proof april.tlog-proof --public-key sign.pub \
+    --signed-checkpoint march.checkpoint --consistency april.consistency
+# cut-end
+
 # cut-begin disclose
 kimberlite append rooms '{"room": 7}' '{"room": 9}' --create non-phi
 kimberlite sign --output may.checkpoint

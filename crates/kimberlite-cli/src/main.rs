@@ -6,6 +6,7 @@ mod args;
 mod backup_keys;
 mod commands;
 mod connect;
+mod consistency;
 mod failure;
 mod key_options;
 mod output;

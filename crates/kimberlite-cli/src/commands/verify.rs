@@ -23,7 +23,9 @@ const LEDGER_STREAM: &str = "_ledger";
   kimberlite verify
   kimberlite verify visits --local
   kimberlite verify --signed-checkpoint march.checkpoint --public-key sign.pub
-  kimberlite verify --proof FILE --public-key sign.pub --origin ORIGIN")]
+  kimberlite verify --proof FILE --public-key sign.pub --origin ORIGIN
+  kimberlite verify --proof FILE --public-key sign.pub \\
+      --signed-checkpoint march.checkpoint --consistency FILE")]
 pub(crate) struct Args {
     /// The streams to verify [default: all that your token may verify, including _audit and
     /// _ledger]

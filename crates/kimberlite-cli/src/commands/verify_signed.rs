@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Client, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
+use kimberlite_proof::{Checkpoint, PublicKey};
 
 use super::attestations::verify_manifest;
 use super::prove::warn_of_disclosure;
 use super::ranges::print_ranges;
 use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::consistency::{CheckpointPair, checkpoint_of};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::proof_files::{public_keys, read_text, witness_keys};
@@ -19,14 +21,17 @@ use crate::time;
 /// What to verify, and whom to trust.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Signatures", group = clap::ArgGroup::new("signed")
-    .requires("public_key"))]
+    .multiple(true).requires("public_key"))]
+#[command(group = clap::ArgGroup::new("trusted").multiple(true)
+    .args(["origin", "signed_checkpoint"]))]
 #[group(conflicts_with_all = ["stream", "local"])]
 pub(crate) struct SignedOptions {
     /// Verifies this proof without a database and prints its event; - is standard input
-    #[arg(long, value_name = "FILE", group = "signed", requires = "origin")]
+    #[arg(long, value_name = "FILE", group = "signed", requires = "trusted")]
     proof: Option<PathBuf>,
 
-    /// Reads the tenant's history and verifies it against this signed checkpoint
+    /// Reads the tenant's history and verifies it against this signed checkpoint. With --proof,
+    /// checks instead that the proof belongs to the same history as this checkpoint
     #[arg(long, value_name = "FILE", group = "signed")]
     signed_checkpoint: Option<PathBuf>,
 
@@ -34,6 +39,10 @@ pub(crate) struct SignedOptions {
     #[arg(long, value_name = "DIRECTORY", group = "signed", requires = "origin",
           conflicts_with_all = ["proof", "signed_checkpoint", "offline"])]
     manifest: Option<PathBuf>,
+
+    /// The output of `prove --between`, if --proof and --signed-checkpoint differ in size
+    #[arg(long, value_name = "FILE", requires_all = ["proof", "signed_checkpoint"])]
+    consistency: Option<PathBuf>,
 
     /// The database's public key, or a file that contains it; repeat to accept any of several
     #[arg(long, value_name = "KEY", requires = "signed")]
@@ -68,9 +77,13 @@ impl SignedOptions {
             return verify_manifest(directory, &self.keys()?, origin);
         }
         let (keys, text, mut out) = (self.keys()?, read_text(file)?, Output::stdout());
+        if let (Some(_), Some(trusted)) = (&self.proof, &self.signed_checkpoint) {
+            let (event, comparison) = self.compare(&text, &keys, trusted)?;
+            return print_event(out, &event, Some(comparison));
+        }
         if let Some(origin) = &self.origin {
             if self.proof.is_some() {
-                return print_event(out, &verify_proof(&text, &keys, origin)?);
+                return print_event(out, &verify_proof(&text, &keys, origin)?, None);
             }
             let size = verify_checkpoint(&text, &keys, origin)?.size;
             if self.offline {
@@ -86,17 +99,52 @@ impl SignedOptions {
         connection.with_client(DatabaseMode::MustExist, signals, work).await
     }
 
+    /// Verifies a proof and its consistency with the verifier's own checkpoint. Returns the event,
+    /// and what that checkpoint says about it.
+    fn compare(
+        &self,
+        proof: &str,
+        keys: &str,
+        trusted_file: &Path,
+    ) -> CliResult<(ProvenEvent, &'static str)> {
+        let (text, database_keys) = (read_text(trusted_file)?, self.database_keys()?);
+        let in_file =
+            |error: kimberlite::Error| Failure::from(error).during(trusted_file.display());
+        let trusted = Checkpoint::parse_unverified(&text).map_err(in_file)?;
+        // The verifier's own checkpoint needs no cosignature, and may predate the witnesses.
+        verify_checkpoint(&text, &database_keys, &trusted.origin).map_err(in_file)?;
+        let event = verify_proof(proof, keys, self.origin.as_ref().unwrap_or(&trusted.origin))?;
+        // The proof was verified, so this is the index of the ledger record that covers its event.
+        let index = proof.lines().find_map(|line| line.strip_prefix("index ")?.parse::<u64>().ok());
+        let comparison = match index.is_some_and(|index| index < trusted.size) {
+            true => "your checkpoint covers this event",
+            false => "the proof extends your checkpoint, which does not cover this event",
+        };
+        CheckpointPair::new(trusted, checkpoint_of(proof)?)?.verify(self.consistency.as_deref())?;
+        Ok((event, comparison))
+    }
+
+    fn database_keys(&self) -> CliResult<String> {
+        key_lines(self.public_key.iter().map(|value| public_keys("--public-key", value)))
+    }
+
     fn keys(&self) -> CliResult<String> {
-        let databases = self.public_key.iter().map(|value| public_keys("--public-key", value));
-        let lists = databases.chain(self.witness_key.iter().map(|value| witness_keys(value)));
-        let keys = lists.collect::<CliResult<Vec<_>>>()?.concat();
-        Ok(keys.iter().map(|key| format!("{key}\n")).collect())
+        let witnesses = self.witness_key.iter().map(|value| witness_keys(value));
+        Ok(self.database_keys()? + &key_lines(witnesses)?)
     }
 }
 
-fn print_event(mut out: Output, event: &ProvenEvent) -> CliResult<()> {
+fn key_lines(lists: impl Iterator<Item = CliResult<Vec<PublicKey>>>) -> CliResult<String> {
+    let keys = lists.collect::<CliResult<Vec<_>>>()?.concat();
+    Ok(keys.iter().map(|key| format!("{key}\n")).collect())
+}
+
+fn print_event(mut out: Output, event: &ProvenEvent, comparison: Option<&str>) -> CliResult<()> {
     let (name, offset) = (escape::text(&event.stream_name), event.offset);
     out.line(&format!("ok   {name}: offset {offset} is in the signed history"))?;
+    if let Some(comparison) = comparison {
+        out.line(&format!("     {comparison}"))?;
+    }
     let (data_label, data) = match std::str::from_utf8(&event.data) {
         Ok(text) => ("data", text.to_string()),
         Err(_) => ("data_base64", STANDARD.encode(&event.data)),

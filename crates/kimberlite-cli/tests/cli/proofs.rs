@@ -120,6 +120,85 @@ fn replaced_histories() {
     assert!(!exists(home.path("third")));
 }
 
+fn against(proof: &str, checkpoint: &str) -> String {
+    format!("verify --public-key sign.pub --proof {proof} --signed-checkpoint {checkpoint}")
+}
+
+/// A proof matches an earlier, an equal and a later checkpoint, without the database.
+#[test]
+fn proofs_match_checkpoints_of_any_size() {
+    let mut home = signed();
+    for name in ["second", "third"] {
+        ok(&home, "append visits more");
+        ok(&home, &format!("sign --output {name}"));
+        ok(&home, &format!("prove visits 0 --output old-{name}"));
+        ok(&home, &format!("prove visits 1 --output new-{name}"));
+    }
+    ok(&home, "prove --between first old-second --output earlier");
+    ok(&home, "prove --between third old-second --output later");
+    home.address = address("missing");
+    for (proof, checkpoint, option, words) in [
+        ("old-second", "first", " --consistency earlier", "your checkpoint covers"),
+        ("new-second", "first", " --consistency earlier", "does not cover"),
+        ("new-second", "second", "", "your checkpoint covers"),
+        ("new-second", "third", " --consistency later", "your checkpoint covers"),
+    ] {
+        assert!(ok(&home, &(against(proof, checkpoint) + option)).contains(words), "{checkpoint}");
+    }
+    let earlier = String::from_utf8(home.file("earlier")).unwrap();
+    home.write("short", earlier.trim_end().rsplit_once('\n').unwrap().0);
+    let first = String::from_utf8(home.file("first")).unwrap();
+    home.write("edited", first.replacen('\n', "\n1", 1));
+    for (checkpoint, option, words) in [
+        ("first", "", "prove --between"),
+        ("third", "", "prove --between"),
+        ("first", " --consistency later", "links the sizes"),
+        ("first", " --consistency short", "damaged"),
+        ("first", " --consistency first", "not a consistency proof"),
+        ("edited", "", "edited: the signature"),
+        ("old-second", "", "this is a proof"),
+    ] {
+        let ran = run(&home, &(against("old-second", checkpoint) + option));
+        failed(&ran, 7, &[words]);
+        assert_eq!(ran.out, "");
+    }
+    let unused =
+        format!("verify --proof old-second --consistency earlier {}", trust(&home, "first"));
+    failed(&run(&home, &unused), 2, &["--signed-checkpoint"]);
+}
+
+/// A diverged copy's proofs have valid signatures, but fail against the auditor's checkpoint,
+/// whatever their size and whichever copy provides the hashes.
+#[test]
+fn proofs_of_a_diverged_copy_fail() {
+    let mut home = signed();
+    copy_files(&home.path("db"), &home.path("copy"));
+    for (directory, dose) in [("db", "5000mg"), ("copy", "500mg")] {
+        home.address = address(directory);
+        for round in 0..2 {
+            ok(&home, &format!("append visits {dose}"));
+            ok(&home, &format!("sign --output {directory}{round}"));
+            ok(&home, &format!("prove visits 1 --output {directory}{round}.proof"));
+        }
+        ok(&home, &format!("prove --between {directory}0 {directory}1 --output {directory}.link"));
+    }
+    ok(&home, &format!("verify --proof copy0.proof {}", trust(&home, "db0")));
+    for (proof, checkpoint, option) in [
+        ("copy0.proof", "db0", ""),
+        ("copy1.proof", "db0", " --consistency copy.link"),
+        ("copy1.proof", "db0", " --consistency db.link"),
+        ("copy0.proof", "db1", " --consistency copy.link"),
+        ("copy0.proof", "db1", " --consistency db.link"),
+    ] {
+        let ran = run(&home, &(against(proof, checkpoint) + option));
+        failed(&ran, 7, &["diverged"]);
+        assert_eq!(ran.out, "");
+        let line = format!("prove --between {checkpoint} {proof} --output link");
+        failed(&run(&home, &line), 7, &["diverged"]);
+    }
+    assert!(!exists(home.path("link")));
+}
+
 /// A restored database continues the checkpoints that its backup covers, and no later ones.
 #[test]
 fn restored_histories() {
@@ -132,6 +211,11 @@ fn restored_histories() {
     assert!(ok(&home, &format!("{HISTORY} first")).contains("restores since the checkpoint: 1"));
     ok(&home, "sign --since first --output third");
     assert_ne!(trust(&home, "first"), trust(&home, "third"));
+    ok(&home, "prove visits 0 --output proof");
+    ok(&home, "prove --between first proof --output link");
+    let line = against("proof", "first") + " --consistency link";
+    failed(&run(&home, &line), 7, &["origin"]);
+    ok(&home, &format!("{line} {}", trust(&home, "third")));
     failed(&run(&home, &format!("{HISTORY} second")), 7, &["earlier state"]);
     failed(&run(&home, "sign --since second"), 7, &["earlier state"]);
 }
