@@ -147,7 +147,14 @@ kimberlite quotas clear 1
 # cut-begin hl7
 printf 'MSH|^~\\&|LAB||||202603010815-0500||ADT^A01|m1|P|2.5\rPID|1||7^^^HOSP^MR\r' >adt.hl7
 kimberlite import adt adt.hl7 --create phi \
-    --subject-from 'patient/{PID-3[5=MR]}' --type-from MSH-9 --time-from MSH-7
+    --subject-from 'patient/{PID-3[5=MR].4}/{PID-3[5=MR]}' --type-from MSH-9 --time-from MSH-7
+# cut-end
+
+# cut-begin fhir
+echo '{"resourceType": "Patient", "id": "7"}' >fhir.ndjson
+echo '{"resourceType": "Goal", "subject": {"reference": "https://north.example/fhir/Patient/7"}}' >>fhir.ndjson
+kimberlite import fhir fhir.ndjson --create phi --fhir-base https://north.example/fhir \
+    --subject-from 'north/{subject.reference}' --subject-from 'north/Patient/{id}'
 # cut-end
 
 # cut-begin views

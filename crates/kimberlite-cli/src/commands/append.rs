@@ -11,6 +11,7 @@ use kimberlite::{
 use tokio::sync::mpsc;
 
 use super::attribute_options::{AttributeOptions, TIME_HELP, check_count};
+use super::authorities::AuthorityCheck;
 use crate::connect::{ConnectionOptions, DatabaseMode, check_stream_name, find_stream};
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, note};
@@ -158,13 +159,15 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let template = args.attributes.template(args.event_time())?;
     let input = EventInput::of(args, &template)?;
     // Before a stream or a database is created: whatever is written stays forever.
-    let is_dry_run = input.check(args, &template, signals).await?;
+    let mut authorities = AuthorityCheck::new(&args.stream, &args.files.confirm_authority);
+    let is_dry_run = input.check(args, &template, &mut authorities, signals).await?;
     if is_dry_run {
         return Ok(());
     }
     let database =
         if args.create.is_some() { DatabaseMode::CreateIfMissing } else { DatabaseMode::MustExist };
-    let work = async |client: Client| append(args, input, &template, &client, signals).await;
+    let work =
+        async |client: Client| append(args, input, &template, authorities, &client, signals).await;
     args.connection.with_client(database, signals, work).await
 }
 
@@ -172,6 +175,7 @@ async fn append(
     args: &Args,
     input: EventInput,
     template: &NewEvent,
+    mut authorities: AuthorityCheck<'_>,
     client: &Client,
     signals: &Signals,
 ) -> CliResult<()> {
@@ -189,7 +193,10 @@ async fn append(
         let more = signals.interruptible(batches.next()).await?;
         check_count(template, 1 + u64::from(more.is_some()))?;
     }
-    let stream = open_stream(client, &args.stream, args.create).await?;
+    if let Some(Some(batch)) = &first {
+        authorities.add(&batch.numberings)?;
+    }
+    let stream = authorities.open_stream(client, args.create).await?;
     let mut appender = Appender::new(client, stream, args.expected_offset);
     let mut place = None;
     let result = loop {
@@ -202,7 +209,11 @@ async fn append(
         match next {
             Ok(None) => break Ok(()),
             Ok(Some(batch)) => {
-                if let Err(failure) = appender.append(&batch.events).await {
+                let append = async {
+                    authorities.admit(client, &batch.numberings).await?;
+                    appender.append(&batch.events).await
+                };
+                if let Err(failure) = append.await {
                     break Err(failure);
                 }
                 place = batch.place;
@@ -241,7 +252,13 @@ impl EventInput {
 
     /// Checks everything that can be read twice, so that a mistake leaves nothing behind. Returns
     /// whether this was a dry run.
-    async fn check(&self, args: &Args, template: &NewEvent, signals: &Signals) -> CliResult<bool> {
+    async fn check(
+        &self,
+        args: &Args,
+        template: &NewEvent,
+        authorities: &mut AuthorityCheck<'_>,
+        signals: &Signals,
+    ) -> CliResult<bool> {
         let mut out = Output::stdout();
         let dry_run = args.files.dry_run;
         match self {
@@ -257,9 +274,11 @@ impl EventInput {
                     if !dry_run && !source.is_regular()? {
                         continue;
                     }
+                    let name = source.name();
                     let (source, settings) = (source.clone(), settings.clone());
                     let open = move || EventReader::open(&source, &settings);
                     let checked = signals.interruptible(check_in_background(open, false)).await?;
+                    authorities.add(&checked.numberings).map_err(|e| e.during(name))?;
                     events += checked.events;
                     check_count(template, events)?;
                     if dry_run {

@@ -11,6 +11,7 @@ use kimberlite::{AsEvent, Client, NewEvent, Page, StreamId, limit};
 
 use super::append::{Appender, Class, open_stream};
 use super::attribute_options::AttributeOptions;
+use super::authorities::AuthorityCheck;
 use super::read::{Pages, first_retained};
 use super::streams::hex;
 use super::views::find_view;
@@ -44,7 +45,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
   kimberlite import visits visits.ndjson --create phi
   kimberlite import visits patients.csv --dry-run
   kimberlite import visits visits.csv --subject-from 'patient/{PATIENT}'
-  kimberlite import adt adt.hl7 --subject-from 'patient/{PID-3[5=MR]}'
+  kimberlite import adt adt.hl7 --subject-from 'patient/{PID-3.4}/{PID-3}'
   kimberlite import bank statement.csv --skip-lines 4 --skip-footer 1
   kimberlite import visits visits.ndjson.gz
   zcat visits.ndjson.gz | kimberlite import visits -")]
@@ -221,7 +222,8 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         return print_summary(&file, &file.check(signals).await?, view.as_ref());
     }
     let is_regular = file.source.is_regular()?;
-    let check = async || {
+    let mut authorities = AuthorityCheck::new(&args.stream, &args.files.confirm_authority);
+    let check = async |authorities: &mut AuthorityCheck<'_>| {
         let checked = file.check(signals).await?;
         // Before anything is written, because it cannot be corrected later.
         // A view gives numeric strings their type.
@@ -229,21 +231,21 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             checked.note.iter().for_each(|text| note(text));
         }
         checked.line_notes.iter().for_each(|text| note(text));
-        Ok::<(), Failure>(())
+        authorities.add(&checked.numberings)
     };
     let database =
         if args.create.is_some() { DatabaseMode::CreateIfMissing } else { DatabaseMode::MustExist };
     // A mistake in the file must not leave a new database behind. An existing stream is looked up
     // first, because checking the file may take long.
     if is_regular && database == DatabaseMode::CreateIfMissing {
-        check().await?;
+        check(&mut authorities).await?;
     }
     let work = async |client: Client| {
         if is_regular && database == DatabaseMode::MustExist {
             open_stream(&client, &args.stream, None).await?;
-            check().await?;
+            check(&mut authorities).await?;
         }
-        import(args, &file, view.as_ref(), &client, signals).await
+        import(args, &file, view.as_ref(), authorities, &client, signals).await
     };
     args.connection.with_client(database, signals, work).await
 }
@@ -283,6 +285,7 @@ async fn import(
     args: &Args,
     file: &ImportFile,
     view: Option<&ViewDefinition>,
+    mut authorities: AuthorityCheck<'_>,
     client: &Client,
     signals: &Signals,
 ) -> CliResult<()> {
@@ -301,13 +304,14 @@ async fn import(
                 progress.check(&log_id, tenant, 0, path)?;
             }
         }
-        let stream = open_stream(client, &args.stream, args.create).await?;
+        let stream = authorities.open_stream(client, args.create).await?;
         signals.interruptible(resume(args, client, stream, file, path)).await?
     } else {
         // No stream is created either if the first event is invalid.
         let mut reader = EventReader::open(&file.source, &file.settings)?;
         let first = reader.next()?;
-        let stream = open_stream(client, &args.stream, args.create).await?;
+        authorities.add(reader.numberings())?;
+        let stream = authorities.open_stream(client, args.create).await?;
         let base = client.stream_info(stream).await?.next_offset;
         let progress = progress_at(client, args, stream, base)?;
         Import { first, ..Import::new(args, client, stream, reader, None, progress) }
@@ -318,7 +322,7 @@ async fn import(
     if import.progress.finished {
         return import.report("was imported before");
     }
-    let result = import.run(signals).await;
+    let result = import.run(&mut authorities, signals).await;
     progress::end(&import.bar);
     import.progress.met_others = result.as_ref().is_err_and(|e| e.code() == exit::CONFLICT);
     let saved = import.save();
@@ -630,13 +634,18 @@ impl<'a> Import<'a> {
     }
 
     /// Appends until the end of the file. A signal stops it between appends.
-    async fn run(&mut self, signals: &Signals) -> CliResult<()> {
+    async fn run(
+        &mut self,
+        authorities: &mut AuthorityCheck<'_>,
+        signals: &Signals,
+    ) -> CliResult<()> {
         loop {
             if let Some(signal) = signals.received() {
                 return Err(Failure::Signal(signal));
             }
             let (events, end) = self.read_batch()?;
             if !events.is_empty() {
+                authorities.admit(self.client, self.reader.numberings()).await?;
                 self.appender.append(&events).await?;
                 self.advance(events.len() as u64);
             }

@@ -5,6 +5,7 @@ pub(crate) mod append;
 mod attestations;
 mod attribute_options;
 pub(crate) mod audit;
+mod authorities;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod clock;

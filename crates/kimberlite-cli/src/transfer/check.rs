@@ -3,6 +3,7 @@
 use kimberlite::{AsEvent, NewEvent};
 
 use super::attributes;
+use super::numbering::Numbering;
 use super::reader::EventReader;
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
@@ -26,6 +27,7 @@ pub(crate) struct FileSummary {
     pub(crate) note: Option<String>,
     /// The same about lines that no earlier import has read.
     pub(crate) line_notes: Vec<String>,
+    pub(crate) numberings: Vec<Numbering>,
 }
 
 /// Reads the rest of the file and fails if any of it is not a valid event. With `may_grow` the last
@@ -65,6 +67,7 @@ pub(crate) fn check(mut reader: EventReader, may_grow: bool) -> CliResult<FileSu
         first,
         note: reader.note(),
         line_notes: reader.line_notes().into_iter().chain(unended).collect(),
+        numberings: reader.numberings().to_vec(),
     })
 }
 

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use crate::failure::{CliResult, Failure};
 use crate::output::note;
 use crate::transfer::attributes;
+use crate::transfer::numbering::Numbering;
 use crate::transfer::reader::EventReader;
 use crate::transfer::settings::ReadSettings;
 use crate::transfer::source::Source;
@@ -27,6 +28,8 @@ pub(crate) struct Chunk {
     pub(crate) bytes: usize,
     /// Where the last event was found, for messages.
     pub(crate) place: Option<String>,
+    /// The numberings that these events are the first of their source to use.
+    pub(crate) numberings: Vec<Numbering>,
 }
 
 impl Chunk {
@@ -38,6 +41,7 @@ impl Chunk {
     pub(crate) fn append(&mut self, mut other: Chunk) {
         self.bytes += other.bytes;
         self.events.append(&mut other.events);
+        self.numberings.append(&mut other.numberings);
         self.place = other.place;
     }
 }
@@ -84,10 +88,10 @@ impl ChunkReader {
                 self.chunk.place = reader.last_place();
                 self.send_chunk()?;
             }
-            match reader.next_event()? {
-                Some(found) => self.chunk.push(found.event),
-                None => break,
-            }
+            let known = reader.numberings().len();
+            let Some(found) = reader.next_event()? else { break };
+            self.chunk.push(found.event);
+            self.chunk.numberings.extend_from_slice(&reader.numberings()[known..]);
         }
         self.chunk.place = reader.last_place();
         if reader.input.may_pause {

@@ -3,6 +3,7 @@
 use kimberlite::{NewEvent, limit};
 
 use super::file_event::FileEvent;
+use super::hl7_batches::BatchCounter;
 use super::line_list::LineList;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
@@ -49,6 +50,9 @@ pub(crate) struct Hl7Messages {
     text_break: Option<Vec<u8>>,
     joined: LineList,
     truncated: LineList,
+    batches: BatchCounter,
+    /// Whether the input ends within the last segment that was read.
+    is_unended: bool,
 }
 
 #[derive(Debug)]
@@ -73,12 +77,25 @@ impl Hl7Messages {
         Ok(message)
     }
 
+    /// Prepares for reading from the middle of the input.
+    pub(super) fn resume(&mut self) {
+        self.batches.resume();
+    }
+
+    /// Whether the input ends within the message that was returned last.
+    pub(super) fn ends_within_message(&self) -> bool {
+        self.is_unended && self.held.is_none()
+    }
+
     /// Notes about messages that seem to be merged or truncated.
     pub(super) fn line_notes(&self, file: &str) -> Vec<String> {
         let joined = format!("an event with several MSH headers\n  {JOINED_HINT}");
         let truncated = "the file within a patient identifier, which may be truncated";
         let joined = self.joined.note(file, ["starts", "start"], &joined);
-        joined.into_iter().chain(self.truncated.note(file, ["ends", "end"], truncated)).collect()
+        let truncated = self.truncated.note(file, ["ends", "end"], truncated);
+        let unclosed = "a batch without a BTS trailer, so messages may be missing";
+        let unclosed = self.batches.unclosed.note(file, ["starts", "start"], unclosed);
+        [joined, truncated, unclosed].into_iter().flatten().collect()
     }
 
     fn message(&mut self, input: &mut PreparedInput) -> CliResult<Option<FileEvent>> {
@@ -86,6 +103,9 @@ impl Hl7Messages {
         while let Some(segment) = self.segment(input)? {
             let is_own = segment.text_break.is_none();
             if is_own && BATCH.iter().any(|name| segment.bytes.starts_with(name)) {
+                self.is_unended = false;
+                let counted = self.batches.add_envelope(&segment.bytes, segment.line);
+                counted.map_err(|what| wrong_count(input, &segment, &what))?;
                 if message.is_some() {
                     break;
                 }
@@ -100,7 +120,10 @@ impl Hl7Messages {
                     return Ok(message);
                 }
                 Some(found) => found.add(&segment, input)?,
-                None if begins => message = Some(segment.into_event()),
+                None if begins => {
+                    self.batches.add_message();
+                    message = Some(segment.into_event());
+                }
                 None if segment.bytes.is_empty() => {}
                 None => return Err(without_message(input, &segment)),
             }
@@ -108,8 +131,9 @@ impl Hl7Messages {
                 break;
             }
         }
-        if let Some(found) = &mut message {
-            found.end = input.position;
+        match &mut message {
+            Some(found) => found.end = input.position,
+            None => self.batches.close_batch(),
         }
         Ok(message)
     }
@@ -132,9 +156,9 @@ impl Hl7Messages {
             if bytes.first() == Some(&BLOCK_START) {
                 bytes.remove(0);
             }
+            self.is_unended = !read.is_ended && !ends_block && !bytes.trim_ascii().is_empty();
             if let [b'P', b'I', b'D', separator, fields @ ..] = bytes.as_slice()
-                && !read.is_ended
-                && !ends_block
+                && self.is_unended
                 && fields.split(|byte| byte == separator).count() <= 3
             {
                 self.truncated.push(line);
@@ -179,6 +203,13 @@ impl FileEvent {
         let message = format!("{name}, line {line}: the message is larger than {bound} bytes");
         Err(Failure::usage(message))
     }
+}
+
+fn wrong_count(input: &PreparedInput, trailer: &Hl7Segment, what: &str) -> Failure {
+    Failure::usage(format!("{}, line {}: {what}", input.name, trailer.line + 1)).hint(
+        "messages may be lost or merged, so request the file again; if only the count is wrong, \
+         remove it",
+    )
 }
 
 fn without_message(input: &PreparedInput, segment: &Hl7Segment) -> Failure {

@@ -1,5 +1,6 @@
 //! Finds values in an HL7 version 2 message by their position, such as `PID-3.1`.
 
+use super::numbering::Authority;
 use crate::failure::{CliResult, Failure};
 
 /// The position of a value. All numbers start at 1, as in the standard.
@@ -56,6 +57,21 @@ impl Hl7Path {
         self.segment == "PID" && self.field == 3
     }
 
+    /// Whether the field has a patient's identifiers, whose data type is CX.
+    fn is_identifier_field(&self) -> bool {
+        matches!((self.segment.as_str(), self.field), ("PID", 2..=4) | ("MRG", 1))
+    }
+
+    fn is_identifier(&self) -> bool {
+        self.is_identifier_field() && self.component.unwrap_or(1) == 1
+    }
+
+    /// Whether the value describes an identifier's origin or type, or a sender or receiver.
+    pub(super) fn names_authority(&self) -> bool {
+        self.is_identifier_field() && matches!(self.component, Some(4..=6 | 9 | 10))
+            || self.segment == "MSH" && matches!(self.field, 3..=6)
+    }
+
     /// Interface engines variously write `PID-3.1`, `PID.3.1` and `PID-3-1`.
     pub(super) fn parse(text: &str) -> Option<Hl7Path> {
         let (segment, rest) = text.split_at_checked(3)?;
@@ -86,6 +102,8 @@ impl Hl7Path {
 /// A message, with the delimiters that its header declares.
 pub(super) struct Hl7Message {
     text: String,
+    /// Whether the last field of the last segment with data continues in another message.
+    is_continued: bool,
     field: Option<char>,
     component: Option<char>,
     repetition: Option<char>,
@@ -97,6 +115,37 @@ pub(super) struct Hl7Message {
 /// One of the parts between delimiters. Senders may omit empty parts at the end.
 fn part(text: &str, delimiter: Option<char>, number: usize) -> &str {
     text.split(delimiter.as_slice()).nth(number - 1).unwrap_or("")
+}
+
+/// Appends the text of each ADD segment to the segment that it continues. Also returns whether the
+/// message ends with an empty ADD, which means that the rest follows in another message.
+fn join_continuations(text: String, separator: char) -> (String, bool) {
+    if !text.contains("ADD") {
+        return (text, false);
+    }
+    let (mut joined, mut is_continued) = (String::with_capacity(text.len()), false);
+    // After the header of a continuation message, ADD continues a segment of the previous message.
+    let mut is_orphan = !part(part(&text, Some('\r'), 1), Some(separator), 14).trim().is_empty();
+    for segment in text.split('\r').map(str::trim_start).filter(|segment| !segment.is_empty()) {
+        let rest = segment.strip_prefix("ADD").and_then(|rest| {
+            if rest.trim().is_empty() { Some("") } else { rest.strip_prefix(separator) }
+        });
+        match rest {
+            Some(_) if is_orphan => {}
+            Some(rest) => {
+                joined.push_str(rest);
+                is_continued = rest.is_empty();
+            }
+            None if is_continued && segment.starts_with("DSC") => {}
+            None => {
+                is_orphan &= joined.is_empty() || segment.starts_with("SFT");
+                joined.extend((!joined.is_empty()).then_some('\r'));
+                joined.push_str(segment);
+                is_continued = false;
+            }
+        }
+    }
+    (joined, is_continued)
 }
 
 impl Hl7Message {
@@ -111,8 +160,10 @@ impl Hl7Message {
             true => text.replace(&format!("\n{patient}"), &format!("\r{patient}")),
             false => text.replace('\n', "\r"),
         };
+        let (text, is_continued) = join_continuations(text, char::from(*field));
         field.is_ascii_punctuation().then(|| Hl7Message {
             text,
+            is_continued,
             field: Some(char::from(*field)),
             component: declared.next(),
             repetition: declared.next(),
@@ -162,6 +213,10 @@ impl Hl7Message {
     /// The only value at a path, which the user wrote as `name`. Taking the first of several could
     /// file a message under another patient, or under an identifier that no erasure names.
     pub(super) fn value(&self, path: &Hl7Path, name: &str) -> CliResult<Option<String>> {
+        if self.is_continued && self.is_at_end(path) {
+            return Err(Failure::usage(format!("{name} continues in another message"))
+                .hint("join the fragments of the message before you import it"));
+        }
         let (segments, component) = (self.repetitions(path), path.component.unwrap_or(1));
         let repetitions = segments.concat();
         let values = repetitions.iter().map(|text| self.raw(text, component, path.subcomponent));
@@ -194,16 +249,88 @@ impl Hl7Message {
         Ok(Some(value))
     }
 
-    /// The assigning authority or else the sender, if the path is that of a patient's identifier.
-    pub(super) fn authority(&self, path: &Hl7Path) -> Option<&str> {
-        if !path.is_patient_id() || path.component.unwrap_or(1) != 1 {
-            return None;
+    /// Whether the path is to the last field of the last segment, or to a later one.
+    pub(super) fn is_at_end(&self, path: &Hl7Path) -> bool {
+        let last = self.segments().last().unwrap_or("");
+        let fields =
+            last.matches(self.field.as_slice()).count() + usize::from(last.starts_with("MSH"));
+        part(last, self.field, 1) == path.segment && path.field >= fields
+    }
+
+    /// The text after the last delimiter.
+    pub(super) fn last_value(&self) -> String {
+        let delimiters = [self.field, self.component, self.repetition, self.subcomponent];
+        let last = self.text.rsplit(|c| delimiters.contains(&Some(c))).next().unwrap_or("");
+        self.unescape(last.trim())
+    }
+
+    /// Rejects a patient identifier that would lose a part, or keep one that is only formatting.
+    pub(super) fn check_identifier(&self, path: &Hl7Path) -> CliResult<()> {
+        if !path.is_identifier() {
+            return Ok(());
         }
-        let all =
-            self.repetitions(path).into_iter().flatten().map(|text| part(text, self.component, 4));
-        all.chain([self.field(self.segments().next()?, 4)])
-            .map(str::trim)
-            .find(|authority| !authority.is_empty())
+        for repetition in self.repetitions(path).concat() {
+            let identifier = part(repetition, self.component, 1);
+            if identifier.split(self.subcomponent.as_slice()).skip(1).any(|s| !s.trim().is_empty())
+            {
+                let message = "the patient identifier contains the subcomponent separator";
+                return Err(Failure::usage(message).hint("the sender must escape it as \\T\\"));
+            }
+            let pieces: Vec<&str> = identifier.split(self.escape.as_slice()).collect();
+            let is_undecoded = |code: &str| {
+                let is_standard =
+                    matches!(code, "H" | "N") || code.starts_with(['.', 'C', 'M', 'X', 'Z']);
+                is_standard && self.decode(code).is_none()
+            };
+            if pieces[1..].chunks_exact(2).any(|pair| is_undecoded(pair[0])) {
+                let message =
+                    "the patient identifier contains a formatting or character set escape";
+                return Err(Failure::usage(message).hint("the sender must write it as plain text"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The authority of the identifier at a path, for each segment that has one. It is empty for a
+    /// path to anything else.
+    pub(super) fn authorities(&self, path: &Hl7Path) -> Vec<Authority> {
+        let segments = if path.is_identifier() { self.repetitions(path) } else { Vec::new() };
+        let first = |texts: Vec<&str>| {
+            let text = texts.into_iter().find(|text| !self.raw(text, 1, 1).is_empty())?;
+            Some(self.authority(text))
+        };
+        segments.into_iter().filter_map(first).collect()
+    }
+
+    /// Every identifier in PID-3, with its authority.
+    pub(super) fn patient_identifiers(&self) -> Vec<(String, Authority)> {
+        let all = Hl7Path::parse("PID-3").map(|path| self.repetitions(&path).concat());
+        let identifier = |text| (self.unescape(self.raw(text, 1, 1)), self.authority(text));
+        all.into_iter().flatten().map(identifier).collect()
+    }
+
+    /// The assigning authority, jurisdiction or agency of a CX value. Without them, the identifier
+    /// is the sending facility's, or else the sending application's.
+    fn authority(&self, identifier: &str) -> Authority {
+        let header = self.segments().next().unwrap_or("");
+        let assigned = |component, subcomponent| self.raw(identifier, component, subcomponent);
+        let sender =
+            |field| [1, 2].map(|component| self.raw(self.field(header, field), component, 1));
+        let candidates = [
+            [assigned(4, 1), assigned(4, 2)],
+            [assigned(9, 1), ""],
+            [assigned(10, 1), ""],
+            sender(4),
+            sender(3),
+        ];
+        let [name, universal_id] =
+            candidates.into_iter().find(|ids| *ids != ["", ""]).unwrap_or_default();
+        Authority {
+            name: self.unescape(name),
+            universal_id: self.unescape(universal_id),
+            identifier_type: assigned(5, 1).to_ascii_uppercase(),
+            is_fhir_server: false,
+        }
     }
 
     /// The UTC offset of MSH-7 in seconds, which is the default for the message's other times.

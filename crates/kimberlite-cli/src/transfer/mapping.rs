@@ -7,11 +7,12 @@ use super::attributes;
 use super::cells::{CellSettings, is_null_marker};
 use super::csv::TableReader;
 use super::file_event::FileEvent;
-use super::hl7;
 use super::line_list::LineList;
+use super::numbering::Numbering;
 use super::record::Record;
 use super::subject_guard::SubjectGuard;
 use super::template::{Field, Template, TemplatePart};
+use super::{fhir, hl7};
 use crate::failure::{CliResult, Failure};
 
 /// An attribute that can be taken from an event's data.
@@ -45,6 +46,9 @@ pub(crate) struct AttributeMapping {
     /// Strings that are values although they look like null markers.
     pub(super) not_nulls: Vec<String>,
     pub(super) may_be_missing: Vec<MappedAttribute>,
+    /// The base URL of the FHIR server that the resources come from.
+    pub(super) fhir_base: Option<String>,
+    pub(super) confirmed_authorities: Vec<String>,
 }
 
 /// The events whose attributes need a note.
@@ -60,6 +64,10 @@ pub(super) struct MappingNotes {
 }
 
 impl MappingNotes {
+    pub(super) fn numberings(&self) -> &[Numbering] {
+        self.subjects.numberings.list()
+    }
+
     pub(super) fn texts(&self, file: &str) -> Vec<String> {
         let missing = |attribute: &MappedAttribute| {
             let what = format!("no value for --{}-from", attribute.name());
@@ -144,10 +152,12 @@ impl AttributeMapping {
     }
 
     /// Sets the attributes of an event: from the table's last row, or else from its data.
+    /// `is_unended` means that the input ends within the event's HL7 segment.
     pub(super) fn apply(
         &self,
         found: &mut FileEvent,
         table: Option<&TableReader>,
+        is_unended: bool,
         cells: &CellSettings,
         notes: &mut MappingNotes,
     ) -> CliResult<()> {
@@ -182,7 +192,10 @@ impl AttributeMapping {
                 }
                 (_, Some(marker)) => return Err(undeclared_null(attribute, template, &marker)),
                 (MappedAttribute::Subject, None) => {
-                    notes.subjects.check(&values, template, &record, &self.not_nulls, line)?;
+                    if is_unended {
+                        check_complete(&values, template, &record)?;
+                    }
+                    notes.subjects.check(&values, template, &record, self, line)?;
                     event.subject = Some(text);
                 }
                 (MappedAttribute::EventId, None) => event.event_id = Some(text),
@@ -237,8 +250,12 @@ impl AttributeMapping {
                 }
                 let value = record.value(field)?.unwrap_or_default();
                 let mut value = value.trim();
-                if is_subject && field.is_reference() && record.resource_type().is_some() {
-                    value = referenced_resource(value);
+                // Tables and Bundle entries contain references, but no resource type of their own.
+                let is_fhir = || value.contains("Patient/") || record.resource_type().is_some();
+                if is_subject
+                    && (field.is_reference() && is_fhir() || fhir::is_patient_version(value))
+                {
+                    value = fhir::referenced_resource(value, self.fhir_base.as_deref());
                 }
                 let is_in = |texts: &[String]| texts.iter().any(|text| text.trim() == value);
                 if value.is_empty() || is_in(nulls) {
@@ -277,14 +294,18 @@ struct Rendered {
     marker: Option<String>,
 }
 
-/// A FHIR reference without its version. One to a contained resource is empty, because unrelated
-/// resources use the same `#id`.
-fn referenced_resource(reference: &str) -> &str {
-    match reference.split_once("/_history/") {
-        _ if reference.starts_with('#') => "",
-        Some((resource, _)) => resource,
-        None => reference,
+/// Rejects a subject whose value ends the input, because record 71 may have been cut to record 7.
+fn check_complete(values: &[String], template: &Template, record: &Record<'_>) -> CliResult<()> {
+    let Record::Hl7(message) = record else { return Ok(()) };
+    let is_last = |(field, value): (&Field, &String)| {
+        field.hl7.as_ref().is_some_and(|path| message.is_at_end(path))
+            && *value == message.last_value()
+    };
+    if template.fields().zip(values).any(is_last) {
+        return Err(Failure::usage("the input ends within the subject, which may be truncated")
+            .hint("if the message is complete, end its last segment with a line end"));
     }
+    Ok(())
 }
 
 /// Whether a program built a reference from a missing id, as in `Patient/null`.

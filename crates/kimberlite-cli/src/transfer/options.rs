@@ -8,6 +8,7 @@ use kimberlite::NewEvent;
 
 use super::cells::{self, Decimal};
 use super::encoding::Encoding;
+use super::fhir;
 use super::mapping::{AttributeMapping, MappedAttribute};
 use super::settings::{EventFileFormat, ReadSettings};
 use super::table_footer::MAX_FOOTER_ROWS;
@@ -92,6 +93,17 @@ pub(crate) struct FileOptions {
     #[arg(long, value_enum, value_name = "ATTRIBUTE", value_delimiter = ',')]
     #[arg(help_heading = "Attributes", requires = "mappings")]
     allow_missing: Vec<MappedAttribute>,
+
+    /// The base URL of the FHIR server that the resources come from; absolute references to it
+    /// give the same subjects as relative ones
+    #[arg(long, value_name = "URL", value_parser = fhir::parse_base)]
+    #[arg(help_heading = "Attributes", requires = "subject_from")]
+    fhir_base: Option<String>,
+
+    /// Confirms that the patients of this assigning authority or FHIR server get the right
+    /// subjects, despite a conflict with another confirmed one; may be repeated
+    #[arg(long, value_name = "NAME", help_heading = "Attributes", requires = "subject_from")]
+    pub(crate) confirm_authority: Vec<String>,
 
     /// The zone of --time-from values without an offset: UTC, +01:00 or Europe/Berlin
     #[arg(long, value_name = "ZONE", value_parser = TimeZone::parse, allow_hyphen_values = true)]
@@ -178,6 +190,8 @@ impl FileOptions {
                 templates: self.templates(),
                 not_nulls: self.not_null.clone(),
                 may_be_missing: self.allow_missing.clone(),
+                fhir_base: self.fhir_base.clone(),
+                confirmed_authorities: self.confirm_authority.clone(),
             },
         }
     }
@@ -203,6 +217,7 @@ impl fmt::Display for FileOptions {
             ("time-zone", self.time_zone.as_ref().map(|zone| zone.name.clone())),
             ("time-format", self.time_format.clone()),
             ("first-year", self.first_year.map(|year| year.to_string())),
+            ("fhir-base", self.fhir_base.clone()),
         ];
         let mut options: Vec<(&str, String)> =
             single.into_iter().filter_map(|(option, value)| Some((option, value?))).collect();

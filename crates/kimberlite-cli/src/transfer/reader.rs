@@ -12,6 +12,7 @@ use super::file_event::FileEvent;
 use super::hl7::{self, Hl7Messages};
 use super::json::{self, JsonLines};
 use super::mapping::MappingNotes;
+use super::numbering::Numbering;
 use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
 use super::text::{InputLine, Preparation, PreparedInput};
@@ -152,6 +153,7 @@ impl EventReader {
         match &mut reader.state {
             FormatState::Raw { offset, .. } => *offset += events,
             FormatState::Whole { done } => *done = true,
+            FormatState::Hl7(messages) => messages.resume(),
             _ => {}
         }
         (reader.last_end, reader.last_text_end, reader.events) = (position, position, events);
@@ -225,7 +227,8 @@ impl EventReader {
             let is_append = *fallback == EventFileFormat::Lines;
             mapping.check_data(&found.event.data, &self.input.name, is_append)?;
         }
-        let result = mapping.apply(found, table, cells, &mut self.mapping_notes);
+        let is_unended = matches!(&self.state, FormatState::Hl7(hl7) if hl7.ends_within_message());
+        let result = mapping.apply(found, table, is_unended, cells, &mut self.mapping_notes);
         result.map_err(|failure| failure.during(self.place_of(found)))
     }
 
@@ -312,6 +315,11 @@ impl EventReader {
             )
         });
         [format, self.mapping_notes.texts(&self.input.name), Vec::from_iter(erased)].concat()
+    }
+
+    /// How the patient identifiers so far became subjects, in the order of first use.
+    pub(crate) fn numberings(&self) -> &[Numbering] {
+        self.mapping_notes.numberings()
     }
 
     /// Learns whether lines have ends, also the last one: the file ended at `position` when the

@@ -30,6 +30,12 @@ impl<'a> Record<'a> {
         Some(member(json, "resourceType").ok()??.get().trim_matches('"'))
     }
 
+    /// The system of the FHIR identifier whose value is in this field; empty if it has none.
+    pub(super) fn identifier_system(&self, field: &Field) -> Option<String> {
+        let system = field.identifier_system().filter(|_| self.resource_type().is_some())?;
+        Some(self.value(&system).ok().flatten().unwrap_or_default())
+    }
+
     pub(super) fn value(&self, field: &Field) -> CliResult<Option<String>> {
         let name = &field.name;
         match (self, &field.hl7) {

@@ -1,6 +1,12 @@
 //! Looks for signs that a patient gets several subjects, or a subject several patients.
 
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+
+use super::identity::{self, Identity};
 use super::line_list::LineList;
+use super::mapping::AttributeMapping;
+use super::numbering::{Doubt, Numberings};
 use super::record::Record;
 use super::template::Template;
 use crate::failure::{CliResult, Failure};
@@ -9,6 +15,9 @@ use crate::failure::{CliResult, Failure};
 const INVISIBLE: [char; 8] =
     ['\u{ad}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{202a}', '\u{202c}', '\u{2060}', '\u{feff}'];
 
+/// The number of patients per file whose spelling is remembered, which bounds the memory.
+const MAX_SPELLINGS: usize = 900_000;
+
 /// The doubtful subjects of a file.
 #[derive(Debug, Default)]
 pub(super) struct SubjectGuard {
@@ -16,8 +25,9 @@ pub(super) struct SubjectGuard {
     decorated: LineList,
     ragged_rows: LineList,
     indirect_references: LineList,
-    first_authority: Option<String>,
-    other_authorities: LineList,
+    pub(super) numberings: Numberings,
+    /// Maps the hash of a subject without padding and case to its exact hash and its first line.
+    spellings: HashMap<u64, (u64, u64)>,
     /// `None` before the first subject.
     all_have_digits: Option<bool>,
 }
@@ -29,14 +39,14 @@ impl SubjectGuard {
         values: &[String],
         template: &Template,
         record: &Record<'_>,
-        confirmed: &[String],
+        mapping: &AttributeMapping,
         line: u64,
     ) -> CliResult<()> {
         let Some(last) = values.last() else { return Ok(()) };
+        let is_confirmed = values.iter().any(|value| mapping.not_nulls.contains(value));
         let has_digits = values.iter().any(|value| value.contains(char::is_numeric));
         if matches!(record, Record::Row(table) if table.is_ragged()) {
             // Some programs omit empty cells at the end, so the count alone proves nothing.
-            let is_confirmed = values.iter().any(|value| confirmed.contains(value));
             if self.all_have_digits == Some(true) && !has_digits && !is_confirmed {
                 return Err(Failure::usage(
                     "the row has too few or too many cells, and a subject unlike the earlier ones",
@@ -49,37 +59,65 @@ impl SubjectGuard {
             self.ragged_rows.push(line);
         }
         *self.all_have_digits.get_or_insert(true) &= has_digits;
-        if last.ends_with(".0") || last.trim_end_matches(char::is_numeric).ends_with("E+") {
+        if !is_confirmed {
+            values.iter().try_for_each(|value| check_damage(value))?;
+        }
+        if last.ends_with(".0") {
             self.floats.push(line);
         }
-        if values.iter().any(|v| v.starts_with(['\'', '"', '=']) || v.contains(INVISIBLE)) {
+        if values.iter().any(|value| value.starts_with(['\'', '"', '='])) {
             self.decorated.push(line);
         }
         let mut fields = template.fields();
-        let (Some(field), None) = (fields.next(), fields.next()) else { return Ok(()) };
-        if field.is_reference() && last.contains([':', '?']) {
+        if let (Some(field), None) = (fields.next(), fields.next())
+            && field.is_reference()
+            && last.contains([':', '?'])
+        {
             self.indirect_references.push(line);
         }
-        if let (Record::Hl7(message), Some(path)) = (record, &field.hl7)
-            && let Some(authority) = message.authority(path)
-            && *self.first_authority.get_or_insert_with(|| authority.into()) != authority
-        {
-            self.other_authorities.push(line);
+        match identity::of_subject(template, values, record, mapping.fhir_base.as_deref())? {
+            Some(identity) => self.check_identity(&identity, &mapping.confirmed_authorities, line),
+            None => Ok(()),
+        }
+    }
+
+    /// Compares a patient identifier with the earlier ones of the file.
+    fn check_identity(
+        &mut self,
+        identity: &Identity<'_>,
+        confirmed: &[String],
+        line: u64,
+    ) -> CliResult<()> {
+        let place = |line: u64| format!("line {}", line + 1);
+        for numbering in &identity.numberings {
+            self.numberings.add(numbering, || place(line), confirmed)?;
+            let authority = &numbering.authority;
+            if authority.is_fhir_server || authority.is_confirmed(confirmed) {
+                continue;
+            }
+            let plain = identity.identifier.trim_start_matches('0').to_lowercase();
+            let key = self.spellings.hasher().hash_one((&numbering.subjects, plain));
+            let exact = self.spellings.hasher().hash_one(identity.identifier);
+            match self.spellings.get(&key) {
+                Some(&(earlier, first_line)) if earlier != exact => {
+                    return Err(Doubt::Padding.failure(&place(first_line), ""));
+                }
+                None if self.spellings.len() < MAX_SPELLINGS => {
+                    self.spellings.insert(key, (exact, line));
+                }
+                _ => {}
+            }
         }
         Ok(())
     }
 
     /// Lists of lines, each with what those lines have.
-    pub(super) fn findings(&self) -> [(&LineList, &'static str); 5] {
+    pub(super) fn findings(&self) -> [(&LineList, &'static str); 4] {
         [
-            (
-                &self.floats,
-                "a subject that ends like 7.0 or 1E+15, as if a spreadsheet had changed the key",
-            ),
+            (&self.floats, "a subject that ends like 7.0, as if a spreadsheet had changed the key"),
             (
                 &self.decorated,
-                "a subject with a quote, a formula or an invisible character, which the plain key \
-                 does not match",
+                "a subject with a quote or a formula, which the plain key does not match",
             ),
             (
                 &self.ragged_rows,
@@ -90,12 +128,25 @@ impl SubjectGuard {
                 "a URL, a URN or a search as the subject, which a subject like Patient/7 does not \
                  match",
             ),
-            (
-                &self.other_authorities,
-                "another assigning authority or sender than the first message, so two patients may \
-                 share a subject\n  include PID-3.4 or MSH-4, as in --subject-from \
-                 'patient/{PID-3.4}/{PID-3.1}'",
-            ),
         ]
     }
+}
+
+/// Rejects a value that is certainly not the identifier that its source meant.
+fn check_damage(value: &str) -> CliResult<()> {
+    let is_number = |text: &str| {
+        !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
+    };
+    let is_rounded = ["E+", "e+"].iter().any(|mark| {
+        value.split_once(mark).is_some_and(|(digits, power)| is_number(digits) && is_number(power))
+    });
+    let message = match (is_rounded, value.contains(INVISIBLE)) {
+        (true, _) => {
+            "the subject is a rounded number like 1.2E+15, which several patients may share"
+        }
+        (_, true) => "the subject has an invisible character, so the plain key would not match it",
+        _ => return Ok(()),
+    };
+    Err(Failure::usage(message)
+        .hint("export the key again as text; --not-null TEXT confirms that a value is a subject"))
 }

@@ -118,6 +118,25 @@ impl Field {
         scalar(found)
     }
 
+    /// The field `system` next to this one, if this is named like the value of a FHIR identifier.
+    pub(super) fn identifier_system(&self) -> Option<Field> {
+        let is_member =
+            |step: &PathStep, wanted| matches!(step, PathStep::Member(name) if name == wanted);
+        let (last, parents) = self.path.as_deref()?.split_last()?;
+        if !is_member(last, "value") || !parents.iter().any(|step| is_member(step, "identifier")) {
+            return None;
+        }
+        let path = [parents, &[PathStep::Member("system".to_string())]].concat();
+        Some(Field { name: format!("the system of {}", self.name), path: Some(path), hl7: None })
+    }
+
+    /// Whether its value says where an identifier comes from, and nothing about the patient.
+    pub(super) fn names_authority(&self) -> bool {
+        let is_fhir = matches!(self.path.as_deref(),
+            Some([.., PathStep::Member(last)]) if last == "system" || last == "resourceType");
+        is_fhir || self.hl7.as_ref().is_some_and(|path| path.names_authority())
+    }
+
     /// Whether it is named like the literal reference of a FHIR resource.
     pub(super) fn is_reference(&self) -> bool {
         matches!(self.path.as_deref(), Some([_, .., PathStep::Member(last)]) if last == "reference")

@@ -51,6 +51,7 @@ fn fhir_resources_get_attributes() {
     let text = resources.map(|resource| format!("{resource}\n")).concat();
     let options = "--subject-from subject.reference --subject-from {resourceType}/{id} \
                    --time-from onset --time-from birthDate --allow-missing time \
+                   --fhir-base https://a.org \
                    --type-from identifier[system=http://b.org].value --type-from =other";
     let (home, ran) = import("f", &text, options);
     for note in ["lines 1, 2 have only a year or a month", "line 4 has a URL"] {
@@ -130,18 +131,16 @@ fn options_settle_doubts() {
 /// Weaker signs are notes, so that valid files need no option.
 #[test]
 fn weak_signs_are_notes() {
-    let hospitals = message("2026", "7^^^A") + &message("2026", "7^^^B");
     let one = message("2026", "7");
-    let (senders, joined) = (one.replace("LAB|A", "LAB|B") + &one, one.trim_end().repeat(2));
+    let (unclosed, joined) = (format!("BHS|^~\\&\r{one}"), one.trim_end().repeat(2));
     for (name, text, options, note) in [
-        ("f", hospitals.as_str(), "--subject-from PID-3", "line 3 has another assigning"),
+        ("f", unclosed.as_str(), "", "line 1 starts a batch without"),
         ("f.csv", "id,a\np1,\"1 Elm St\nSalem, OR\"\n", "", "line 2 has a quoted cell"),
-        ("f", senders.as_str(), "--subject-from PID-3", "line 3 has another assigning"),
         ("f", joined.as_str(), "", "line 1 starts an event with several MSH"),
-        ("f", one.trim_end(), "--subject-from PID-3", "line 2 ends the file within"),
+        ("f", one.trim_end(), "", "line 2 ends the file within"),
         ("f", r#"{"a":{"reference":"urn:uuid:1"}}"#, "--subject-from a.reference", "a URN"),
         ("f", r#"{"a":1}"#, "--subject-from A --subject-from a", "the first --subject-from"),
-        ("f.csv", "id,a\n'007,x\n7\u{200b},y\n", "--subject-from id", "lines 2, 3 have a subject"),
+        ("f.csv", "id,a\n'007,x\n=7,y\n", "--subject-from id", "lines 2, 3 have a subject"),
         ("f.csv", "id,a,b\n7,x\nAnn,x\n9,y,z\n", "--subject-from id --not-null Ann", "too few"),
         ("f.csv", "id,a\np1,none\n", "--type-from a", "line 2 has a type"),
     ] {

@@ -27,6 +27,7 @@ mod follow;
 mod groups;
 mod guide;
 mod healthcare;
+mod identities;
 mod mapping;
 #[cfg(unix)]
 mod mock_store;

@@ -140,7 +140,7 @@ fn missing_values_and_resuming() {
 /// A key that became a floating-point number would not match the patient's other events.
 #[test]
 fn damaged_keys_are_reported() {
-    let (_, ran) = import("f.csv", "p\n7.0\n8\n1.2E+15\n", "--subject-from p/{p}");
+    let (_, ran) = import("f.csv", "p\n7.0\n8\n12.0\n", "--subject-from p/{p}");
     assert!(ran.err.contains("lines 2, 4 have a subject that"), "{ran:?}");
 }
 
