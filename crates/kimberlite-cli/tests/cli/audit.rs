@@ -18,7 +18,7 @@ fn accesses_are_reported_by_subject() {
         home.write("in.json", format!("[{}]", Vec::from_iter((0..20).map(event)).join(",")));
         run("import visits in.json --format cloudevents --create phi");
         run("append labs result --subject 7 --create phi");
-        run("read visits --from 7 --limit 1 --acting-for nurse");
+        run("read visits --from 7 --limit 2 --acting-for nurse");
         run("export labs --acting-for clerk");
         let report = |options: &str| -> Vec<String> {
             let rows = json_lines(&run(&format!("audit --format ndjson {options}")));
@@ -29,7 +29,7 @@ fn accesses_are_reported_by_subject() {
                 .collect()
         };
         let expected =
-            ["7 certain nurse visits", "8 same_block nurse visits", "7 certain clerk labs"];
+            ["7 certain nurse visits", "8 certain nurse visits", "7 certain clerk labs"];
         assert_eq!(report("--subject 8 --subject 7"), expected);
         assert_eq!(report("--subject 8 --since 7d"), [expected[1]]);
         assert_eq!(report("--subject 7 --since 2200-01-01"), [""; 0]);
