@@ -3,16 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use kimberlite::core::ExpectedOffset;
-use kimberlite::{
-    AsEvent, CallOptions, Client, DataClass, Error, ErrorCode, EventBatch, NewEvent, StreamId,
-    limit,
-};
+use kimberlite::{AsEvent, Client, NewEvent, limit};
 use tokio::sync::mpsc;
 
+use super::appender::{Appender, Class};
 use super::attribute_options::{AttributeOptions, TIME_HELP, check_count};
 use super::authorities::AuthorityCheck;
-use crate::connect::{ConnectionOptions, DatabaseMode, check_stream_name, find_stream};
+use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, note};
 use crate::signals::Signals;
@@ -126,30 +123,6 @@ impl From<InputFormat> for EventFileFormat {
             InputFormat::Csv => EventFileFormat::Csv,
             InputFormat::Hl7 => EventFileFormat::Hl7,
             InputFormat::Binary => EventFileFormat::Whole,
-        }
-    }
-}
-
-/// A data class on the command line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Class {
-    /// Protected health information: every read and query is audited
-    #[value(alias = "PHI")]
-    Phi,
-    /// Data without health information
-    #[value(alias = "NonPHI", alias = "nonphi")]
-    NonPhi,
-    /// Health data with identities removed
-    #[value(alias = "Deidentified")]
-    Deidentified,
-}
-
-impl From<Class> for DataClass {
-    fn from(class: Class) -> DataClass {
-        match class {
-            Class::Phi => DataClass::Phi,
-            Class::NonPhi => DataClass::NonPhi,
-            Class::Deidentified => DataClass::Deidentified,
         }
     }
 }
@@ -383,19 +356,6 @@ fn report(
     }
 }
 
-/// Finds the stream, or creates it if requested.
-pub(crate) async fn open_stream(
-    client: &Client,
-    name: &str,
-    create: Option<Class>,
-) -> CliResult<StreamId> {
-    check_stream_name(name)?;
-    match create {
-        Some(class) => Ok(client.create_stream(name, class.into()).await?),
-        None => Ok(StreamId(find_stream(client, name).await?.stream_id)),
-    }
-}
-
 /// Combines chunks of the input into batches for one append.
 struct Batches {
     chunks: mpsc::Receiver<CliResult<Chunk>>,
@@ -427,91 +387,5 @@ impl Batches {
             }
         }
         Ok(Some(batch))
-    }
-}
-
-/// Appends consecutive batches, each exactly once.
-pub(crate) struct Appender<'a> {
-    client: &'a Client,
-    stream: StreamId,
-    /// The expected offset of the next batch, if any.
-    pub(crate) expected: Option<u64>,
-    /// The number of appended events.
-    pub(crate) appended: u64,
-    first_offset: u64,
-    next_offset: u64,
-    position: u64,
-}
-
-impl<'a> Appender<'a> {
-    pub(crate) fn new(client: &'a Client, stream: StreamId, expected: Option<u64>) -> Appender<'a> {
-        Appender {
-            client,
-            stream,
-            expected,
-            appended: 0,
-            first_offset: 0,
-            next_offset: 0,
-            position: 0,
-        }
-    }
-
-    /// Appends one batch. If its deadline passes, it is settled by another attempt with the same
-    /// key.
-    pub(crate) async fn append(&mut self, events: &[NewEvent]) -> CliResult<()> {
-        let batch = EventBatch::from_events(events)?;
-        let count = u64::from(batch.count());
-        let expected = self.expected.map_or(ExpectedOffset::Any, ExpectedOffset::Exact);
-        let (core, options) = (self.client.as_core(), CallOptions::default());
-        let mut result = core.append(self.stream, expected, batch.clone(), &options).await;
-        if let Some(key) = result.as_ref().err().and_then(|e| e.outcome_unknown) {
-            let settled = core.append_with_key(key, self.stream, expected, batch, &options).await;
-            // If that fails too, the outcome remains unknown.
-            result = settled.or(result);
-        }
-        let done = result.map_err(|e| self.explain(e))?;
-        if self.appended == 0 {
-            self.first_offset = done.first_offset;
-        }
-        self.appended += count;
-        self.next_offset = done.first_offset + count;
-        self.position = done.position;
-        self.expected = self.expected.map(|_| self.next_offset);
-        Ok(())
-    }
-
-    fn explain(&self, error: Error) -> Failure {
-        let mismatch = error.code == ErrorCode::OffsetMismatch;
-        let unknown = error.outcome_unknown.is_some();
-        let actual = error.value;
-        let failure = Failure::from(error);
-        if unknown {
-            return failure
-                .during("it is unknown whether the last batch was appended")
-                .hint("read the end of the stream to find out");
-        }
-        if mismatch {
-            return failure.hint(format!(
-                "read the events that were appended meanwhile, then use --expected-offset {actual}"
-            ));
-        }
-        failure
-    }
-
-    /// What was appended, for people and for scripts.
-    pub(crate) fn summary(&self) -> String {
-        match self.appended {
-            0 => "appended nothing".to_string(),
-            1 => format!(
-                "appended 1 event at offset {}, position {}",
-                self.first_offset, self.position
-            ),
-            count => format!(
-                "appended {count} events, offsets {} to {}, position {}",
-                self.first_offset,
-                self.next_offset - 1,
-                self.position
-            ),
-        }
     }
 }

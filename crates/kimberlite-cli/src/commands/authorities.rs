@@ -5,7 +5,7 @@
 
 use kimberlite::{Client, ErrorCode, NewEvent, StreamId, StreamInfo};
 
-use super::append::{Appender, Class, open_stream};
+use super::appender::{Appender, Class, open_stream};
 use super::read::Pages;
 use crate::failure::{CliResult, Failure, exit};
 use crate::transfer::identity;

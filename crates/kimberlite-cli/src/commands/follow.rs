@@ -4,7 +4,7 @@
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, EventFilter, FROM_NOW, Page, SubscribeOptions, Subscription};
 
-use super::append::Class;
+use super::appender::Class;
 use super::filter_options::FilterOptions;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};

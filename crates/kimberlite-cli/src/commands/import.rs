@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use kimberlite::system_event_type::ERASED;
 use kimberlite::{AsEvent, Client, NewEvent, Page, StreamId, limit};
 
-use super::append::{Appender, Class, open_stream};
+use super::appender::{Appender, Class, open_stream};
 use super::attribute_options::AttributeOptions;
 use super::authorities::AuthorityCheck;
 use super::read::{Pages, first_retained};

@@ -2,6 +2,7 @@
 //! them, and `main` calls the one that was chosen.
 
 pub(crate) mod append;
+mod appender;
 mod attestations;
 mod attribute_options;
 pub(crate) mod audit;

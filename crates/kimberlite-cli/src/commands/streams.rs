@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use clap::{Subcommand, ValueEnum};
 use kimberlite::{CallOptions, Client, DataClass, DeleteStreamOptions, ErrorCode, StreamInfo};
 
-use super::append::Class;
+use super::appender::Class;
 use super::read::first_retained;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::CliResult;

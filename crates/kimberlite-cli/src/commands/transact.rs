@@ -8,7 +8,8 @@ use kimberlite::{
     limit,
 };
 
-use super::append::{Class, open_stream, refuse_file_name};
+use super::append::refuse_file_name;
+use super::appender::{Class, open_stream};
 use super::attribute_options::{AttributeOptions, check_count};
 use super::streams::ListFormat;
 use crate::connect::{ConnectionOptions, DatabaseMode, check_stream_name};

@@ -28,8 +28,7 @@ fn accesses_are_reported_by_subject() {
                 .map(|row| columns.map(|name| row[name].as_str().unwrap()).join(" "))
                 .collect()
         };
-        let expected =
-            ["7 certain nurse visits", "8 certain nurse visits", "7 certain clerk labs"];
+        let expected = ["7 certain nurse visits", "8 certain nurse visits", "7 certain clerk labs"];
         assert_eq!(report("--subject 8 --subject 7"), expected);
         assert_eq!(report("--subject 8 --since 7d"), [expected[1]]);
         assert_eq!(report("--subject 7 --since 2200-01-01"), [""; 0]);

@@ -77,12 +77,12 @@ fn repairs_and_exit_codes() {
     home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
     assert!(home.ok(&["backup", "backup"]).contains("backed up to position"));
     let expected = visits(&home, &home.address);
-    let copied = std::process::Command::new("cp")
-        .arg("-r")
-        .args(["db", "copy"].map(|n| home.path(n)))
-        .status();
-    assert!(copied.unwrap().success());
+    std::fs::rename(home.path("db"), home.path("copy")).unwrap();
     for from in ["backup", "embedded:copy"] {
+        // A repair adds an audit record that the copies lack, so each starts from the original.
+        _ = std::fs::remove_dir_all(home.path("db"));
+        let paths = ["copy", "db"].map(|name| home.path(name));
+        assert!(std::process::Command::new("cp").arg("-r").args(paths).status().unwrap().success());
         std::fs::remove_file(home.path("db/segment-00000000000000000001")).unwrap();
         assert!(home.ok(&["repair", "db", "--from", from]).contains("repaired segment 1"));
         assert_eq!(visits(&home, &home.address), expected);

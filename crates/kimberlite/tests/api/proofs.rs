@@ -114,8 +114,8 @@ fn many_streams() {
 /// The issuer and the verifier count a batch's other subjects once, and each event without one.
 #[test]
 fn disclosures_are_counted() {
-    let client =
-        Client::connect(Config::new([format!("memory:?signing_key_file={KEY_FILE}")])).unwrap();
+    let address = format!("memory:?allow_removal=true&signing_key_file={KEY_FILE}");
+    let client = Client::connect(Config::new([address])).unwrap();
     let visits = client.create_stream("visits", DataClass::Phi).unwrap();
     client.set_policy(&SetPolicyOptions::default().pack_blocks(true)).unwrap();
     let named = ["ann", "bob", "ann", "bob"].map(|subject| NewEvent::new("x").subject(subject));
