@@ -23,6 +23,7 @@ python3() { "$INTERPRETER" -S -W error "$@"; }
 """
 GUIDE_SCRIPTS = {
     "access-control.md": "access.sh",
+    "audit.md": "audit.sh",
     "backup.md": "backup.sh",
     "erasure.md": "erasure.sh",
     "proofs.md": "proofs.sh",
