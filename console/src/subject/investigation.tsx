@@ -32,7 +32,7 @@ type Kind = keyof typeof CALLERS;
 const shown = (time: string): string => time.replace('T', ' ').replace('Z', '');
 
 const COLUMNS: Column<SubjectRow>[] = [
-  ['Subject', ({ subject }) => subject && <Link section="subjects" name={subject} />],
+  ['Subject', ({ subject }) => (subject ? <Link section="subjects" name={subject} /> : '(none)')],
   ['Seen', (row) => <Seen seen={row.seen} />],
   ['Audit records', (row) => count(row.records), 'number'],
   ['First (UTC)', (row) => shown(row.first_recorded)],

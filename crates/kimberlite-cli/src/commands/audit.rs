@@ -50,8 +50,8 @@ pub(crate) struct Args {
     #[arg(long, group = "about", value_parser = NonEmptyStringValueParser::new())]
     person: Option<String>,
 
-    /// Lists each access with its token and address, instead of one row for each subject
-    #[arg(long, conflicts_with = "subject")]
+    /// Lists each access with its token and address
+    #[arg(long)]
     details: bool,
 
     /// Reports accesses that may have happened since this time: RFC 3339, Unix seconds, or an age
@@ -128,7 +128,8 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         match args.caller() {
             None => warn_of_unaudited(&client, &subjects).await,
             Some((_, name)) if totals.accesses == 0 => note(&format!(
-                "warning: no access by exactly {name:?} was found; check its case and spaces"
+                "warning: no access by exactly {name:?} was found; check its case and spaces, and \
+                 the period"
             )),
             Some(_) => {}
         }
@@ -156,8 +157,8 @@ pub(super) async fn warn_of_unaudited(client: &Client, subjects: &[&str]) {
                  streams are not audited"
             )),
             None => note(&format!(
-                "warning: no event has the subject {subject:?}, so the report cannot show who saw \
-                 it; check its case and spaces"
+                "warning: no event has the subject {subject:?}, so the report may not show who saw \
+                 it; unless it was erased or has expired, check its case and spaces"
             )),
         }
     }
@@ -183,7 +184,10 @@ pub(super) async fn report_rows(
         for row in batch.rows() {
             let is_marker = row.get::<String>("seen").is_ok_and(|seen| seen == "incomplete");
             totals.accesses += u64::from(!is_marker);
-            totals.has_gaps |= is_marker || row.get::<i64>("events") == Ok(0);
+            let is_of_trail = ["_access", "_audit"]
+                .map(|it| Ok(it.into()))
+                .contains(&row.get::<String>("stream"));
+            totals.has_gaps |= is_marker || (row.get::<i64>("events") == Ok(0) && !is_of_trail);
         }
     };
     inspect_statement_rows(client, sql, style, &mut out, inspect).await?;

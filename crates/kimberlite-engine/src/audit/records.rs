@@ -1,6 +1,6 @@
 //! The records in `_audit`: one JSON object per event.
 //!
-//! docs/guides/audit.md lists them with their fields. A start record is durable before the first
+//! docs/reference/audit.md lists them with their fields. A start record is durable before the first
 //! byte that it covers is sent, so that a crash may only lose the records that end a window.
 
 use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, EventFilter};

@@ -191,6 +191,21 @@ fn reading_the_trail_is_recorded() {
     let sql = "SELECT event, data ->> 'trail_tables', subjects FROM _audit WHERE principal = 'eve'";
     let expected = [r#"trail_read ["_audit"] -"#, r#"trail_read ["_access"] ["bob"]"#];
     assert_eq!(run(&root(&engine), sql, &[]), expected);
+    let sql = "SELECT stream, subject, seen FROM _access WHERE principal = 'eve' ORDER BY id";
+    assert_eq!(run(&root(&engine), sql, &[]), ["_audit - possible", "_access bob possible"]);
+}
+
+/// A caller's report must not be empty because the events that it read have no subject.
+#[test]
+fn events_without_a_subject_are_reported_by_caller() {
+    let engine = clinic(small());
+    add(&engine, "visits", vec![NewEvent::new(r#"{"mrn": 9}"#); 2]);
+    for (name, condition) in [("scan", "id > 5"), ("field", "data ->> 'mrn' = 9")] {
+        let sql = format!("SELECT data FROM visits WHERE {condition}");
+        client(&engine, name, 1, Role::Reader).query(&sql).unwrap();
+        let sql = "SELECT subject, stream, events, first_offset FROM _access WHERE principal = ?";
+        assert_eq!(run(&root(&engine), sql, &[name]), ["- visits 2 6"]);
+    }
 }
 
 /// An auditor can tell a subject that nobody has seen from one that has no events.

@@ -48,6 +48,14 @@ pub async fn explain_token(
     let rejection = match (registry.grant(token, tenant_id), fetch_failure) {
         (Ok(grant), _) => {
             text += &describe_rights(&grant.rights);
+            if !grant.fingerprint.is_empty() {
+                text += &line("audited", &format!("with the fingerprint {}", grant.fingerprint));
+            }
+            // Several tokens can have one name.
+            for (at, _) in config.tokens.iter().enumerate().filter(|(_, it)| it.hash.matches(token))
+            {
+                text += &line("section", &format!("[[token]] number {}", at + 1));
+            }
             let detail = format!("the token is valid, but has no role on tenant {tenant_id}");
             (grant.rights.role == Role::None)
                 .then(|| Error::new(ErrorCode::PermissionDenied, detail))

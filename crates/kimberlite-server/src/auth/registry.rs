@@ -33,7 +33,7 @@ pub(crate) struct TokenRegistry {
 pub(crate) struct TokenGrant {
     pub(crate) rights: Rights,
     credential: Credential,
-    fingerprint: String,
+    pub(super) fingerprint: String,
 }
 
 /// What is needed to check a connection's token again.

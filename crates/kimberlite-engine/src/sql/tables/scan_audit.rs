@@ -116,8 +116,15 @@ impl ScanAudit {
 
     /// Notes a row that a lookup has found. False if the row must be withheld.
     pub(super) fn admits_subject(&mut self, subject: Cell<'_>, offset: u64) -> bool {
-        // No report lists an event without a subject.
-        let Cell::Text(subject) = subject else { return self.subjects.is_empty() };
+        let Cell::Text(subject) = subject else {
+            // Only a lookup by field can want an event without a subject.
+            let is_wanted = self.key.kind == ScanKind::ByField;
+            if is_wanted {
+                let key = ScanKey::by_offset(self.key.table.clone(), Vec::new());
+                self.footprint.add(&key, None, offset..offset + 1);
+            }
+            return is_wanted;
+        };
         if !self.subjects.is_empty() && !contains(&self.subjects, subject) {
             return false;
         }

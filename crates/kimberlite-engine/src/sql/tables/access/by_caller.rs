@@ -10,12 +10,12 @@ use kimberlite_log::AttributeFilter;
 use kimberlite_wire::Error;
 use memchr::memmem::Finder;
 
-use super::coverage::{Coverage, Disclosure};
+use super::coverage::{Certainty, Coverage, Disclosure};
 use super::memory::ChargedMemory;
 use super::record::{AccessPart, AuditRecord, RecordKind};
 use super::row::AccessRow;
 use super::subject_events::{ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events};
-use crate::sql::{AuditedStreams, PositionedTable};
+use crate::sql::{ACCESS_TABLE, AuditedStreams, PositionedTable};
 use crate::state::OffsetSet;
 
 /// The fields by which a caller can be selected.
@@ -96,6 +96,9 @@ pub(super) fn covered_events(
         }
         let mut found = HashMap::<Arc<str>, Disclosure>::new();
         search.visit(&*table, coverage, check, &mut |subject, event_type, place| {
+            if subject.is_empty() && table.has_removed(place.offset..place.offset + 1) {
+                return Ok(());
+            }
             let subject = String::from_utf8_lossy(subject);
             let series = (table.name(), &*subject, event_type);
             let Some(new) = coverage.of_series(series, &[place]) else { return Ok(()) };
@@ -110,13 +113,34 @@ pub(super) fn covered_events(
         })?;
         let stream = Arc::<str>::from(table.name());
         rows.extend(found.into_iter().map(|(subject, disclosure)| AccessRow {
-            subject: Some(subject),
+            subject: Some(subject).filter(|subject| !subject.is_empty()),
             stream: stream.clone(),
             disclosure,
         }));
     }
     rows.sort_unstable_by(|a, b| (&a.stream, &a.subject).cmp(&(&b.stream, &b.subject)));
     Ok(rows)
+}
+
+/// The rows for a statement that has read the trail, which reveals who has events where.
+pub(super) fn trail_reads(record: &AuditRecord<'_>) -> Vec<AccessRow> {
+    let is_only_trail = record.event == RecordKind::TrailRead;
+    let reported = if is_only_trail { &record.subjects } else { &record.report_subjects };
+    let mut rows = Vec::new();
+    for table in &record.trail_tables {
+        let named = reported.iter().filter(|_| table == ACCESS_TABLE);
+        let mut subjects = Vec::from_iter(named.map(|subject| Some(Arc::from(&subject[..]))));
+        subjects.resize(subjects.len().max(1), None);
+        rows.extend(subjects.into_iter().map(|subject| AccessRow {
+            disclosure: Disclosure {
+                by_subject: subject.is_some(),
+                ..Disclosure::without_events(Certainty::Possible)
+            },
+            subject,
+            stream: table[..].into(),
+        }));
+    }
+    rows
 }
 
 /// The audited streams in which a part may cover events.

@@ -18,6 +18,7 @@ pub(super) enum RecordKind {
     QueryStarted,
     LogRead,
     LogReadEnded,
+    TrailRead,
     /// Earlier records may be missing.
     #[serde(alias = "log_truncated", alias = "loss_accepted")]
     DatabaseRestored,
@@ -85,7 +86,7 @@ pub(super) struct AccessPart<'a> {
     pub(super) by_subject: bool,
 }
 
-/// docs/guides/audit.md describes the fields. Absent strings and lists are empty.
+/// docs/reference/audit.md describes the fields. Absent strings and lists are empty.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct AuditRecord<'a> {
@@ -116,6 +117,8 @@ pub(super) struct AuditRecord<'a> {
     count_only: bool,
     pub(super) subjects: Vec<String>,
     pub(super) types: Vec<String>,
+    pub(super) trail_tables: Vec<String>,
+    pub(super) report_subjects: Vec<String>,
     pub(super) scans: Option<Vec<RecordedScan>>,
     pub(super) rows: Option<u64>,
     partial: bool,
@@ -158,13 +161,16 @@ impl<'a> AuditRecord<'a> {
             RecordKind::AccessStarted => self.operation != Operation::Verify.name(),
             RecordKind::QueryStarted => !self.count_only,
             RecordKind::LogRead => self.tenant_id == tenant_id,
-            RecordKind::LogReadEnded | RecordKind::DatabaseRestored | RecordKind::Other => false,
+            RecordKind::LogReadEnded
+            | RecordKind::TrailRead
+            | RecordKind::DatabaseRestored
+            | RecordKind::Other => false,
         }
     }
 
     pub(super) fn operation(&self) -> &str {
         match self.event {
-            RecordKind::QueryStarted => Operation::Query.name(),
+            RecordKind::QueryStarted | RecordKind::TrailRead => Operation::Query.name(),
             RecordKind::LogRead => Operation::ReadLog.name(),
             _ => &self.operation,
         }
@@ -228,7 +234,8 @@ impl<'a> AuditRecord<'a> {
     pub(super) fn reads_partition_of(&self, subject: &str) -> bool {
         let digits = self.partitions.as_bytes();
         let partition = || partition_of(Some(subject.as_bytes()), 0, digits.len() as u32);
-        digits.is_empty() || digits[partition() as usize] != b'0'
+        // The partition of an event without a subject depends on its stream.
+        digits.is_empty() || subject.is_empty() || digits[partition() as usize] != b'0'
     }
 
     /// Whether the access had a filter that the record does not state.

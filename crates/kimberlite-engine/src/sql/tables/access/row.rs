@@ -42,7 +42,7 @@ impl RecordColumns {
 }
 
 pub(super) struct AccessRow {
-    /// `None` in a row that marks a gap in a caller's accesses.
+    /// Only a report by caller has `None`: for events without a subject, the trail, and gaps.
     pub(super) subject: Option<Arc<str>>,
     pub(super) stream: Arc<str>,
     pub(super) disclosure: Disclosure,

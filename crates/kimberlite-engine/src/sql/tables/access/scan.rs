@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kimberlite_wire::Error;
 
 use super::access_time::access_ns;
-use super::by_caller::{CallerFilter, covered_events};
+use super::by_caller::{CallerFilter, covered_events, trail_reads};
 use super::coverage::{Certainty, Coverage, Disclosure};
 use super::memory::ChargedMemory;
 use super::prefilter::Prefilter;
@@ -234,13 +234,15 @@ impl AccessScan {
             self.add_gap(self.events.subjects.clone(), AUDIT_STREAM)?;
         } else if self.caller.as_ref().is_none_or(|caller| caller.matches(&record)) {
             let closed = self.match_closing_record(&mut record)?;
-            if !record.discloses_events(self.sources.audited.tenant_id) {
-                return Ok(());
+            if record.discloses_events(self.sources.audited.tenant_id) {
+                let (closed, last_position) = (closed.as_deref(), self.last_position);
+                let coverage = Coverage { record: &record, timestamp_ns, closed, last_position };
+                self.add_rows(&coverage, check)?;
+                self.add_removed(&coverage)?;
             }
-            let (closed, last_position) = (closed.as_deref(), self.last_position);
-            let coverage = Coverage { record: &record, timestamp_ns, closed, last_position };
-            self.add_rows(&coverage, check)?;
-            self.add_removed(&coverage)?;
+            for row in self.caller.iter().flat_map(|_| trail_reads(&record)) {
+                self.memory.push(&mut self.rows, row)?;
+            }
         }
         self.rows.reverse();
         if !self.rows.is_empty() {

@@ -159,7 +159,7 @@ pub(super) fn streams_with(
 /// Takes an event's subject, type and place.
 pub(super) type EventVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8], EventPlace) -> Result<(), Error>;
 
-/// Visits the events of a block that have a subject.
+/// Visits the events of a block. A missing subject or type is empty.
 pub(super) fn visit_events(
     table: &dyn EventTable,
     location: &BlockLocation,
@@ -172,16 +172,14 @@ pub(super) fn visit_events(
         let detail = format!("stream {name:?} has a corrupt block at offset {first_offset}");
         Error::new(ErrorCode::Corruption, detail).with_value(first_offset)
     };
-    let Some(mut subjects) = view.attributes().column(Attribute::Subject) else { return Ok(()) };
-    let mut types = view.attributes().column(Attribute::Type);
+    let mut columns = [Attribute::Subject, Attribute::Type].map(|it| view.attributes().column(it));
     let block = first_offset..location.end_offset();
     for offset in block.clone() {
-        let event_type = types.as_mut().map_or(Some(&[][..]), Iterator::next);
-        let (subject, event_type) = subjects.next().zip(event_type).ok_or_else(corrupt)?;
-        if !subject.is_empty() {
-            let place = EventPlace { offset, position, timestamp_ns, block: block.clone() };
-            visit(subject, event_type, place)?;
-        }
+        let [subject, event_type] =
+            columns.each_mut().map(|values| values.as_mut().map_or(Some(&[][..]), Iterator::next));
+        let (subject, event_type) = subject.zip(event_type).ok_or_else(corrupt)?;
+        let place = EventPlace { offset, position, timestamp_ns, block: block.clone() };
+        visit(subject, event_type, place)?;
     }
     Ok(())
 }

@@ -225,7 +225,7 @@ impl TableCursor for AccessCursor {
     fn id(&self) -> i64 {
         let key = self.scan.as_ref().and_then(|scan| {
             let row = scan.rows.last()?;
-            Some((scan.record.id, &row.subject, &row.stream))
+            Some((scan.record.id, &row.subject, &row.stream, row.disclosure.seen.name()))
         });
         hash(key).cast_signed()
     }
