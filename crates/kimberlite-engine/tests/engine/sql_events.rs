@@ -269,7 +269,8 @@ fn queries_are_audited() {
     ours.query(sql).unwrap();
     assert!(started().is_empty());
     let visits = ours.create_stream("visits", DataClass::Phi).unwrap().stream_id;
-    let position = ours.append(visits, &[b"2"]).unwrap().position;
+    append(&ours, visits, &[NewEvent::new("2").subject("p/1")]);
+    let position = engine.position();
     ours.query(sql).unwrap();
     ours.query("SELECT e.data FROM visits v, _events e WHERE v.subject = 'p/1'").unwrap();
     let newest = ours.query_at("SELECT max(timestamp_ns) FROM _events", AtKind::Position, position);
