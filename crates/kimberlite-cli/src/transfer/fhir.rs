@@ -1,11 +1,10 @@
 //! The forms in which FHIR resources refer to a patient: relative, absolute, versioned, by URN and
 //! by search.
 
-use super::numbering::{Authority, Numbering};
 use crate::failure::{CliResult, Failure};
 
 const UUID_URN: &str = "urn:uuid:";
-const OID_URN: &str = "urn:oid:";
+pub(super) const OID_URN: &str = "urn:oid:";
 
 /// Parses `--fhir-base`.
 pub(super) fn parse_base(url: &str) -> Result<String, String> {
@@ -87,27 +86,6 @@ pub(super) fn before_patient_id(reference: &str) -> CliResult<Option<&str>> {
     Ok(Some(before))
 }
 
-/// The numbering of subjects that have a resource id between `before` and `after`. A URL in the
-/// subject names the server; otherwise `base` does.
-pub(super) fn numbering(before: &str, after: &str, base: Option<&str>) -> Numbering {
-    let url = url_start(before).map(|at| without_type(&before[at..]));
-    let name = url.or(base).map(server_name).unwrap_or_default();
-    Numbering::new(
-        before,
-        "",
-        after,
-        Authority { name, is_fhir_server: true, ..Authority::default() },
-    )
-}
-
-/// The authority of an `Identifier` with this system.
-pub(super) fn system_authority(system: String) -> Authority {
-    match system.strip_prefix(OID_URN) {
-        Some(oid) => Authority { universal_id: oid.to_string(), ..Authority::default() },
-        None => Authority { name: system, ..Authority::default() },
-    }
-}
-
 /// What the user added before the reference in a form of subjects: `north` in `north/Patient/*`.
 pub(super) fn own_prefix(subjects: &str) -> &str {
     let before = subjects.rsplit_once('*').map_or(subjects, |(before, _)| before);
@@ -117,13 +95,13 @@ pub(super) fn own_prefix(subjects: &str) -> &str {
     without_type(without_type(before))
 }
 
-fn url_start(text: &str) -> Option<usize> {
+pub(super) fn url_start(text: &str) -> Option<usize> {
     let lower = text.to_ascii_lowercase();
     lower.find("https://").or(lower.find("http://"))
 }
 
 /// Removes a final `Patient` and the punctuation around it.
-fn without_type(text: &str) -> &str {
+pub(super) fn without_type(text: &str) -> &str {
     let is_mark = |c: char| !c.is_alphanumeric();
     let text = text.trim_end_matches(is_mark);
     match text.split_at_checked(text.len().saturating_sub("patient".len())) {

@@ -2,7 +2,7 @@
 //! authority that assigned it.
 
 use super::fhir;
-use super::numbering::Numbering;
+use super::numbering::{Authority, Numbering};
 use super::record::Record;
 use super::template::{Field, Template, TemplatePart};
 use crate::failure::CliResult;
@@ -34,10 +34,10 @@ pub(super) fn of_subject<'a>(
         _ => match before_resource_id(field, identifier, record)? {
             Some(start) => {
                 let (before, after) = around();
-                let numberings = vec![fhir::numbering(&(before + start), &after, fhir_base)];
+                let numberings = vec![fhir_numbering(&(before + start), &after, fhir_base)];
                 return Ok(Some(Identity { identifier, numberings }));
             }
-            None => Vec::from_iter(record.identifier_system(field).map(fhir::system_authority)),
+            None => Vec::from_iter(record.identifier_system(field).map(system_authority)),
         },
     };
     if authorities.is_empty() {
@@ -94,5 +94,26 @@ pub(crate) fn of_stored_event(data: &[u8], subject: &str) -> Vec<Numbering> {
     let before = record.resource_type().and_then(|_| fhir::before_patient_id(subject).ok()?);
     // Only these spellings show that the subject has a resource id and not another identifier.
     let before = before.filter(|before| before.ends_with("Patient/") || before.starts_with("urn:"));
-    Vec::from_iter(before.map(|before| fhir::numbering(before, "", None)))
+    Vec::from_iter(before.map(|before| fhir_numbering(before, "", None)))
+}
+
+/// The numbering of subjects that have a resource id between `before` and `after`. A URL in the
+/// subject names the server; otherwise `base` does.
+fn fhir_numbering(before: &str, after: &str, base: Option<&str>) -> Numbering {
+    let url = fhir::url_start(before).map(|at| fhir::without_type(&before[at..]));
+    let name = url.or(base).map(fhir::server_name).unwrap_or_default();
+    Numbering::new(
+        before,
+        "",
+        after,
+        Authority { name, is_fhir_server: true, ..Authority::default() },
+    )
+}
+
+/// The authority of an `Identifier` with this system.
+fn system_authority(system: String) -> Authority {
+    match system.strip_prefix(fhir::OID_URN) {
+        Some(oid) => Authority { universal_id: oid.to_string(), ..Authority::default() },
+        None => Authority { name: system, ..Authority::default() },
+    }
 }
