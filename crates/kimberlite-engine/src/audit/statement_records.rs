@@ -168,7 +168,7 @@ fn add_scans(fields: &mut Value, access: &StatementAccess<'_>, scans: &[&Scanned
         true => is_scanned(ALL_EVENTS),
         false => audited.all(|stream| is_scanned(&stream.name)),
     } && scans.iter().all(|scan| {
-        scan.kind != ScanKind::ByField
+        scan.kind != ScanKind::Field
             && scan.offsets.ranges().count() == 1
             && is_same(scan, scans[0])
     });
@@ -196,7 +196,7 @@ fn scan_fields(scan: &ScannedEvents) -> Value {
     let mut fields = json!({ "stream": *scan.table, "offsets": offsets });
     add_list(&mut fields, "about", &scan.subjects);
     add_list(&mut fields, "types", &scan.types);
-    if scan.kind == ScanKind::ByField {
+    if scan.kind == ScanKind::Field {
         fields["by_field"] = json!(true);
     }
     fields

@@ -22,12 +22,12 @@ const MAX_ENTRIES: usize = 256;
 
 pub(crate) const ALL_OFFSETS: Range<u64> = 0..u64::MAX;
 
-/// How a scan selects its rows.
+/// What a scan selects its rows by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ScanKind {
-    ByOffset,
-    BySubject,
-    ByField,
+    Offset,
+    Subject,
+    Field,
 }
 
 /// Scans with the same key share an entry.
@@ -44,11 +44,11 @@ pub(crate) struct ScanKey {
 
 impl ScanKey {
     pub(crate) fn by_offset(table: Arc<str>, types: Vec<String>) -> ScanKey {
-        ScanKey { table, types, kind: ScanKind::ByOffset, searched: (0, 0) }
+        ScanKey { table, types, kind: ScanKind::Offset, searched: (0, 0) }
     }
 
     pub(crate) fn by_subject(table: Arc<str>, types: Vec<String>, ids: Range<u64>) -> ScanKey {
-        ScanKey { table, types, kind: ScanKind::BySubject, searched: (ids.start, ids.end) }
+        ScanKey { table, types, kind: ScanKind::Subject, searched: (ids.start, ids.end) }
     }
 }
 
@@ -240,7 +240,7 @@ impl Scans {
             entry.subjects.extend(subject.map(str::to_string));
             entry.offsets.insert(offsets.clone());
         }
-        if key.kind == ScanKind::ByOffset && offsets == ALL_OFFSETS {
+        if key.kind == ScanKind::Offset && offsets == ALL_OFFSETS {
             self.whole.insert(key.clone());
         }
     }

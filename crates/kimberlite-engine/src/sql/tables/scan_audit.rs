@@ -83,7 +83,7 @@ impl ScanAudit {
                 self.footprint.add(&self.key, Some(subject), offsets.clone());
             }
         } else if self.field.is_some() {
-            self.key.kind = ScanKind::ByField;
+            self.key.kind = ScanKind::Field;
         } else {
             self.open = Some(self.footprint.open(self.key.clone(), offsets));
         }
@@ -103,7 +103,7 @@ impl ScanAudit {
     }
 
     pub(super) fn is_lookup(&self) -> bool {
-        self.key.kind != ScanKind::ByOffset
+        self.key.kind != ScanKind::Offset
     }
 
     pub(super) fn checks_types(&self) -> bool {
@@ -118,7 +118,7 @@ impl ScanAudit {
     pub(super) fn admits_subject(&mut self, subject: Cell<'_>, offset: u64) -> bool {
         let Cell::Text(subject) = subject else {
             // Only a lookup by field can want an event without a subject.
-            let is_wanted = self.key.kind == ScanKind::ByField;
+            let is_wanted = self.key.kind == ScanKind::Field;
             if is_wanted {
                 let key = ScanKey::by_offset(self.key.table.clone(), Vec::new());
                 self.footprint.add(&key, None, offset..offset + 1);
@@ -129,7 +129,7 @@ impl ScanAudit {
             return false;
         }
         let offsets = match self.key.kind {
-            ScanKind::ByField => offset..offset + 1,
+            ScanKind::Field => offset..offset + 1,
             _ if self.last_subject == subject => return true,
             _ => self.key.searched.0..self.key.searched.1,
         };
