@@ -29,7 +29,7 @@ enum FormatState {
     Raw { offset: u64, ended: bool },
     CloudEvents(CloudEvents),
     Csv(Box<TableReader>),
-    Hl7(Hl7Messages),
+    Hl7(Box<Hl7Messages>),
     Whole { done: bool },
 }
 
@@ -89,7 +89,7 @@ impl EventReader {
                 FormatState::Csv(Box::new(table))
             }
             EventFileFormat::CloudEvents => FormatState::CloudEvents(CloudEvents::default()),
-            EventFileFormat::Hl7 => FormatState::Hl7(Hl7Messages::default()),
+            EventFileFormat::Hl7 => FormatState::Hl7(Box::default()),
             EventFileFormat::Whole => FormatState::Whole { done: false },
             EventFileFormat::Raw => {
                 let name = input.name.clone();
