@@ -47,6 +47,8 @@
 //! - `.headers`: copies of the segments' encryption headers.
 //! - `packing.unfinished`, `unpacking.unfinished`: the next version of a segment.
 //! - `lineage`: the id and ancestors of a log that was restored or truncated.
+//! - `.received-<source>.<version>-<name>`: a file that was copied from another member.
+//! - `.replacing`, `.placing`: the list of those files, while they replace the log.
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `conversion.unfinished`: the copy of a file that is being converted to the current key.
 //! - `state-<index>`: the checkpoint at an entry.
@@ -138,8 +140,12 @@ pub use kimberlite_crypto::KeyRing;
 pub use lineage::Ancestor;
 pub use maintenance::job::{JobKind, JobStatus, JobStep};
 pub use maintenance::scheduler::{Job, JobDriver, JobTurn, Scheduler};
+#[doc(hidden)]
+pub use member::file_list::{FileList, ListedFile, Listing};
 pub use member::log::{FolderKind, MemberLog};
 pub use member::placement::LogEnd;
+#[doc(hidden)]
+pub use member::received::{IncomingFile, ReceivedFiles};
 pub use options::LogOptions;
 pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;

@@ -349,6 +349,13 @@ impl Compactor {
         true
     }
 
+    /// Runs `work` on the log while no segment, footer or run is being replaced.
+    pub(crate) fn between_steps<T>(&self, work: impl FnOnce(&SegmentIndex) -> T) -> T {
+        let _compaction = lock(&self.work);
+        let _merges = self.index.pause_runs();
+        work(&self.index)
+    }
+
     pub(super) fn indexer(&self) -> Option<Arc<SegmentIndexer>> {
         self.indexer.as_ref()?.upgrade()
     }

@@ -140,8 +140,12 @@ impl Pass {
     }
 }
 
-/// Whether an interrupted repair, compaction or earlier checkpoint has left this file behind.
+/// Whether an interrupted repair, compaction, earlier checkpoint or copy from another member has
+/// left this file behind.
 fn is_leftover(name: &str, position: u64) -> bool {
+    if name.starts_with(file_names::RECEIVED) {
+        return true;
+    }
     let checkpoint = name.split('.').next().and_then(file_names::checkpoint_index);
     file_names::is_temporary(name)
         && (name.starts_with(file_names::REPAIRED)

@@ -15,7 +15,7 @@ pub(crate) mod lock_registry;
 mod locked_directory;
 pub(crate) mod memory;
 pub(crate) mod open_files;
-mod packed_reader;
+pub(crate) mod packed_reader;
 pub(crate) mod packed_writer;
 pub(crate) mod packing;
 pub(crate) mod read_only;

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use super::DiskFile;
 use super::chunk_decoder::{ChunkDecoder, Directory, lock};
 use super::waits::has_missed;
+use crate::format::packed::compressed::checked_crc;
 use crate::format::packed::table::{ChunkRef, ChunkTable};
 use crate::format::packed::{HEADER_BYTES, PackedHeader};
 use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderError};
@@ -22,6 +23,8 @@ const SENTINEL_BYTES: u64 = 8;
 const MAX_STORED_BYTES: u64 = 128 << 10;
 /// Longer reads are parts of scans, which cache only the chunks that they need in part.
 const MAX_CACHED_READ_BYTES: usize = 32 << 10;
+/// How much [`is_proven_intact`] reads at a time; at least the longest chunk.
+const PROOF_READ_BYTES: usize = 256 << 10;
 
 /// What has been read of one version of a segment's file.
 #[derive(Debug)]
@@ -63,7 +66,7 @@ pub(super) struct PackedReader<'a> {
 }
 
 /// The header of a packed file; `None` for any other.
-pub(super) fn probe(file: &dyn DiskFile) -> io::Result<Option<PackedHeader>> {
+pub(crate) fn probe(file: &dyn DiskFile) -> io::Result<Option<PackedHeader>> {
     let read = |position| {
         let mut bytes = [0; HEADER_BYTES as usize];
         file.read_at(position, &mut bytes).map(|_| bytes)
@@ -79,6 +82,31 @@ pub(super) fn probe(file: &dyn DiskFile) -> io::Result<Option<PackedHeader>> {
         Some(header) if header.stored_len == len => Ok(Some(header)),
         _ => first.map(|_| None),
     }
+}
+
+/// Whether checksums prove that a packed file is intact, which is much faster than decoding it.
+/// The chunks that a compressed file stores verbatim have none, and count as unproven.
+pub(crate) fn is_proven_intact(file: &dyn DiskFile, header: &PackedHeader) -> io::Result<bool> {
+    let reader = PackedReader { file, header, serial: 0, decoder: &ChunkDecoder::default() };
+    let directory = reader.directory()?;
+    let Some(table) = directory.table.as_ref().filter(|_| directory.is_redundant) else {
+        return Ok(false);
+    };
+    let (mut start, mut window) = (0, Vec::new());
+    for chunk in table.chunks_from(0) {
+        if chunk.stored_end() > start + window.len() as u64 {
+            (start, window) = (chunk.at, reader.read_stored(chunk.at, PROOF_READ_BYTES)?);
+        }
+        let stored = &window[(chunk.at - start) as usize..][..chunk.len];
+        let is_intact = match chunk.crc {
+            Some(crc) => crc == crc32c::crc32c(stored),
+            None => !chunk.is_verbatim() && checked_crc(stored).is_some(),
+        };
+        if !is_intact {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// A constant could equal the lost bytes, and so hide the damage.

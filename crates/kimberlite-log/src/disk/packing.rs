@@ -126,6 +126,21 @@ impl PackingDisk {
         probe(&*self.inner.open_for_reading(&file_names::segment(segment))?)
     }
 
+    /// The disk on which packed segments read as they are stored.
+    pub(crate) fn stored(&self) -> &Arc<dyn Disk> {
+        &self.inner
+    }
+
+    /// Lets a file of another name be read as a segment. It shares no cache with a log.
+    pub(crate) fn read_as_segment(
+        disk: Arc<dyn Disk>,
+        file: Arc<dyn DiskFile>,
+    ) -> Arc<dyn DiskFile> {
+        let disk = PackingDisk::new(disk);
+        let stored = RwLock::new(StoredFile::new(&disk, &file_names::segment(1), file, false));
+        Arc::new(FileHandle { disk, segment: OnceLock::new(), stored, is_locked: false.into() })
+    }
+
     fn handles(&self) -> MutexGuard<'_, Handles> {
         lock(&self.handles)
     }

@@ -33,6 +33,14 @@ pub(crate) const HEADERS: &str = ".headers";
 pub(crate) const SET_ASIDE: &str = "set-aside-";
 /// The prefix of segments that an offline repair is writing.
 pub(crate) const REPAIRED: &str = "repaired-";
+/// The prefix of files that were copied from another member, and are not part of the log yet.
+pub(crate) const RECEIVED: &str = ".received-";
+/// The list of the received files, while the log that they replace is being deleted.
+pub(crate) const REPLACING: &str = ".replacing";
+/// The same list, while the received files get their final names.
+pub(crate) const PLACING: &str = ".placing";
+/// The scrub's progress and the known damage.
+pub(crate) const SCRUB: &str = ".scrub";
 /// The suffix of a file that is still being written.
 const UNFINISHED: &str = ".unfinished";
 
@@ -82,6 +90,16 @@ pub(crate) fn run_id(name: &str) -> Option<RunId> {
     ((1..=id.last).contains(&id.first) && run(id) == name).then_some(id)
 }
 
+/// The name under which a version of another member's file is received.
+pub(crate) fn received(source: u64, version: u64, name: &str) -> String {
+    format!("{RECEIVED}{source:016x}.{version:016x}-{name}")
+}
+
+/// The member from which a file with this name was received.
+pub(crate) fn received_source(name: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_prefix(RECEIVED)?.split_once('.')?.0, 16).ok()
+}
+
 /// The name that a file has while it is being written.
 pub(crate) fn unfinished(name: &str) -> String {
     format!("{name}{UNFINISHED}")
@@ -117,9 +135,9 @@ pub(crate) fn is_temporary(name: &str) -> bool {
 
 /// Whether a file can contain user data, and is therefore encrypted if there is a key.
 pub(crate) fn is_encrypted(name: &str) -> bool {
-    let set_aside = name.strip_prefix(SET_ASIDE).and_then(|rest| rest.split_once('-'));
-    let original = set_aside.map(|(_, original)| original).or(name.strip_suffix(UNFINISHED));
-    is_data(original.unwrap_or(name))
+    let labelled = name.strip_prefix(SET_ASIDE).or(name.strip_prefix(RECEIVED));
+    let original = labelled.and_then(|rest| rest.split_once('-')).map_or(name, |(_, it)| it);
+    is_data(original.strip_suffix(UNFINISHED).unwrap_or(original))
         || [SPARE, RESERVE, CONVERSION, MERGING, PACKING, UNPACKING].contains(&name)
         || (name.starts_with(REPAIRED) && is_temporary(name))
 }

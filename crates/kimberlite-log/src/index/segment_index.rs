@@ -139,6 +139,11 @@ impl SegmentIndex {
         index
     }
 
+    /// Keeps runs from being merged or deleted until the result is dropped.
+    pub(crate) fn pause_runs(&self) -> impl Drop {
+        lock(&self.runs.work)
+    }
+
     /// The fields whose keys a new run gets.
     pub(crate) fn fields(&self) -> Vec<Arc<dyn IndexedField>> {
         self.field_source.get().and_then(|source| source.fields()).unwrap_or_default().1

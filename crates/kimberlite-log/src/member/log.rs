@@ -7,6 +7,7 @@ use std::time::Duration;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::cut::cut_after;
+use super::install;
 use super::vote_file::{self, VoteFile};
 use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
@@ -113,7 +114,7 @@ impl MemberLog {
         recovery::folder::check_member(&*disk)?;
         check_decrypted(&*disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
-        let vote_file = VoteFile::open(&*disk)?;
+        let mut vote_file = VoteFile::open(&*disk)?;
         if IntegrityFile::open(&*disk, vote_file.record.vote.term)?.state.is_diverged {
             let detail = format!(
                 "the log in {} contradicts its cluster's history, and may hold events that no other \
@@ -122,6 +123,7 @@ impl MemberLog {
             );
             return Err(Error::new(ErrorCode::Corruption, detail));
         }
+        install::finish(&*disk, &options, &mut vote_file)?;
         let files = Arc::new(OpenFiles::new(disk));
         let VoteRecord { log_id, joined_at, vote, .. } = vote_file.record;
         // Before its first vote, a member that joins has not been sent anything that it could lose.
@@ -185,6 +187,7 @@ impl MemberLog {
     /// The id of the member whose folder this is, which may be open. STORAGE for any other folder.
     pub fn read_member_id(disk: &dyn Disk) -> Result<u64, Error> {
         recovery::folder::check_member(disk)?;
+        install::check_finished(disk)?;
         vote_file::read(disk).map(|record| record.member_id)
     }
 

@@ -4,6 +4,9 @@
 //! Invariant: committed entries are never cut, and no state, footer or checkpoint holds any others.
 
 mod cut;
+pub(crate) mod file_list;
+mod install;
 pub(crate) mod log;
 pub(crate) mod placement;
+pub(crate) mod received;
 pub(crate) mod vote_file;

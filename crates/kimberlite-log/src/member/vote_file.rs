@@ -46,7 +46,10 @@ impl VoteFile {
     }
 
     pub(super) fn save(&mut self, vote: Vote) -> Result<(), Error> {
-        let record = VoteRecord { vote, ..self.record };
+        self.replace(VoteRecord { vote, ..self.record })
+    }
+
+    pub(super) fn replace(&mut self, record: VoteRecord) -> Result<(), Error> {
         for slot in SLOTS {
             write_slot(&*self.file, slot, &record).map_err(|e| storage("save the vote", &e))?;
         }

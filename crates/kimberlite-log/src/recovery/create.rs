@@ -7,7 +7,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::{Recovered, segment_indexer};
 use crate::disk::open_files::OpenFiles;
-use crate::disk::{DiskFile, Preallocation};
+use crate::disk::{Disk, DiskFile, Preallocation};
 use crate::errors::storage;
 use crate::format::file_names;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -27,7 +27,7 @@ pub(super) fn create(
 ) -> Result<Recovered, Error> {
     let identity = random_identity()?;
     let header = SegmentHeader { identity, segment: 1, first_index: 1 };
-    let created = create_first_segment(files, options, &header);
+    let created = create_segment(files.disk(), options, &header);
     let (file, len) = created.map_err(|e| storage("create the first segment of a log", &e))?;
     let mut active = WritableSegment::existing(files, options, 1, file, len);
     active.end = SEGMENT_HEADER_BYTES;
@@ -56,7 +56,7 @@ pub(crate) fn create_empty(
 ) -> Result<(), Error> {
     let identity = LogIdentity { log_id, ..random_identity()? };
     let header = SegmentHeader { identity, segment: 1, first_index: 1 };
-    let created = create_first_segment(files, options, &header);
+    let created = create_segment(files.disk(), options, &header);
     created.map(drop).map_err(|e| storage("create the first segment of a log", &e))
 }
 
@@ -71,18 +71,17 @@ pub(crate) fn random_identity() -> Result<LogIdentity, Error> {
     Ok(LogIdentity { log_id, salt: u32::from_le_bytes(salt) })
 }
 
-/// Writes the first segment completely before it gets its name.
-fn create_first_segment(
-    files: &OpenFiles,
+/// Writes a segment without entries completely before it gets its name.
+pub(crate) fn create_segment(
+    disk: &dyn Disk,
     options: &LogOptions,
     header: &SegmentHeader,
 ) -> io::Result<(Arc<dyn DiskFile>, u64)> {
-    let disk = files.disk();
     let len = match disk.preallocation() {
         Preallocation::None => SEGMENT_HEADER_BYTES,
         Preallocation::Foreground | Preallocation::Background => first_segment_size(options),
     };
-    if disk.preallocation() != Preallocation::None {
+    if header.segment == 1 && disk.preallocation() != Preallocation::None {
         disk.create(file_names::COMPRESS)?;
     }
     let file = disk.create(file_names::SPARE)?;
@@ -90,7 +89,7 @@ fn create_first_segment(
     file.clear(0..len)?;
     file.write_at(0, &header.encode())?;
     file.sync_data()?;
-    disk.rename(file_names::SPARE, &file_names::segment(1))?;
+    disk.rename(file_names::SPARE, &file_names::segment(header.segment))?;
     disk.sync_names()?;
     Ok((file, len))
 }

@@ -7,4 +7,4 @@ mod layout;
 pub(crate) mod repair;
 pub(crate) mod scrubber;
 mod state_file;
-mod walk;
+pub(crate) mod walk;

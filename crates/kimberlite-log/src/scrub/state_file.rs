@@ -13,7 +13,7 @@ use crate::disk::Disk;
 use crate::known_damage::KnownDamage;
 
 /// A hidden name, which every release tolerates in an otherwise empty directory.
-pub(super) const NAME: &str = ".scrub";
+pub(super) const NAME: &str = crate::format::file_names::SCRUB;
 const MAGIC: [u8; 4] = *b"KMBR";
 const MAX_BYTES: u64 = 16 << 20;
 /// One range is enough to have a segment checked, so further ones are omitted beyond this size.

@@ -34,6 +34,16 @@ pub(super) fn open(index: &SegmentIndex, segment: u64) -> Result<Option<Arc<dyn 
     }
 }
 
+/// Describes the first damage in a file that is not part of a log, if it has any.
+pub(crate) fn find_damage(
+    extent: CommittedExtent,
+    file: Arc<dyn DiskFile>,
+) -> Result<Option<&'static str>, Error> {
+    let (window, known) = (FileWindow::new(extent.header.segment, file)?, &DamageRecord::default());
+    let next_index = extent.header.first_index;
+    SegmentWalk { extent, known, window, position: 0, next_index }.advance_to(extent.end)
+}
+
 pub(super) struct SegmentWalk<'a> {
     extent: CommittedExtent,
     known: &'a DamageRecord,
