@@ -9,6 +9,7 @@
 //! `link`, `storage`, and the small ones that all share.
 #![forbid(unsafe_code)]
 
+mod election_pace;
 mod environment;
 mod forming;
 mod link;
@@ -17,6 +18,7 @@ mod members;
 mod network;
 mod node;
 mod options;
+mod runtime;
 mod settings;
 mod stalls;
 mod storage;

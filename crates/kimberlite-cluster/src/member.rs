@@ -26,7 +26,7 @@ use crate::members::{FORMAT, MemberInfo, is_voter};
 use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
-use crate::node::state::{Node, Role};
+use crate::node::state::{FileCopy, Node, Role};
 use crate::node::{accept_loss, changes, compaction, handover, reads, survey, verify};
 use crate::options::{MemberOptions, check_address};
 use crate::storage::writer::stopped;
@@ -185,6 +185,23 @@ impl Member {
     /// set, the member is not ready and transfers leadership to another member.
     pub fn set_client_problem(&self, problem: Option<&'static str>) {
         self.node.observed().client_problem = problem;
+    }
+
+    /// Lets it copy the files of another member if it is new or far behind. The caller must stop it
+    /// and start it again when [`Member::has_copied_files`] completes.
+    #[doc(hidden)]
+    pub fn enable_file_copies(&self) {
+        let is_empty = self.node.tail.lock().last().index == 0;
+        let state = if is_empty { FileCopy::Undecided } else { FileCopy::Idle };
+        self.node.file_copy.send_replace(state);
+    }
+
+    /// Completes when it has files that replace its log at the next start.
+    #[doc(hidden)]
+    pub async fn has_copied_files(&self) {
+        let is_complete = |copy: &FileCopy| matches!(copy, FileCopy::Complete(_));
+        // The sender lives in `self`.
+        let _ = self.node.file_copy.subscribe().wait_for(is_complete).await;
     }
 
     /// The disk's error or the defect that has stopped it.

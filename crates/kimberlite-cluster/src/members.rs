@@ -13,7 +13,8 @@ const VERSION: u16 = 1;
 /// The newest kinds of entries and messages that this release understands. Format 2 adds the
 /// ledger and legal holds, which a leader writes only when every member has announced it.
 /// Format 3 adds erasure notes, backup reports, worker groups and readers with removal notices.
-/// Format 4 adds the waiting events, attempts and compact commits of worker groups.
+/// Format 4 adds the waiting events, attempts and compact commits of worker groups, and copies of
+/// files between members.
 pub(crate) const FORMAT: u16 = 4;
 
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;

@@ -4,7 +4,7 @@
 //! openraft sets no deadline for entries, so they fail only when their link does.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,10 +29,11 @@ use crate::link::client::Link;
 use crate::link::reply::{AppendReply, VoteReply};
 use crate::link::request::{Addressee, Request};
 use crate::members::{MemberInfo, Membership};
+use crate::runtime::without_deadline;
 use crate::stalls::Stalls;
 use crate::storage::apply::no_snapshots;
 use crate::storage::tail::Tail;
-use crate::types::{RaftLogEntry, RaftTypes, RaftVote};
+use crate::types::{LogId, RaftLogEntry, RaftTypes, RaftVote};
 
 /// Entries are sent while fewer bytes than this are unanswered, which bounds a follower's memory.
 const WINDOW_BYTES: usize = 16 << 20;
@@ -187,6 +188,15 @@ where
 impl Peer {
     /// Queues a message before it returns.
     fn send(&self, request: Append) -> impl Future<Output = RpcResult<Appended>> + use<> {
+        self.exchange(request).map(|result| result.map(|(appended, _)| appended))
+    }
+
+    /// Like [`Peer::send`]. It also returns the member's last applied entry, if that is one of this
+    /// leader's and comes after those in the message, as it does after a copy of files.
+    fn exchange(
+        &self,
+        request: Append,
+    ) -> impl Future<Output = RpcResult<(Appended, Option<LogId>)>> + use<> {
         let (peer, before) = (self.clone(), request.prev_log_id);
         let last = request.entries.last().map(RaftEntry::log_id).or(before);
         let (term, (known_term, known)) = (request.vote.leader_id.term, *lock(&peer.acknowledged));
@@ -199,17 +209,29 @@ impl Peer {
                 reply.ok_or_else(|| unreachable(unavailable("its next entry is damaged")))?;
             let reply =
                 reply.await.inspect_err(|error| peer.links.note_error(peer.member_id, error));
-            let AppendReply(reply) = reply.map_err(unreachable)?;
+            let AppendReply { response: reply, applied, is_copying } =
+                reply.map_err(unreachable)?;
+            if is_copying && peer.late.is_none() {
+                return Err(unreachable(unavailable("it is copying files")));
+            }
             if reply.is_conflict() && before.is_none() {
                 return Err(unreachable(Error::protocol("a conflict before the first entry")));
             }
             let result = reply.into_stream_result(before, last);
             if let Ok(Some(last)) = &result {
-                let mut acknowledged = lock(&peer.acknowledged);
-                *acknowledged = (term, last.index()).max(*acknowledged);
+                peer.note_acknowledged(term, *last);
             }
-            Ok(result)
+            let is_ahead = |id: &LogId| {
+                result.is_ok() && Some(*id) > last && peer.links.tail.lock().has_applied(id)
+            };
+            let ahead = applied.filter(is_ahead);
+            Ok((result, ahead))
         }
+    }
+
+    fn note_acknowledged(&self, term: u64, last: LogId) {
+        let mut acknowledged = lock(&self.acknowledged);
+        *acknowledged = (term, last.index()).max(*acknowledged);
     }
 
     /// Finds out with empty messages how many of the entries the member has already, for example
@@ -235,6 +257,13 @@ impl Peer {
             if ask_for(middle).await? { least = middle + 1 } else { most = middle }
         }
         Ok(least)
+    }
+
+    async fn request_vote(&self, request: Request) -> RpcResult<VoteResponse<RaftTypes>> {
+        self.links.tail.lock().election_pace.note_request();
+        let reply = without_deadline(timeout(self.links.patience, self.shared.call(request))).await;
+        let reply = reply.unwrap_or_else(|_| Err(unavailable("the member has not voted in time")));
+        reply.map(|VoteReply(reply)| reply).map_err(unreachable)
     }
 
     /// openraft waits only one interval for a heartbeat's reply, so a leader would lose its majority
@@ -272,12 +301,17 @@ struct Session {
     /// Whether the member was found to need the entries. Until then, openraft may be searching for
     /// the end of its log, or repeating a message.
     is_needed: AtomicBool,
+    /// The index after the last entry that was sent; 0 before the first message.
+    next_index: AtomicU64,
+    /// Whether a reply has told openraft of later entries, from which it must start again.
+    has_skipped: AtomicBool,
 }
 
 impl Session {
     fn new(peer: &Peer) -> Arc<Session> {
         let window = Arc::new(Semaphore::new(WINDOW_BYTES));
-        Arc::new(Session { peer: peer.clone(), window, is_needed: false.into() })
+        let (is_needed, next_index, has_skipped) = Default::default();
+        Arc::new(Session { peer: peer.clone(), window, is_needed, next_index, has_skipped })
     }
 
     /// Sends entries once the window has room; the result waits for the reply.
@@ -286,7 +320,10 @@ impl Session {
         mut request: Append,
     ) -> impl Future<Output = RpcResult<Appended>> {
         let bytes: usize = request.entries.iter().map(RaftLogEntry::bytes).sum();
-        let mut stored = 0;
+        // The first message may be a probe, for which openraft accepts no later entry.
+        let last = request.entries.last().map(RaftEntry::log_id).or(request.prev_log_id);
+        let next_index = last.map_or(0, |last| last.index()) + 1;
+        let (mut stored, may_skip) = (0, self.next_index.swap(next_index, Ordering::Relaxed) > 0);
         if bytes >= CHECKED_BYTES && !self.is_needed.load(Ordering::Relaxed) {
             stored = match self.peer.count_stored(&request).await {
                 Ok(stored) => stored,
@@ -296,15 +333,22 @@ impl Session {
             request.prev_log_id = last_stored.map(|last| last.log_id()).or(request.prev_log_id);
             self.is_needed.store(!request.entries.is_empty(), Ordering::Relaxed);
         }
+        let term = request.vote.leader_id.term;
         let room = self.window.clone().acquire_many_owned(bytes.min(WINDOW_BYTES) as u32).await;
-        Either::Right(self.peer.send(request).map(move |result| {
+        Either::Right(self.peer.exchange(request).map(move |result| {
             drop(room);
-            match result {
+            let is_unsent = |id: LogId| id.index() >= self.next_index.load(Ordering::Relaxed);
+            match result? {
                 // openraft expects a conflict only before the entries that it has chosen.
-                Ok(Err(StreamAppendError::Conflict(_))) if stored > 0 => {
+                (Err(StreamAppendError::Conflict(_)), _) if stored > 0 => {
                     Err(unreachable(unavailable("it has lost entries")))
                 }
-                result => result,
+                (_, Some(ahead)) if may_skip && is_unsent(ahead) => {
+                    self.peer.note_acknowledged(term, ahead);
+                    self.has_skipped.store(true, Ordering::Relaxed);
+                    Ok(Ok(Some(ahead)))
+                }
+                (appended, _) => Ok(appended),
             }
         }))
     }
@@ -339,6 +383,9 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         let requests = unfold((requests.fuse(), true), |(mut requests, is_first)| async move {
             Some((next_request(&mut requests, is_first).await?, (requests, false)))
         });
+        let ending = session.clone();
+        let requests = requests
+            .take_while(move |_| std::future::ready(!ending.has_skipped.load(Ordering::Relaxed)));
         let sent = requests.then(move |request| session.clone().send(request));
         let replies: BoxStream<'s, _> = Box::pin(sent.buffered(WINDOW_MESSAGES));
         Box::pin(std::future::ready(Ok(replies)))
@@ -349,8 +396,14 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         request: VoteRequest<RaftTypes>,
         _: RPCOption,
     ) -> RpcResult<VoteResponse<RaftTypes>> {
-        let reply = self.shared.call(Request::Vote(request)).await;
-        reply.map(|VoteReply(reply)| reply).map_err(unreachable)
+        let started = Instant::now();
+        let response = self.request_vote(Request::Vote(request)).await?;
+        let mut tail = self.links.tail.lock();
+        // The election did not need a vote that arrives after its end.
+        if !tail.vote.is_elected {
+            tail.election_pace.note_response(started.elapsed());
+        }
+        Ok(response)
     }
 
     async fn pre_vote(
@@ -358,8 +411,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         request: VoteRequest<RaftTypes>,
         _: RPCOption,
     ) -> RpcResult<VoteResponse<RaftTypes>> {
-        let reply = self.shared.call(Request::PreVote(request)).await;
-        reply.map(|VoteReply(reply)| reply).map_err(unreachable)
+        self.request_vote(Request::PreVote(request)).await
     }
 
     async fn transfer_leader(

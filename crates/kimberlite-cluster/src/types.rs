@@ -10,6 +10,7 @@ use openraft::entry::RaftEntry;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 
 use crate::members::{self, MemberInfo, Membership};
+use crate::runtime::RaftRuntime;
 
 openraft::declare_raft_types!(
     pub(crate) RaftTypes:
@@ -19,6 +20,7 @@ openraft::declare_raft_types!(
         Node = MemberInfo,
         LeaderId = LeaderId<u64, u64>,
         Entry = RaftLogEntry,
+        AsyncRuntime = RaftRuntime,
 );
 
 pub(crate) type LogId = LogIdOf<RaftTypes>;

@@ -5,6 +5,7 @@
 
 pub(crate) mod client;
 mod entries;
+pub(crate) mod files;
 pub(crate) mod frame;
 pub(crate) mod log_report;
 pub(crate) mod relay;

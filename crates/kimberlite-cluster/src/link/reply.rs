@@ -10,7 +10,7 @@ use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
 use super::request::{put_log_id, put_vote, take_log_id, take_vote};
 use crate::members::MemberInfo;
-use crate::types::RaftTypes;
+use crate::types::{LogId, RaftTypes};
 use crate::write_times::DiskLatency;
 
 pub(crate) fn encode<T: Field>(result: Result<T, Error>) -> Vec<u8> {
@@ -64,6 +64,8 @@ pub(crate) struct Report {
     pub is_clock_unproven: bool,
     /// `None` without recent writes, and from older releases.
     pub latency: Option<DiskLatency>,
+    /// The position of the newest removal that it has applied; 0 from older releases.
+    pub last_removal: u64,
 }
 
 /// What a member thinks of its clock.
@@ -104,6 +106,7 @@ impl Field for Report {
         if let Some(DiskLatency { low, high }) = self.latency {
             [low, high].iter().for_each(|time| (time.as_micros() as u64).put(out));
         }
+        self.last_removal.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -135,6 +138,7 @@ impl Field for Report {
                 .field::<bool>("has_latency")?
                 .then(|| take_latency(reader))
                 .transpose()?,
+            last_removal: reader.field("last_removal")?,
         })
     }
 }
@@ -178,11 +182,17 @@ impl Field for ReportFiles {
     }
 }
 
-pub(crate) struct AppendReply(pub AppendEntriesResponse<RaftTypes>);
+pub(crate) struct AppendReply {
+    pub response: AppendEntriesResponse<RaftTypes>,
+    /// The member's last applied entry; `None` from older releases.
+    pub applied: Option<LogId>,
+    /// Whether it is copying files, and wants no entries meanwhile.
+    pub is_copying: bool,
+}
 
 impl Field for AppendReply {
     fn put(&self, out: &mut Vec<u8>) {
-        match &self.0 {
+        match &self.response {
             AppendEntriesResponse::Success => out.push(0),
             AppendEntriesResponse::Conflict => out.push(1),
             AppendEntriesResponse::HigherVote(vote) => {
@@ -194,16 +204,20 @@ impl Field for AppendReply {
                 put_log_id(last.as_ref(), out);
             }
         }
+        put_log_id(self.applied.as_ref(), out);
+        self.is_copying.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<AppendReply, DecodeError> {
-        Ok(AppendReply(match u8::take(reader)? {
+        let response = match u8::take(reader)? {
             0 => AppendEntriesResponse::Success,
             1 => AppendEntriesResponse::Conflict,
             2 => AppendEntriesResponse::HigherVote(take_vote(reader)?),
             3 => AppendEntriesResponse::PartialSuccess(take_log_id(reader)?),
             _ => return Err(DecodeError::new("is an unknown response to entries")),
-        }))
+        };
+        let applied = if reader.is_empty() { None } else { take_log_id(reader)? };
+        Ok(AppendReply { response, applied, is_copying: reader.field("is_copying")? })
     }
 }
 

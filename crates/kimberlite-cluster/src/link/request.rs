@@ -9,6 +9,7 @@ use openraft::entry::RaftEntry;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use super::entries;
+use super::files::FileRequest;
 use super::relay::{RelayedWrite, put_relayed, take_relayed};
 use crate::members::{self, MemberInfo};
 use crate::storage::trust::HistoryMark;
@@ -81,6 +82,8 @@ pub(crate) enum Request {
     },
     /// Asks for pulses at this interval. Returns whether the member accepts packed entries.
     Hello(Duration),
+    /// From a member that is so far behind that it copies files.
+    Files(FileRequest),
 }
 
 impl Request {
@@ -149,6 +152,7 @@ impl Request {
                 obsolete.put(out);
             }
             Request::Hello(pulse) => (pulse.as_millis() as u32).put(kind(18, out)),
+            Request::Files(request) => request.put(kind(19, out)),
         }
     }
 
@@ -202,6 +206,7 @@ impl Request {
             (GROUP, 18) => {
                 Request::Hello(Duration::from_millis(reader.required::<u32>("pulse_ms")?.into()))
             }
+            (GROUP, 19) => Request::Files(reader.required("request")?),
             (group, kind) => {
                 let detail =
                     format!("request {kind} of group {group} is unknown; upgrade this member");

@@ -158,8 +158,9 @@ async fn measure(node: &Node, id: u64) -> Result<LogSpace, Error> {
     let (index, space) = space_of(&report);
     if id != node.id {
         let peers = &mut node.observed().peers;
-        let clock_offset_ns = peers.get(&id).and_then(|peer| peer.clock_offset_ns);
-        peers.insert(id, PeerReport { report, clock_offset_ns });
+        let surveyed = peers.get(&id).map(|peer| (peer.clock_offset_ns, peer.round_trip));
+        let (clock_offset_ns, round_trip) = surveyed.unwrap_or_default();
+        peers.insert(id, PeerReport { report, clock_offset_ns, round_trip });
     }
     Ok(space.after(node.tail.lock().bytes_after(index)))
 }

@@ -126,7 +126,7 @@ pub(super) fn is_packing_behind(node: &Node) -> bool {
 
 /// Makes the leader continue after the segment with this position, and waits briefly for that entry.
 /// A member that is catching up has other work until it arrives.
-async fn complete_segment(node: &Node, position: u64) -> Result<(), Error> {
+pub(super) async fn complete_segment(node: &Node, position: u64) -> Result<(), Error> {
     let segment = node.tail.lock().range(position..u64::MAX).next().map(|entry| entry.segment);
     let segment = segment.ok_or_else(stopped)?;
     let rolled = async {

@@ -9,8 +9,8 @@ use super::state::Node;
 use crate::environment::unavailable;
 use crate::members::{is_majority, is_voter};
 
-/// A vote takes two writes and must arrive within a quarter of the election timeout, so elections
-/// fail if a write takes more than this fraction of it.
+/// A vote takes two writes, so an election interrupts the cluster for longer than the election
+/// timeout if a write takes more than this fraction of it.
 const WRITES_PER_TIMEOUT: u32 = 8;
 /// After this many election timeouts, earlier handovers no longer delay one for a slow disk.
 const FORGETTING_TIMEOUTS: u32 = 3_600;
@@ -35,7 +35,7 @@ impl Slowness {
     }
 
     /// A member with a much faster disk, once a majority has had such disks for long enough. With
-    /// fewer, commits would be no faster, and the election could fail.
+    /// fewer, commits would be no faster, and the election would be slow.
     fn faster_member(&mut self, node: &Node) -> Option<u64> {
         let since = self.since.take().unwrap_or_else(Instant::now);
         let own = node.latency(node.id).filter(|_| holds_lead(node))?;

@@ -83,7 +83,8 @@ impl Node {
         let token_digest = self.observed().token_digest;
         let settings = self.observed().settings.own();
         let stall = self.links.stalls.own_problem();
-        let other_problem = self.recovery_problem().or(self.problem().map(Into::into));
+        let copy = self.file_copy.borrow().describe();
+        let other_problem = copy.or(self.recovery_problem()).or(self.problem().map(Into::into));
         Report {
             member_id: self.id,
             log_id: self.engine.log_id(),
@@ -102,6 +103,7 @@ impl Node {
             clock: self.clock_state(),
             is_clock_unproven: !self.engine.clock_stats().is_proven,
             latency: self.latency(self.id),
+            last_removal: self.engine.last_removal(),
             is_stalled: stall.is_some(),
             is_incomplete: !self.engine.is_complete(),
             problem: stall.or(other_problem).unwrap_or_default(),

@@ -12,6 +12,8 @@ mod commit;
 pub(crate) mod compaction;
 mod copies;
 mod divergence;
+pub(crate) mod file_copy;
+mod file_source;
 mod gathering;
 pub(crate) mod handover;
 mod health;

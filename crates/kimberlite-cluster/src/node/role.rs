@@ -39,6 +39,8 @@ pub(super) async fn watch(node: Arc<Node>) -> Error {
             return Error::new(ErrorCode::Internal, format!("replication has stopped: {why}"));
         }
         update(&node);
+        let is_due = node.tail.lock().election_pace.is_due(node.id, node.options.election_timeout);
+        node.raft.runtime_config().elect(is_due && node.observed().may_stand);
         lock(&node.committer).tick();
         if node.role() == Role::Electing {
             lock(&node.committer).refuse(&node.refusal(), Some(REFUSAL_MARGIN));

@@ -19,7 +19,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout};
 use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
 use super::{
-    accept_loss, backup_reports, changes, compaction, divergence, reads, recovery, repair, role,
+    accept_loss, backup_reports, changes, compaction, divergence, file_source, reads, recovery,
+    repair, role,
 };
 use crate::environment::{Connection, Environment, unavailable};
 use crate::link::frame::{FrameReader, HELLO_ID, frame};
@@ -125,7 +126,7 @@ async fn answer_all(
 fn is_write(request: &Request) -> bool {
     match request {
         Request::Append(append, ..) => !append.entries.is_empty(),
-        request => matches!(request, Request::Relay(_)),
+        request => matches!(request, Request::Relay(_) | Request::Files(_)),
     }
 }
 
@@ -246,7 +247,12 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::Describe => reply::encode(Ok(node.report())),
         Request::MeasureSpace => reply::encode(node.measured_report().await),
         Request::Append(append, ..) => {
-            reply::encode(raft.append_entries(append).await.map(AppendReply).map_err(ended))
+            let describe = |response| AppendReply {
+                response,
+                applied: node.tail.lock().trust.last_applied(),
+                is_copying: node.file_copy.borrow().declines_entries(),
+            };
+            reply::encode(raft.append_entries(append).await.map(describe).map_err(ended))
         }
         Request::Vote(vote) => reply::encode(raft.vote(vote).await.map(VoteReply).map_err(ended)),
         Request::PreVote(vote) => {
@@ -274,6 +280,7 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::Announce(from) => reply::encode(announced(node, from).await),
         Request::Change(change) => reply::encode(changes::change(node, &change).await),
         Request::Repair(body) => repair::serve(node, body).await,
+        Request::Files(request) => file_source::serve(node, request).await,
         Request::Roll(segment) => reply::encode(compaction::roll(node, segment).await),
         Request::Compaction { position, start } => {
             reply::encode(Ok(compaction::local_status(node, position, start)))

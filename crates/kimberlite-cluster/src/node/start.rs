@@ -12,8 +12,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::state::{Node, Observed, Role};
-use super::{accept_loss, commit, compaction, reads, recovery, repair, role, stall, survey};
+use super::state::{FileCopy, Node, Observed, Role};
+use super::{
+    accept_loss, commit, compaction, file_copy, reads, recovery, repair, role, stall, survey,
+};
 use crate::environment::{Environment, lock, run_blocking};
 use crate::members::MemberInfo;
 use crate::network::Links;
@@ -68,13 +70,14 @@ pub(crate) async fn start(
     };
     let applier = Applier { tail: tail.clone(), committer: committer.clone(), applied, membership };
     let links = Links::new(environment.clone(), cluster_id, options.patience(), tail.clone());
-    config.enable_elect = tail.lock().may_stand();
+    let may_stand = tail.lock().may_stand();
+    config.enable_elect = may_stand;
     let raft = Raft::new(id, Arc::new(config), links.clone(), store, applier).await;
     let raft =
         raft.map_err(|e| Error::new(ErrorCode::Internal, format!("cannot replicate: {e}")))?;
     let (readers, to_confirm) = mpsc::unbounded_channel();
     let (role, proposer) = (watch::Sender::new(Role::Electing), tokio::sync::Mutex::new(None));
-    let (observed, failure) = (Mutex::new(nothing_observed(is_new, &options)), OnceLock::new());
+    let (observed, failure) = (nothing_observed(is_new, may_stand, &options), OnceLock::new());
     let node = Arc::new(Node {
         id,
         info,
@@ -92,7 +95,8 @@ pub(crate) async fn start(
         relay: Mutex::default(),
         readers,
         failure,
-        observed,
+        observed: Mutex::new(observed),
+        file_copy: watch::Sender::new(FileCopy::Disabled),
     });
     let mut tasks = JoinSet::new();
     tasks.spawn(role::watch(node.clone()));
@@ -103,6 +107,7 @@ pub(crate) async fn start(
     tasks.spawn(repair::run(node.clone(), to_fetch));
     compaction::report_members(&node);
     tasks.spawn(compaction::run(node.clone(), commands.clone()));
+    tasks.spawn(file_copy::run(node.clone()));
     tasks.spawn(stall::run(node.clone()));
     tasks.spawn(recovery::run(node.clone()));
     tasks.spawn(accept_loss::audit(node.clone()));
@@ -110,7 +115,7 @@ pub(crate) async fn start(
     Ok(Tasks { node, environment, commands, writer, supervisor })
 }
 
-fn nothing_observed(is_new: bool, options: &MemberOptions) -> Observed {
+fn nothing_observed(is_new: bool, may_stand: bool, options: &MemberOptions) -> Observed {
     Observed {
         heard: None,
         led_at: Instant::now(),
@@ -119,6 +124,7 @@ fn nothing_observed(is_new: bool, options: &MemberOptions) -> Observed {
         peers: BTreeMap::new(),
         agreed_clock_ns: None,
         is_clock_wrong: false,
+        may_stand,
         config_digest: 0,
         token_digest: 0,
         settings: SecuritySettings::new(options.engine.encrypted_disk().is_some()),
@@ -175,6 +181,9 @@ impl Tasks {
             }
             scrubber.stop();
             let failure = node.failure.get().cloned();
+            if let (Some(log), None) = (&log, &failure) {
+                file_copy::commit(&node, log.last_index());
+            }
             let closed = log.ok_or_else(stopped).and_then(|log| lock(&node.committer).close(log));
             node.engine.close();
             failure.map_or(closed, Err)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kimberlite_engine::Engine;
 use kimberlite_engine::member::MemberCommitter;
-use kimberlite_log::LogReader;
+use kimberlite_log::{FileList, LogReader};
 use kimberlite_wire::codec::Field;
 use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::StoredMembershipOf;
@@ -70,6 +70,46 @@ pub(crate) struct Node {
     /// The defect or the disk's error that has stopped it.
     pub failure: OnceLock<Error>,
     pub(super) observed: Mutex<Observed>,
+    pub file_copy: watch::Sender<FileCopy>,
+}
+
+/// Whether the member is copying another one's files instead of replaying entries.
+#[derive(Clone, Debug)]
+pub(crate) enum FileCopy {
+    /// Its server could not restart it with the files.
+    Disabled,
+    Idle,
+    /// Its log is empty, and it has yet to find out how long that of the others is.
+    Undecided,
+    Running {
+        source: String,
+        done_bytes: u64,
+        /// 0 while the source prepares its files.
+        total_bytes: u64,
+    },
+    /// The files replace its log when it is started again.
+    Complete(Arc<FileList>),
+}
+
+impl FileCopy {
+    pub(crate) fn declines_entries(&self) -> bool {
+        !matches!(self, FileCopy::Disabled | FileCopy::Idle)
+    }
+
+    /// Describes an unfinished copy for `cluster status`.
+    pub(super) fn describe(&self) -> Option<String> {
+        match self {
+            FileCopy::Running { source, total_bytes: 0, .. } => {
+                Some(format!("it is waiting for {source} to prepare its files"))
+            }
+            FileCopy::Running { source, done_bytes, total_bytes } => {
+                let [done, total] = [done_bytes, total_bytes].map(|bytes| bytes / 1_000_000);
+                Some(format!("it is copying the files of {source}: {done} of {total} MB"))
+            }
+            FileCopy::Complete(_) => Some("it is restarting with the copied files".into()),
+            FileCopy::Disabled | FileCopy::Idle | FileCopy::Undecided => None,
+        }
+    }
 }
 
 /// What a member has noticed about itself and the others.
@@ -88,6 +128,8 @@ pub(crate) struct Observed {
     /// The wall clock less the monotonic one, when the clock last agreed with the others.
     pub agreed_clock_ns: Option<i64>,
     pub is_clock_wrong: bool,
+    /// Whether its clock and its log permit it to be a candidate, as of the last survey.
+    pub may_stand: bool,
     pub config_digest: u64,
     pub token_digest: u64,
     pub settings: SecuritySettings,
@@ -115,6 +157,7 @@ pub(crate) struct PeerReport {
     pub report: Report,
     /// How far its clock is ahead of this member's; `None` if the answer took too long to tell.
     pub clock_offset_ns: Option<i64>,
+    pub round_trip: Duration,
 }
 
 impl Node {

@@ -15,7 +15,7 @@ use super::state::{Node, PeerReport, Role};
 use super::{clocks, handover};
 use crate::link::reply::Report;
 use crate::link::request::{Announcement, Request};
-use crate::members::{MemberInfo, is_voter};
+use crate::members::{MemberInfo, Membership, is_voter};
 
 /// An answer that takes longer says too little about the other clock.
 const MAX_CLOCK_ROUND_TRIP: Duration = Duration::from_millis(500);
@@ -48,12 +48,23 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
         node.links
             .stalls
             .set_reported(stalled.map(|r| (r.info.address.clone(), r.problem.clone())));
+        node.tail.lock().election_pace.round_trip =
+            majority_round_trip(members.membership(), &peers);
         node.observed().peers = peers;
         // As a last resort it stands anyway, to pass on entries that only it has.
         let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;
-        node.raft.runtime_config().elect(may_stand && node.tail.lock().may_stand());
+        let may_stand = may_stand && node.tail.lock().may_stand();
+        node.observed().may_stand = may_stand;
         sleep(pause(&node)).await;
     }
+}
+
+/// The round trip time to the slowest of the voters that this member needs for a majority.
+fn majority_round_trip(members: &Membership, peers: &BTreeMap<u64, PeerReport>) -> Duration {
+    let voters = members.voter_ids().filter_map(|id| peers.get(&id));
+    let mut times = Vec::from_iter(voters.map(|peer| peer.round_trip));
+    times.sort_unstable();
+    times.into_iter().take(members.voter_ids().count() / 2).max().unwrap_or_default()
 }
 
 /// Logs each difference once. `logged` has the current ones, by address.
@@ -89,6 +100,7 @@ async fn describe<'a>(
         PeerReport {
             report,
             clock_offset_ns: (round_trip < MAX_CLOCK_ROUND_TRIP).then_some(offset_ns),
+            round_trip,
         }
     });
     (id, info, peer)
@@ -159,7 +171,10 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
     let (members, own) = (node.members(), node.report());
     let (position, term) = (own.position, node.tail.lock().vote.term);
     let mut peers = node.observed().peers.clone();
-    peers.insert(node.id, PeerReport { report: own, clock_offset_ns: None });
+    peers.insert(
+        node.id,
+        PeerReport { report: own, clock_offset_ns: None, round_trip: Duration::ZERO },
+    );
     let diverged = node.links.diverged();
     let describe = |(id, info): (&u64, &MemberInfo)| {
         let peer = peers.get(id);
@@ -171,7 +186,9 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
         // These are not in the reports, because they do not keep a member from leading.
         let clock = (*id == node.id).then(|| node.engine.clock_stats().warning).flatten();
         let settings = node.observed().settings.describe(*id, &node.info.address);
-        let problems = [problem, node.slow_disk(*id), clock, settings];
+        let elections = (*id == node.id && node.leader().is_none())
+            .then(|| node.tail.lock().election_pace.describe(node.options.election_timeout));
+        let problems = [problem, node.slow_disk(*id), elections.flatten(), clock, settings];
         MemberStatus {
             member_id: *id,
             address: info.address.clone(),

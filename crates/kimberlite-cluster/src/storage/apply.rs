@@ -1,4 +1,5 @@
-//! Hands committed entries to the engine. There are no snapshots, because the log is never purged.
+//! Hands committed entries to the engine. openraft needs no snapshots, because the log is never
+//! purged; a member that is far behind fetches files by itself (`node::file_copy`).
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -79,5 +80,5 @@ impl RaftSnapshotBuilder<RaftTypes> for NoSnapshots {
 }
 
 pub(crate) fn no_snapshots() -> io::Error {
-    io::Error::other("there are no snapshots: members that are behind get entries")
+    io::Error::other("there are no snapshots: members that are behind get entries or fetch files")
 }

@@ -11,6 +11,7 @@ use kimberlite_wire::Error;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, RaftLogReader};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::tail::{Tail, entry_zero};
 use super::writer::{LogCommand, stopped};
@@ -245,7 +246,11 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
         let vote = from_raft_vote(vote);
         self.tail.lock().vote = vote;
-        self.command(|done| LogCommand::SaveVote(vote, done)).await
+        self.tail.lock().election_pace.begin_save();
+        let started = Instant::now();
+        let saved = self.command(|done| LogCommand::SaveVote(vote, done)).await;
+        self.tail.lock().election_pace.end_save(started.elapsed(), vote.is_elected);
+        saved
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>

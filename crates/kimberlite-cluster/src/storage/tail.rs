@@ -10,6 +10,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::trust::{HistoryMark, Trust, UNKNOWN_DIGEST};
+use crate::election_pace::ElectionPace;
 use crate::environment::lock;
 use crate::types::{LogId, UNPLACED, entry_bytes, log_id};
 use crate::write_times::WriteTimes;
@@ -48,6 +49,7 @@ pub(crate) struct TailState {
     /// Since when the writer has been waiting for the disk.
     pub writing_since: Option<Instant>,
     pub write_times: WriteTimes,
+    pub election_pace: ElectionPace,
     /// Set while the disk is so full that the reserve is in use.
     pub no_room: Option<Error>,
     /// The last durable index when the space was measured, and the result.
@@ -113,6 +115,7 @@ impl Tail {
             vote,
             writing_since: None,
             write_times: WriteTimes::default(),
+            election_pace: ElectionPace::default(),
             no_room: None,
             measured_space: (applied, LogSpace::UNLIMITED),
             space_waiters: Vec::new(),
@@ -224,6 +227,11 @@ impl TailState {
 
     pub(crate) fn last_id(&self) -> LogId {
         log_id(self.last().term, self.last().index)
+    }
+
+    /// Whether this member has applied the entry.
+    pub(crate) fn has_applied(&self, id: &LogId) -> bool {
+        id.index() <= self.applied && !self.trust.contradicts(id)
     }
 
     /// Whether a possible loss permits this member to be a candidate.

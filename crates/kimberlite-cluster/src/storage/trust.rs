@@ -54,6 +54,10 @@ impl Trust {
         }
     }
 
+    pub(crate) fn last_applied(&self) -> Option<LogId> {
+        self.term_ends.last().copied()
+    }
+
     pub(crate) fn is_recovering(&self) -> bool {
         self.integrity.loss.is_some()
     }

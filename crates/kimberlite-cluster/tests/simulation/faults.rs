@@ -10,7 +10,7 @@ use tracing::info;
 use crate::connection::Connection;
 use crate::corruption::{self, corrupt};
 use crate::disk::{Operation, Trap};
-use crate::machine::{ELECTION_MS, Pause, address};
+use crate::machine::{ELECTION_MS, Machine, Pause, address};
 use crate::network::{Cut, SlowLink};
 use crate::random::{index, one_in, pick, within};
 use crate::trace::{count, now};
@@ -34,6 +34,8 @@ pub enum Fault {
     SlowNetwork,
     LowBandwidth,
     SlowDisk,
+    /// The disks or the links of all machines.
+    AllSlow,
     StalledDisk,
     FailingDisk,
     FullDisk,
@@ -46,7 +48,7 @@ pub enum Fault {
 
 use Fault::*;
 
-const ALL: [Fault; 22] = [
+const ALL: [Fault; 23] = [
     Kill,
     PowerCut,
     TornWrite,
@@ -61,6 +63,7 @@ const ALL: [Fault; 22] = [
     SlowNetwork,
     LowBandwidth,
     SlowDisk,
+    AllSlow,
     StalledDisk,
     FailingDisk,
     FullDisk,
@@ -100,11 +103,7 @@ impl Faults {
         self.kinds.push(Corrupt);
     }
 
-    pub fn run(&mut self, world: &mut World, for_ms: u64) {
-        self.run_with(world, for_ms, &mut |_| {});
-    }
-
-    /// Also calls `each_step` every millisecond.
+    /// Calls `each_step` every millisecond.
     pub fn run_with(
         &mut self,
         world: &mut World,
@@ -149,6 +148,11 @@ impl Faults {
                 hit_network(world, fault, target)
             }
             SlowDisk | StalledDisk | FailingDisk | FullDisk => hit_disk(world, fault, target),
+            AllSlow => {
+                let [disk_ms, link_ms] = [2, 6].map(|part| pick(&[0, ELECTION_MS / part]));
+                slow_down_all(world, within(0..=disk_ms), link_ms);
+                Some(Box::new(|world: &mut World| slow_down_all(world, 0, 0)) as Repair)
+            }
             ClockJump => Some(jump(world, *self.bad_clock.get_or_insert(target))),
             Transfer => {
                 let to = if one_in(2) { address(any) } else { String::new() };
@@ -191,6 +195,26 @@ impl Faults {
         world.removed.insert(target);
         change(world, ClusterChange::Remove, address(target));
         Some(Box::new(move |world| change(world, ClusterChange::Add, address(target))))
+    }
+}
+
+/// Adds a time to every piece of work on every disk, and to every message.
+pub fn slow_down_all(world: &World, disk_ms: u64, link_ms: u64) {
+    world.machines.iter().for_each(|machine| machine.disk.state().added_ms = disk_ms);
+    world.network.state().added_ms = link_ms;
+}
+
+/// Sometimes ends a process that is copying files, at once or while it installs them.
+pub fn disturb_copying(machine: &mut Machine) {
+    if !one_in(40) || machine.is_down() || !machine.is_receiving() {
+        return;
+    }
+    count("faults during a copy of files");
+    let (operations, fault) = (within(0..=40), pick(&[DiskFault::Crash, DiskFault::Error]));
+    match index(4) {
+        0 => machine.kill(),
+        1 => machine.cut_power(),
+        _ => machine.disk.state().trap = Some(Trap { after: Operation::Rename, operations, fault }),
     }
 }
 

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use kimberlite_cluster::{ClusterView, Connection, Environment, Member, MemberOptions};
 use kimberlite_engine::{BoxFuture, Clock, EngineOptions, Storage};
-use kimberlite_log::{FaultyDisk, UnsyncedWrites};
+use kimberlite_log::{Disk, FaultyDisk, UnsyncedWrites};
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Mutex, mpsc};
@@ -80,6 +81,9 @@ pub struct Machine {
     pub is_full: bool,
     /// If set, failures are collected here instead of failing the run, and the machine stays down.
     pub failures: Option<Vec<Error>>,
+    /// Whether its next process may copy files, and how many have restarted with a copy.
+    pub copies_files: bool,
+    pub copies: u64,
     /// The key that encrypts, once the machine has one.
     key: Option<u64>,
     cluster_size: usize,
@@ -116,6 +120,8 @@ impl Machine {
             pause: None,
             is_full: false,
             failures: None,
+            copies_files: false,
+            copies: 0,
             key: None,
             cluster_size,
             network,
@@ -162,6 +168,7 @@ impl Machine {
             Some(process) if self.pause.is_none() => {
                 run_a_step(&process.runtime);
                 self.convert();
+                self.restart_after_copy();
                 self.supervise();
             }
             _ => {}
@@ -192,6 +199,7 @@ impl Machine {
         });
         let (runtime, started) = (paused_runtime(), Arc::new(OnceLock::new()));
         let (result, network) = (started.clone(), self.network.clone());
+        let copies_files = self.copies_files;
         runtime.spawn(async move {
             let member = Member::start(options, environment).await;
             if let Ok(member) = &member {
@@ -201,6 +209,9 @@ impl Machine {
                     false => member.engine().set_signing_keys(crate::signing::keys()),
                 }
                 crate::compression::configure(member.engine());
+                if copies_files {
+                    member.enable_file_copies();
+                }
                 if !member.engine().is_complete() {
                     count("restarts before a removal's record was applied");
                 }
@@ -222,6 +233,20 @@ impl Machine {
         if one_in(20) && matches!(disk.convert_step(), Ok(Some(_))) {
             count("conversion steps");
         }
+    }
+
+    fn restart_after_copy(&mut self) {
+        let has_copied = |member: &Arc<Member>| member.has_copied_files().now_or_never().is_some();
+        if !self.is_stopping() && self.member().is_some_and(has_copied) {
+            count("restarts with copied files");
+            self.copies += 1;
+            self.stop(false);
+        }
+    }
+
+    /// Whether it has files from another member that are not part of its log yet.
+    pub fn is_receiving(&self) -> bool {
+        self.disk.faulty.list().iter().flatten().any(|name| name.starts_with(".received-"))
     }
 
     /// Ends a process that has stopped or failed, as a service manager would.

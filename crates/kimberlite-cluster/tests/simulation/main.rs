@@ -14,6 +14,7 @@ mod disk;
 mod encryption;
 mod faults;
 mod history;
+mod join_stories;
 mod machine;
 mod network;
 mod operation_stories;
@@ -75,6 +76,20 @@ fn removals_reach_every_member() {
             "KIMBERLITE_TRACE=info KIMBERLITE_SEED={seed} cargo test --test simulation removals"
         )
     });
+}
+
+/// A member that copies files loses nothing and revives nothing, whatever goes wrong meanwhile.
+#[test]
+fn joins_survive_faults() {
+    sweep(
+        removal::JOIN,
+        &["faults during a copy of files", "restarts with copied files"],
+        |seed| {
+            format!(
+                "KIMBERLITE_TRACE=info KIMBERLITE_SEED={seed} cargo test --test simulation joins"
+            )
+        },
+    );
 }
 
 /// Runs the selected seeds, and prints the totals of what they have exercised.

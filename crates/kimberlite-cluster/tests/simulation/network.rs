@@ -37,6 +37,8 @@ pub struct NetworkState {
     /// The longest usual delay, and that of messages from or to slow machines.
     pub delay_ms: u64,
     pub slow_ms: BTreeMap<usize, u64>,
+    /// What every message takes in addition.
+    pub added_ms: u64,
     pub slow_links: BTreeMap<usize, SlowLink>,
     /// The bytes that have arrived at each machine.
     received: BTreeMap<usize, usize>,
@@ -206,7 +208,7 @@ impl NetworkState {
         let Pipe { from, to, .. } = *self.pipe(id);
         let queue_ms = self.slow_link(from, to).map_or(0, |link| link.queue_ms);
         let slow_ms = self.slow_ms.get(&from).or(self.slow_ms.get(&to));
-        let at = now() + queue_ms + within(0..=*slow_ms.unwrap_or(&self.delay_ms));
+        let at = now() + self.added_ms + queue_ms + within(0..=*slow_ms.unwrap_or(&self.delay_ms));
         let pipe = self.pipe(id);
         pipe.unread_bytes += bytes.len();
         pipe.under_way.push_back((at, bytes));

@@ -80,7 +80,8 @@ fn run_and_exit(seed: u64) -> ! {
         random::seed(seed);
         match stories::ALL.iter().find(|(name, _)| env::var(STORY).as_deref() == Ok(name)) {
             Some((_, story)) => stories::tell(*story),
-            None if env::var(STORY).as_deref() == Ok(removal::REMOVAL) => removal::simulate(),
+            None if env::var(STORY).as_deref() == Ok(removal::REMOVAL) => removal::simulate(false),
+            None if env::var(STORY).as_deref() == Ok(removal::JOIN) => removal::simulate(true),
             None => {
                 let is_named = env::var(STORY).as_deref() == Ok(encryption::ENCRYPTED);
                 if is_named || env::var_os("KIMBERLITE_ENCRYPT").is_some() {

@@ -54,7 +54,7 @@ pub fn start(world: &mut World, machines: &[usize], scrubs: bool) {
     }
 }
 
-fn damage(world: &World, machine: usize, segment: u64, change: impl FnOnce(&mut Vec<u8>)) {
+pub fn damage(world: &World, machine: usize, segment: u64, change: impl FnOnce(&mut Vec<u8>)) {
     let (disk, name) = (&world.machines[machine].disk, segment_file(segment));
     let mut bytes = disk.faulty.content(&name).unwrap();
     change(&mut bytes);
@@ -63,7 +63,7 @@ fn damage(world: &World, machine: usize, segment: u64, change: impl FnOnce(&mut 
 }
 
 /// Changes the same event on any member.
-fn flip_event(bytes: &mut [u8]) {
+pub fn flip_event(bytes: &mut [u8]) {
     let at = bytes.windows(16).position(|window| window == [b'.'; 16]).unwrap();
     bytes[at] ^= 1;
 }

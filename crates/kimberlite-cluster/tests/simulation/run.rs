@@ -11,7 +11,7 @@ use tracing::info;
 use crate::clients::STREAMS;
 use crate::connection::{Connection, TENANT, only_cell};
 use crate::encryption::decrypting;
-use crate::faults::{Fault, Faults, add_removed};
+use crate::faults::{Fault, Faults, add_removed, disturb_copying};
 use crate::machine::{ELECTION_MS, Machine, true_time_ns};
 use crate::random::{index, one_in};
 use crate::trace::{self, count, now};
@@ -27,6 +27,7 @@ pub const SETTLING_MS: u64 = ELECTION_MS * 40;
 pub fn simulate() {
     let mut world = World::new(if one_in(4) { 5 } else { 3 });
     count(&format!("clusters of {}", world.machines.len()));
+    world.machines.iter_mut().for_each(|machine| machine.copies_files = !one_in(4));
     if one_in(4) {
         fill_single_node(&world);
     }
@@ -45,7 +46,9 @@ pub fn simulate() {
     if must_corrupt {
         faults.add_corruption(&mut world);
     }
-    faults.run(&mut world, FAULTS_MS);
+    faults.run_with(&mut world, FAULTS_MS, &mut |world| {
+        world.machines.iter_mut().for_each(disturb_copying)
+    });
     faults.heal(&mut world);
     let waited_ms = wait_for_append(&mut world);
     count(&format!("served again within {:2} election timeouts", waited_ms / ELECTION_MS + 1));

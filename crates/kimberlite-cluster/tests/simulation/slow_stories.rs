@@ -6,6 +6,7 @@ use futures_util::FutureExt;
 use kimberlite_wire::{ClusterChange, Role};
 
 use crate::connection::TENANT;
+use crate::faults::slow_down_all;
 use crate::machine::ELECTION_MS;
 use crate::network::SlowLink;
 use crate::operation_stories::{append, append_request};
@@ -14,6 +15,7 @@ use crate::repair_stories::{engine, wait_for_repair};
 use crate::run::wait_for_append;
 use crate::stall_stories::damage_entry;
 use crate::stories::{change, leads, problem, wait, write};
+use crate::trace::now;
 use crate::world::World;
 
 /// At `BYTES_PER_MS`, it takes twice as long as a link waits for a silent peer.
@@ -110,7 +112,7 @@ fn write_some(world: &mut World, leader: usize, count: usize) {
     (0..count).for_each(|_| write(world, leader).unwrap());
 }
 
-/// The slow member is named, and does not get the lead back, because it could not win an election.
+/// The slow member is named, and does not get the lead back, because that would slow the cluster.
 pub fn a_slow_leader_hands_over(world: &mut World, [slow, one, other]: [usize; 3]) {
     slow_down_disk(world, slow, SLOW_DISK_MS);
     let terms = world.terms_with_a_leader();
@@ -156,4 +158,38 @@ pub fn a_futile_handover_is_avoided(world: &mut World, [leader, one, other]: [us
     write_some(world, leader, 25);
     assert!(is_named_slow(world, leader)[leader]);
     assert_eq!(world.terms_with_a_leader(), terms);
+}
+
+/// A vote takes longer than openraft waits for it. The status says so until a leader is elected.
+fn fail_over_slowly(
+    world: &mut World,
+    [leader, one, other]: [usize; 3],
+    disk_ms: u64,
+    link_ms: u64,
+) {
+    slow_down_all(world, disk_ms, link_ms);
+    world.run_for(ELECTION_MS * 3);
+    write(world, leader).unwrap();
+    hold_down(world, leader);
+    let (deadline, mut is_explained) = (now() + ELECTION_MS * 15, false);
+    while !(leads(world, one) || leads(world, other)) {
+        assert!(now() < deadline, "no leader is elected\n{}", world.describe());
+        is_explained |= problem(world, one, one).contains("elections are slow");
+        world.run_for(5);
+    }
+    assert!(is_explained);
+    let (next, terms) = (world.last_leader().unwrap(), world.terms_with_a_leader());
+    write_some(world, next, 3);
+    world.run_for(ELECTION_MS * 3);
+    assert_eq!(world.terms_with_a_leader(), terms);
+}
+
+/// With the default election timeout, saving a vote would take 400 ms on every member.
+pub fn slow_disks_elect_a_leader(world: &mut World, machines: [usize; 3]) {
+    fail_over_slowly(world, machines, ELECTION_MS * 2 / 5, 0);
+}
+
+/// With the default election timeout, a round trip would take 300 ms.
+pub fn slow_links_elect_a_leader(world: &mut World, machines: [usize; 3]) {
+    fail_over_slowly(world, machines, 0, ELECTION_MS * 3 / 20);
 }

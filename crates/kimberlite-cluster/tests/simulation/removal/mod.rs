@@ -8,11 +8,11 @@ pub mod stories;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kimberlite_log::Disk;
+use kimberlite_log::{Disk, segment_file};
 use tracing::info;
 
 use crate::encryption;
-use crate::faults::{Fault, Faults};
+use crate::faults::{Fault, Faults, disturb_copying};
 use crate::machine::{ELECTION_MS, Machine};
 use crate::random::{index, one_in, pick, within};
 use crate::run::{SETTLING_MS, bring_all_back, wait_for_repairs};
@@ -23,6 +23,8 @@ pub use files::{damage_packed, packed_segments};
 
 /// In place of a story's name, selects these runs.
 pub const REMOVAL: &str = "removal";
+/// Selects those in which a member always catches up by copying files.
+pub const JOIN: &str = "join";
 
 /// Each run has its own process.
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
@@ -31,7 +33,7 @@ pub fn is_enabled() -> bool {
     IS_ENABLED.load(Ordering::Relaxed)
 }
 
-pub fn simulate() {
+pub fn simulate(must_join: bool) {
     IS_ENABLED.store(true, Ordering::Relaxed);
     if one_in(4) {
         count("encrypted clusters");
@@ -40,6 +42,7 @@ pub fn simulate() {
     crate::compression::choose();
     let mut world = World::new(if one_in(8) { 5 } else { 3 });
     count(&format!("clusters of {}", world.machines.len()));
+    world.machines.iter_mut().for_each(|machine| machine.copies_files = must_join || one_in(2));
     // Every removal takes several round trips, so long delays would leave time for few.
     world.network.state().delay_ms = pick(&[0, 0, 1, 2]);
     world.machines.iter().for_each(|machine| machine.disk.state().delay_ms = pick(&[0, 0, 1, 3]));
@@ -47,7 +50,7 @@ pub fn simulate() {
     world.run_until("the cluster forms", SETTLING_MS, |w| w.is_whole() && setup.is_finished());
     let clients = world.finish(setup).unwrap();
     let working = world.spawn(clients.clone().run());
-    suffer(&mut world, &clients);
+    suffer(&mut world, &clients, must_join);
     world.clients.state().is_ending = true;
     run_until(&mut world, "the clients end", |_| working.is_finished());
     bring_all_back(&mut world, now() + SETTLING_MS);
@@ -66,7 +69,7 @@ pub fn simulate() {
 }
 
 /// Random faults, and one that matters only after some compaction.
-fn suffer(world: &mut World, clients: &Arc<RemovalClients>) {
+fn suffer(world: &mut World, clients: &Arc<RemovalClients>, must_join: bool) {
     let mut faults = Faults::choose(true);
     info!("the faults are {:?}", faults.kinds);
     let intervals_ms = Vec::from_iter(world.machines.iter().map(|_| pick(&[50, 150, 150, 5_000])));
@@ -80,14 +83,19 @@ fn suffer(world: &mut World, clients: &Arc<RemovalClients>) {
                 clients.model().residues.push(files::residue(machine));
             }
             disturb_catching_up(machine);
+            disturb_copying(machine);
         }
     };
-    for _ in 0..ELECTION_MS {
+    // A copy needs a log of several segments.
+    let is_long = |machine: &Machine| machine.disk.faulty.open(&segment_file(5)).is_ok();
+    let start = now();
+    while now() < start + ELECTION_MS || (must_join && !world.machines.iter().any(is_long)) {
+        assert!(now() < start + SETTLING_MS, "the log does not grow");
         world.step();
         operate(world);
     }
     faults.run_with(world, ELECTION_MS * 2, &mut operate);
-    let fault = pick(&[Fault::Wipe, Fault::Corrupt, Fault::Corrupt]);
+    let fault = if must_join || one_in(3) { Fault::Wipe } else { Fault::Corrupt };
     // Prefers a member that compacts often.
     let candidates = [(); 2].map(|()| index(world.machines.len()));
     let target = candidates.into_iter().min_by_key(|machine| intervals_ms[*machine]).unwrap();

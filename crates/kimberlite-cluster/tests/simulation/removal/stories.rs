@@ -13,6 +13,7 @@ use super::clients::ready_payload;
 use super::files::{is_compacted, packed_segments};
 use crate::connection::{Connection, TENANT};
 use crate::disk::{Operation as DiskOperation, Trap};
+use crate::join_stories::replace_with_copy;
 use crate::machine::{ELECTION_MS, Machine, address};
 use crate::operation_stories::append;
 use crate::random::{one_in, within};
@@ -34,7 +35,7 @@ fn enable_removal(world: &World, leader: usize) {
 }
 
 /// Appends to the first stream until the leader has this many segments.
-fn append_segments(world: &mut World, leader: usize, count: u64) {
+pub fn append_segments(world: &mut World, leader: usize, count: u64) {
     while world.machines[leader].disk.faulty.open(&segment_file(count)).is_err() {
         let server = world.machines[leader].server().unwrap();
         world.finish(world.clients.clone().append_once(server, 12 << 10));
@@ -129,6 +130,25 @@ pub fn catching_up_copies_no_erased_event(world: &mut World, [leader, other, lat
     wait(world, "all announce the removal", |world| {
         world.machines.iter().all(|machine| machine.disk.faulty.open(".last-removal").is_ok())
     });
+    compact_all(world, position);
+}
+
+/// No member has compacted. The source does so first, and the replacement never stores the events.
+pub fn a_copy_has_no_erased_event(world: &mut World, [leader, _, lost]: [usize; 3]) {
+    append_segments(world, leader, 6);
+    let position = erase(world, leader);
+    world.run_for(ELECTION_MS);
+    assert!(world.machines.iter().all(has_events));
+    replace_with_copy(world, lost);
+    wait(world, "the new member votes", |world| {
+        let disk = &world.machines[lost].disk.faulty;
+        for name in disk.list().unwrap() {
+            let bytes = disk.content(&name).unwrap();
+            assert!(!bytes.chunks(32).any(|part| part == [b'.'; 32]), "{name} has an event");
+        }
+        world.is_whole()
+    });
+    assert_eq!((world.machines[lost].copies, engine(world, lost).last_removal()), (1, position));
     compact_all(world, position);
 }
 
