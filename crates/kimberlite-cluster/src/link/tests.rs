@@ -165,7 +165,11 @@ fn changed_replies_are_refused_or_decoded() {
     let granted = VoteResponse { vote: vote(), last_log_id: None, vote_granted: true };
     let replies = [
         reply::encode(Ok(Report { info: info(), listed: vec!["a:1".into()], ..Report::default() })),
-        reply::encode(Ok(AppendReply(AppendEntriesResponse::HigherVote(vote())))),
+        reply::encode(Ok(AppendReply {
+            response: AppendEntriesResponse::HigherVote(vote()),
+            applied: None,
+            is_copying: true,
+        })),
         reply::encode(Ok(VoteReply(granted))),
         reply::encode(Ok(RelayReply(Err(Error::invalid("no"))))),
         reply::encode(Ok(LogReport { membership: Some(membership()), ..LogReport::default() })),

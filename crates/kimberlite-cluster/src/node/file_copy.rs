@@ -58,7 +58,7 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
             let (source, result) = (&report.info.address, copy.run().await);
             match result {
                 Ok(list) => {
-                    info!(source, position = list.position(), "this member has copied the files");
+                    info!(source, position = list.last_index(), "this member has copied the files");
                     node.file_copy.send_replace(FileCopy::Complete(list));
                     return std::future::pending().await;
                 }
@@ -79,7 +79,7 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
 /// last index. The files contain only committed entries, so none that matters is lost.
 pub(super) fn commit(node: &Node, last_index: u64) {
     let FileCopy::Complete(list) = node.file_copy.borrow().clone() else { return };
-    if last_index <= list.position()
+    if last_index <= list.last_index()
         && let Err(error) = ReceivedFiles::from(&node.reader).commit(&list)
     {
         warn!(%error, "the copied files are not used yet");
@@ -138,7 +138,7 @@ impl<'a> Transfer<'a> {
         let spare_bytes = node.options.engine.segment_bytes * 2;
         loop {
             let list = Arc::new(self.list().await?);
-            if list.position() < node.tail.lock().last().index {
+            if list.last_index() < node.tail.lock().last().index {
                 return Err(unavailable("this member has later entries than the files"));
             }
             let (received, compared) = (self.received.clone(), list.clone());

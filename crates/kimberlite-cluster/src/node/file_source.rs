@@ -15,6 +15,8 @@ use crate::members::outdated;
 
 /// A copy ends with a restart, so the laggard must lack at least this percentage of a segment.
 const MIN_MISSING_PERCENT: u64 = 150;
+/// Small entries take long to replay, so this many are enough whatever their size.
+const MIN_MISSING_ENTRIES: u64 = 100_000;
 /// A copy replaces the whole log, so the laggard must lack at least one part in this many.
 const MAX_COPIED_PER_MISSING: u64 = 4;
 
@@ -38,8 +40,13 @@ pub(super) async fn serve(node: &Node, request: FileRequest) -> Vec<u8> {
 async fn offer(node: &Node, laggard: Laggard) -> Result<Offer, Error> {
     check_cluster(node, laggard.member_id)?;
     if !laggard.is_accepted {
-        let (reader, segment_bytes) = (node.reader.clone(), node.options.engine.segment_bytes);
-        let check = move || check_laggard(&reader, laggard.applied, segment_bytes);
+        let entries = node.engine.position().saturating_sub(laggard.applied[0]);
+        let min_bytes = match entries < MIN_MISSING_ENTRIES {
+            true => node.options.engine.segment_bytes * MIN_MISSING_PERCENT / 100,
+            false => 0,
+        };
+        let reader = node.reader.clone();
+        let check = move || check_laggard(&reader, laggard.applied, min_bytes);
         run_blocking(&*node.environment, check).await??;
     }
     // Files are sent as they are stored, so compaction must delete the removed events first.
@@ -77,12 +84,10 @@ fn check_cluster(node: &Node, laggard_id: u64) -> Result<(), Error> {
     Err(unavailable(why))
 }
 
-fn check_laggard(reader: &LogReader, applied: [u64; 3], segment_bytes: u64) -> Result<(), Error> {
+fn check_laggard(reader: &LogReader, applied: [u64; 3], min_bytes: u64) -> Result<(), Error> {
     let [index, term, timestamp_ns] = applied;
     let missing = reader.bytes_after(index);
-    if missing < segment_bytes * MIN_MISSING_PERCENT / 100
-        || missing < reader.bytes_after(0) / MAX_COPIED_PER_MISSING
-    {
+    if missing < min_bytes || missing < reader.bytes_after(0) / MAX_COPIED_PER_MISSING {
         return Err(unavailable("replaying the missing entries is faster"));
     }
     if index > 0 {

@@ -68,7 +68,7 @@ impl FileList {
     }
 
     /// The last entry in the files.
-    pub fn position(&self) -> u64 {
+    pub fn last_index(&self) -> u64 {
         self.checkpoint.index
     }
 

@@ -68,7 +68,7 @@ pub(super) fn finish(
     let identity = list.checkpoint.identity;
     vote_file.replace(VoteRecord { log_id: identity.log_id, ..vote_file.record })?;
     place(disk, options, &list, &names).map_err(failed)?;
-    tracing::info!(position = list.position(), "the log now has the files from another member");
+    tracing::info!(position = list.last_index(), "the log now has the files from another member");
     Ok(())
 }
 
@@ -103,7 +103,7 @@ fn place(
     }
     // The last seal may prove that the next segment existed.
     let (identity, segment) = (list.checkpoint.identity, list.checkpoint.segment);
-    let header = SegmentHeader { identity, segment, first_index: list.position() + 1 };
+    let header = SegmentHeader { identity, segment, first_index: list.last_index() + 1 };
     create_segment(disk, options, &header)?.0.unlock();
     disk.remove(PLACING)?;
     disk.sync_names()

@@ -87,7 +87,7 @@ impl ReceivedFiles {
     }
 
     /// Makes the files of a list replace the log when it is next opened. The log must have no entry
-    /// after [`FileList::position`], and get none until then.
+    /// after [`FileList::last_index`], and get none until then.
     pub fn commit(&self, list: &FileList) -> Result<(), Error> {
         install::begin(&*self.0, list)
     }
