@@ -68,6 +68,11 @@ impl Reloader {
         })
     }
 
+    /// The configuration of the last reload, without the parts that it has rejected.
+    pub(crate) fn in_force(&self) -> ServerSettings {
+        lock(&self.newest).1.clone()
+    }
+
     /// Counts and audits a reload that could not be attempted.
     pub(crate) fn note_failure(&self, part: &'static str) {
         drop(self.audit.record(&lock(&self.newest).1, Some(AdminAct::ReloadFailed(vec![part]))));

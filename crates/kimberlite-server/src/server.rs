@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use kimberlite_cluster::MemberThread;
-use kimberlite_engine::{Engine, EngineOptions, Storage};
+use kimberlite_engine::{BoxFuture, Engine, EngineOptions, Storage};
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
@@ -16,7 +16,10 @@ use crate::admin::health::HealthChecks;
 use crate::admin::http;
 use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
-use crate::config::{Problems, ResourcesConfig, ServerConfig, ServerSettings, addresses};
+use crate::config::addresses::Endpoint;
+use crate::config::{
+    ClusterConfig, Problems, ResourcesConfig, ServerConfig, ServerSettings, addresses,
+};
 use crate::config_audit::ConfigAudit;
 use crate::console::Console;
 use crate::net::listen;
@@ -30,6 +33,8 @@ const CLOSING_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the database may take to close after that. Accepted changes are written much sooner,
 /// and statements that do not stop are abandoned; only a hanging disk takes longer.
 const DATABASE_CLOSING_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a restart waits for in-flight requests. Clients repeat the others on another member.
+const RESTART_GRACE: Duration = Duration::from_millis(200);
 
 /// A running server. Dropping it stops it without a grace period; [`Server::shutdown`] lets it
 /// finish first.
@@ -61,10 +66,19 @@ impl Server {
 
     /// [`Server::start`] with the complete configuration.
     pub fn start_with(config: ServerSettings) -> Result<Server, Error> {
+        Server::start_at(config, None)
+    }
+
+    /// `bound` has the client and admin addresses of a server that this one replaces.
+    fn start_at(
+        config: ServerSettings,
+        bound: Option<[Vec<Endpoint>; 2]>,
+    ) -> Result<Server, Error> {
         let mut problems = Problems::default();
         config.find_problems(&mut problems);
-        let endpoints = addresses::resolve(&config, &mut problems);
-        let admin_endpoints = addresses::resolve_admin(&config, &mut problems);
+        let [endpoints, admin_endpoints] = bound.unwrap_or_else(|| {
+            [addresses::resolve, addresses::resolve_admin].map(|it| it(&config, &mut problems))
+        });
         let credentials = problems.note(Credentials::load(&config));
         problems.into_result()?;
         // It is only missing if there was a problem.
@@ -192,6 +206,45 @@ impl Server {
         let has_stopped_listening = self.listening.iter().any(JoinHandle::is_finished);
         has_stopped_listening
             .then(|| Error::new(ErrorCode::Internal, "an address no longer accepts connections"))
+    }
+
+    /// Lets a member that is new or far behind copy another one's files, and completes when it has
+    /// them. The caller must then call [`Server::restart`]. It never completes on a single node.
+    #[doc(hidden)]
+    pub fn copy_files(&self) -> BoxFuture<'static, ()> {
+        let Some(cluster) = &self.shared.cluster else { return Box::pin(std::future::pending()) };
+        let member = cluster.member.clone();
+        member.enable_file_copies();
+        Box::pin(async move { member.has_copied_files().await })
+    }
+
+    /// Shuts down, and starts again with the same directory and ports, and with the tokens and
+    /// other settings of the last reload.
+    #[doc(hidden)]
+    pub fn restart(mut self) -> Result<Server, Error> {
+        let mut config = self.reloader.in_force();
+        let old = &self.started_with;
+        // These options need a restart by the operator, who may not have prepared it yet.
+        config.base = ServerConfig {
+            tokens: config.base.tokens,
+            tenants: config.base.tenants,
+            tls: config.base.tls,
+            cluster: ClusterConfig {
+                certificate_file: config.base.cluster.certificate_file,
+                key_file: config.base.cluster.key_file,
+                ca_file: config.base.cluster.ca_file,
+                ..old.cluster.clone()
+            },
+            ..old.base.clone()
+        };
+        let bound = [("listen", &self.addresses), ("admin.listen", &self.admin_addresses)]
+            .map(|(option, all)| all.iter().map(|at| Endpoint::bound(option, *at)).collect());
+        let scrub_rate = self.engine().scrubber().rate();
+        self.stop(RESTART_GRACE)?;
+        drop(self);
+        let server = Server::start_at(config, Some(bound))?;
+        server.engine().scrubber().set_rate(scrub_rate);
+        Ok(server)
     }
 
     /// Stops accepting, finishes in-flight requests for at most `grace`, ends the rest with CLOSED

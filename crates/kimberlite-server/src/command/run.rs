@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use kimberlite_engine::BoxFuture;
 use kimberlite_server::{Purpose, Server, ServerSettings, Tenants, TokenConfig, new_token};
 use kimberlite_wire::{Error, ErrorCode, Role};
 use tokio::runtime::Builder;
@@ -56,12 +57,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         logging::start(&config.log)?;
         allow_more_files();
         let server = Server::start_with(config.clone())?;
+        let copied = server.copy_files();
         if let Some(rate) = args.scrub_mib_per_second {
             server.engine().scrubber().set_rate(u64::from(rate) << 20);
         }
-        Ok((server, config, development))
+        Ok((server, copied, config, development))
     };
-    let ((server, config, development), pending) =
+    let ((mut server, mut copied, config, development), pending) =
         startup::with_signals(&runtime, &mut signals, start)?;
     let read_config = || configuration(args, Ok(&development), Purpose::Reload);
     let mut reloads = Reloads { files, read_config: &read_config, last_valid: config.clone() };
@@ -88,7 +90,25 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         write_port(file, server.local_addr().port())?;
     }
     report_running();
-    runtime.block_on(serve(signals, reloads, server, &config))
+    let failure = loop {
+        match runtime.block_on(serve(&mut signals, &mut reloads, &server, &mut copied)) {
+            Interruption::Stop(failure) => break failure,
+            Interruption::FilesCopied => info!("restarting with the copied files"),
+        }
+        let pending;
+        (server, pending) = startup::with_signals(&runtime, &mut signals, || server.restart())?;
+        copied = server.copy_files();
+        if let Some(ProcessSignal::End(name)) = pending {
+            info!(signal = name, "shutting down");
+            break None;
+        }
+        // The new server must also report a configuration file that is invalid.
+        if pending.is_some() || read_config().is_err() {
+            reloads.run(&server, None);
+        }
+    };
+    let result = runtime.block_on(shut_down(signals, server, &config));
+    failure.map_or(result, Err)
 }
 
 /// Raises the limit of open files to what the user may have: the default is often low, for the sake
@@ -212,39 +232,46 @@ fn write_port(file: &Path, port: u16) -> Result<(), Error> {
     kimberlite_log::os::rename(partial.as_ref(), file).map_err(failed)
 }
 
-/// Handles signals until one stops the server. Returns an error if the server has failed.
+/// Why [`serve`] has returned.
+enum Interruption {
+    /// A signal has asked the server to stop, or it has failed.
+    Stop(Option<Error>),
+    /// The member needs a restart to use the files that it has copied.
+    FilesCopied,
+}
+
+/// Handles signals and reloads until the server has to stop or restart.
 async fn serve(
-    mut signals: Signals,
-    mut reloads: Reloads<'_>,
-    server: Server,
-    config: &ServerSettings,
-) -> Result<(), Error> {
+    signals: &mut Signals,
+    reloads: &mut Reloads<'_>,
+    server: &Server,
+    copied: &mut BoxFuture<'static, ()>,
+) -> Interruption {
     let (mut upkeep, mut watch) = (interval(UPKEEP_INTERVAL), interval(FAILURE_CHECK_INTERVAL));
-    let failure = loop {
+    loop {
         tokio::select! {
+            () = &mut *copied => return Interruption::FilesCopied,
             signal = signals.next() => match signal {
-                ProcessSignal::Reload => reloads.run(&server, None),
+                ProcessSignal::Reload => reloads.run(server, None),
                 ProcessSignal::End(name) => {
                     info!(signal = name, "shutting down");
-                    break None;
+                    return Interruption::Stop(None);
                 }
             },
-            changed = reloads.files.changed() => reloads.run(&server, Some(changed)),
+            changed = reloads.files.changed() => reloads.run(server, Some(changed)),
             _ = upkeep.tick() => {
                 kimberlite_engine::release_free_memory();
                 line_limit::report_left_out();
                 if let Some(failed) = reloads.files.due_retry() {
-                    reloads.run(&server, Some(failed));
+                    reloads.run(server, Some(failed));
                 }
             }
             _ = watch.tick() => if let Some(failure) = server.failure() {
                 error!(detail = failure.detail, "the server has failed and is stopping");
-                break Some(failure);
+                return Interruption::Stop(Some(failure));
             },
         }
-    };
-    let result = shut_down(signals, server, config).await;
-    failure.map_or(result, Err)
+    }
 }
 
 /// Shuts down gracefully. Another stop signal exits immediately, unless it repeats the first.

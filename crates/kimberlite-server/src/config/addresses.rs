@@ -20,6 +20,11 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
+    /// An address that was bound before, with its actual port.
+    pub(crate) fn bound(option: &'static str, address: SocketAddr) -> Endpoint {
+        Endpoint { option, text: address.to_string(), addresses: vec![address] }
+    }
+
     fn is_exposed(&self) -> bool {
         self.addresses.iter().any(|at| !at.ip().to_canonical().is_loopback())
     }

@@ -11,6 +11,8 @@ mod common;
 #[cfg(target_os = "linux")]
 mod hostile;
 mod hostile_tls;
+#[cfg(unix)]
+mod join;
 #[cfg(target_os = "linux")]
 mod log;
 #[cfg(target_os = "linux")]
