@@ -1,7 +1,10 @@
 //! One run: a cluster forms, suffers, heals and is examined.
 
+use std::future::poll_fn;
+use std::pin::pin;
+
 use futures_util::FutureExt;
-use kimberlite_engine::Engine;
+use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_log::{LogEntry, ReadOnlyLog};
 use kimberlite_wire::{
     AppendRequest, CreateStreamRequest, QueryRequest, ReadRequest, Request, Response, Role, Value,
@@ -59,6 +62,7 @@ pub fn simulate() {
     wait_for_repairs(&mut world);
     check_streams(&mut world);
     check_logs(&mut world);
+    check_audit(&world);
     let last_ns = world.clients.state().history.last_timestamp_ns;
     let ahead_ms = last_ns.saturating_sub(true_time_ns()) / 1_000_000;
     assert!(ahead_ms <= 1_000, "a wrong clock has put the log {ahead_ms} ms ahead");
@@ -66,6 +70,17 @@ pub fn simulate() {
     trace::add("simulated ms", now());
     // The process ends, and closing engines would only take time.
     std::mem::forget(world);
+}
+
+/// Waits for an engine that is not part of the simulation, and runs on its own threads.
+fn in_real_time<F: Future>(future: F) -> F::Output {
+    let mut future = pin!(future);
+    loop {
+        match future.as_mut().now_or_never() {
+            Some(output) => return output,
+            None => std::thread::sleep(std::time::Duration::from_micros(50)),
+        }
+    }
 }
 
 /// Gives one machine the folder of a single node with some events.
@@ -76,13 +91,7 @@ fn fill_single_node(world: &World) {
     engine.ensure_tenant(TENANT).unwrap();
     let caller = engine.caller("writer", TENANT, Role::Writer, false);
     let call = |request, payload| {
-        let mut response = engine.handle(&caller, request, payload, None);
-        loop {
-            match (&mut response).now_or_never() {
-                Some(response) => return response.unwrap().body,
-                None => std::thread::sleep(std::time::Duration::from_micros(50)),
-            }
-        }
+        in_real_time(engine.handle(&caller, request, payload, None)).unwrap().body
     };
     let (name, class) = STREAMS[0];
     let create = CreateStreamRequest { name: name.to_string(), data_class: class.number() };
@@ -187,11 +196,7 @@ pub fn check_streams(world: &mut World) {
         }
         payloads.push(payload);
     }
-    let sql = "SELECT group_concat(text) FROM _audit".to_string();
-    let audit = ask(world, 0, Request::Query(QueryRequest { sql, ..QueryRequest::default() }));
     let history = &clients.state().history;
-    let audit = if let Value::String(records) = only_cell(audit) { records } else { String::new() };
-    history.check_audit(&audit);
     for (stream, payload) in payloads.iter().enumerate() {
         history.check_stream(stream, &history.events(stream, payload));
     }
@@ -221,4 +226,23 @@ fn check_logs(world: &mut World) {
         }
     }
     trace::add("entries", longest.len() as u64);
+}
+
+/// Reads the trail of a stopped member. On a running one, that query would wait for the commit of
+/// its own record, while the simulation waits for the query.
+fn check_audit(world: &World) {
+    let machine = &world.machines[0];
+    let storage = Storage::Disk(decrypting(machine.disk.faulty.clone()));
+    let options = EngineOptions { storage, read_only: true, ..machine.engine_options() };
+    let engine = Engine::open(options).unwrap();
+    let caller = engine.caller("examiner", TENANT, Role::Admin, true);
+    let sql = "SELECT group_concat(text) FROM _audit".to_string();
+    let request = Request::Query(QueryRequest { sql, ..QueryRequest::default() });
+    let response = in_real_time(engine.handle(&caller, request, Default::default(), None));
+    let (mut rows, mut payload) = (response.unwrap().payload.unwrap(), Vec::new());
+    while let Some(chunk) = in_real_time(poll_fn(|cx| rows.poll_chunk(cx, 1 << 20))) {
+        payload.extend_from_slice(&chunk.unwrap());
+    }
+    let records = if let Value::String(all) = only_cell(payload) { all } else { String::new() };
+    world.clients.state().history.check_audit(&records);
 }
