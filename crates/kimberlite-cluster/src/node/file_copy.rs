@@ -138,15 +138,14 @@ impl<'a> Transfer<'a> {
         let spare_bytes = node.options.engine.segment_bytes * 2;
         loop {
             let list = Arc::new(self.list().await?);
-            if list.last_index() < node.tail.lock().last().index {
-                return Err(unavailable("this member has later entries than the files"));
-            }
+            self.check_is_ahead(&list)?;
             let (received, compared) = (self.received.clone(), list.clone());
             let compare = move || received.compare(&compared, spare_bytes);
             let missing = run_blocking(&*node.environment, compare).await??;
             let bytes = missing.iter().map(|file| file.len).sum();
             self.publish(list.bytes() - bytes, list.bytes());
             let is_complete = self.copy_files(&list, missing).await?;
+            self.check_is_ahead(&list)?;
             if is_complete && (bytes <= spare_bytes || bytes >= previous_bytes) {
                 // A deposed leader that lacks the copied entries would look like a divergence.
                 let term: u64 = self.link.call(Request::Term).await?;
@@ -154,6 +153,14 @@ impl<'a> Transfer<'a> {
                 return has_heard.then_some(list).ok_or_else(|| unavailable("the leader changed"));
             }
             previous_bytes = bytes;
+        }
+    }
+
+    /// Entries that were on their way when the copy began can make it pointless.
+    fn check_is_ahead(&self, list: &FileList) -> Result<(), Error> {
+        match list.last_index() < self.node.tail.lock().last().index {
+            true => Err(unavailable("this member has later entries than the files")),
+            false => Ok(()),
         }
     }
 
