@@ -20,6 +20,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use cluster::failover::FailoverTest;
+use cluster::join::JoinTest;
 use cluster::runs::ClusterTest;
 use cluster::upgrade::UpgradeTest;
 use history::HistoryTest;
@@ -46,6 +47,8 @@ enum Task {
     Cluster(ClusterTest),
     /// Upgrades a cluster of a released version under load, one member at a time.
     Upgrade(UpgradeTest),
+    /// Replaces members under load, with a kill or an erasure at each step of their copy.
+    Join(JoinTest),
     /// Measures how long appends wait after the leader is killed.
     Failover(FailoverTest),
     /// Lets client programs make many calls and connects, and checks that their resources do not
@@ -63,6 +66,7 @@ fn run(task: Task) -> Result<String, String> {
         Task::History(test) => history::run(&test),
         Task::Cluster(test) => cluster::runs::run(&test),
         Task::Upgrade(test) => cluster::upgrade::run(&test),
+        Task::Join(test) => cluster::join::run(&test),
         Task::Failover(test) => cluster::failover::run(&test),
         Task::Leaks(test) => leaks::run(&test),
         Task::Caller(client) => leak_client::run(&client).map(|()| String::new()),

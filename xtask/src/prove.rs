@@ -107,6 +107,12 @@ pub enum Proof {
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
+    /// Replaces members under load, with a kill or an erasure at each step of their copy.
+    Join {
+        /// The seed of everything random.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// The last release, built from Git, must reject directories and backups with removals.
     Downgrade,
     /// Measures the time from SIGKILL of a cluster's leader to the next acknowledged append.
@@ -191,6 +197,7 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
             };
             run(with_history(root, "upgrade", &format!("--seed {seed}"))?.arg("--from").arg(from))
         }
+        Proof::Join { seed } => run(with_history(root, "join", &format!("--seed {seed}"))?),
         Proof::Downgrade => {
             let test = words!("test --workspace --test cli downgrade:: -- --include-ignored");
             run(cargo(root, test).env("KIMBERLITE_RELEASED", build_release(root, BEFORE_REMOVAL)?))
@@ -214,6 +221,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     run_proof(root, &Proof::History { calls: 300, seed: 13 })?;
     // Other parts run at the same time, and members without CPU time cannot keep a leader.
     cluster(root, &ClusterRuns { runs: 6, seconds: 20, parallel: 2, seed: 1, faults: None })?;
+    run_proof(root, &Proof::Join { seed: 14 })?;
     run_proof(root, &Proof::Leaks { calls: 2_000, connects: 60, more_kib: 8_192 })
 }
 

@@ -3,6 +3,7 @@
 mod damage;
 pub mod failover;
 mod faults;
+pub mod join;
 mod links;
 mod load;
 mod machine;
