@@ -1,12 +1,14 @@
-//! A fourth member joins a cluster with a large log, while a client keeps the cluster busy.
+//! A member joins a cluster with a large log: an idle one, and one that a client keeps busy.
 
+use std::fs::File;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kimberlite_client::{CallOptions, ClusterChange};
 
 use super::logs::{Streams, check_free_space, grow};
-use crate::cluster::{Cluster, voters};
-use crate::context::BenchContext;
+use crate::cluster::{Cluster, ClusterSetup, voters};
+use crate::context::{BenchContext, remove};
 use crate::figures::median;
 use crate::report::Report;
 use crate::table::Table;
@@ -24,6 +26,8 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let (client, data) = (context.client(&server)?, server.data.clone());
     grow(&client, &Streams::new(&client)?, &data, (gigabytes * 1e9) as u64)?;
     server.stop()?;
+
+    compare_with_copy(context, &data, &mut table)?;
 
     let started = Instant::now();
     let mut cluster = Cluster::start(context, Duration::ZERO, Some(&data))?;
@@ -53,4 +57,34 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let mut report = Report::default();
     report.table(&table);
     Ok(report)
+}
+
+/// Copies and syncs the files of a database, and then lets a member join a cluster of that copy.
+fn compare_with_copy(
+    context: &BenchContext,
+    data: &Path,
+    table: &mut Table,
+) -> Result<(), Failure> {
+    let (copy, started) = (context.path("join-copy"), Instant::now());
+    std::fs::create_dir_all(&copy)?;
+    for entry in std::fs::read_dir(data)? {
+        let entry = entry?;
+        let target = copy.join(entry.file_name());
+        std::fs::copy(entry.path(), &target)?;
+        File::options().write(true).open(target)?.sync_data()?;
+    }
+    let copy_seconds = started.elapsed().as_secs_f64();
+
+    let setup = ClusterSetup { members: 1, database: Some(&copy), ..Default::default() };
+    let mut cluster = Cluster::start_with(context, setup)?;
+    let (client, spare) = (cluster.client()?, cluster.start_spare()?);
+    let started = Instant::now();
+    client.change_cluster(ClusterChange::Add, &spare, &CallOptions::default())?;
+    cluster.wait_for_voters(2)?;
+    let join_seconds = started.elapsed().as_secs_f64();
+    table.add("copying and syncing the files on one disk", copy_seconds, "s");
+    table.add("a member joins an idle cluster and votes", join_seconds, "s");
+    table.add("the join versus the copy", join_seconds / copy_seconds, "×");
+    cluster.remove()?;
+    remove(&copy)
 }
