@@ -206,7 +206,7 @@ pub fn slow_down_all(world: &World, disk_ms: u64, link_ms: u64) {
 
 /// Sometimes ends a process that is copying files, at once or while it installs them.
 pub fn disturb_copying(machine: &mut Machine) {
-    if !one_in(40) || machine.is_down() || !machine.is_receiving() {
+    if !one_in(6) || machine.is_down() || !machine.is_receiving() {
         return;
     }
     count("faults during a copy of files");
