@@ -44,7 +44,13 @@ pub fn segments_only(disk: &FaultyDisk) -> FaultyDisk {
     segments_only
 }
 
-/// Everything that can be read from an engine.
+/// The audit trail, without the records that reading it adds.
+fn trail(engine: &Engine) -> Vec<Vec<Value>> {
+    let sql = "SELECT text FROM _audit WHERE text ->> 'event' <> 'trail_read'";
+    root(engine).query(sql).expect("the audit")
+}
+
+/// Everything that can be read from an engine without changing its log.
 #[derive(Debug, PartialEq)]
 struct Everything {
     position: u64,
@@ -62,7 +68,7 @@ fn everything(engine: &Engine) -> Everything {
     let position = engine.position();
     let events: Vec<Vec<Event>> =
         ids.iter().map(|id| ours.read_all(*id, 0).expect("a read")).collect();
-    let mut queries = vec![ours.query("SELECT text FROM _audit").expect("the audit")];
+    let mut queries = Vec::new();
     for (stream, events) in streams.iter().zip(&events) {
         let middle = events.len() as u64 / 2;
         let time = events.get(middle as usize).map_or(0, |event| event.timestamp_ns);
@@ -101,6 +107,7 @@ fn assert_same_as_log(disk: &FaultyDisk, keys: &[(u64, ProducerKey, EventBatch)]
     let plain = Engine::open(on(&segments_only(disk))).expect(about);
     let engine = Engine::open(on(disk)).expect(about);
     assert_eq!(everything(&engine), everything(&plain), "{about}");
+    assert_eq!(trail(&engine), trail(&plain), "{about}");
     for (stream_id, key, batch) in keys {
         let settle = |engine: &Engine| {
             let done = writer(engine).append_with(*stream_id, ANY, batch, *key);
@@ -231,11 +238,13 @@ proptest! {
                 Step::Damage(file, what) => apply_damage(&disk, *file, what),
             }
         }
+        let records = trail(&engine);
         let before = everything(&engine);
         let disk = disk.power_cycle(UnsyncedWrites::Random);
         drop(engine);
         let again = Engine::open(on(&disk)).expect("it opens after a crash");
         prop_assert_eq!(before, everything(&again));
+        prop_assert_eq!(records, trail(&again));
         again.close();
         assert_same_as_log(&disk, &keys, "at the end");
     }
@@ -362,6 +371,7 @@ fn every_operation_may_fail() {
                 let next_offset = writer(&engine).info(3).or(writer(&engine).info(2));
                 assert!(next_offset.expect(&about).next_offset >= done, "{about}");
                 assert_eq!(everything(&engine), everything(&plain), "{about}");
+                assert_eq!(trail(&engine), trail(&plain), "{about}");
             }
         }
     }
