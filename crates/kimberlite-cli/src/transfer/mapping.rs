@@ -10,7 +10,7 @@ use super::file_event::FileEvent;
 use super::line_list::LineList;
 use super::numbering::Numbering;
 use super::record::Record;
-use super::subject_guard::SubjectGuard;
+use super::subject_guard::{Confirmations, SubjectGuard};
 use super::template::{Field, Template, TemplatePart};
 use super::{fhir, hl7};
 use crate::failure::{CliResult, Failure};
@@ -97,6 +97,14 @@ impl MappingNotes {
 impl AttributeMapping {
     pub(crate) fn maps(&self, attribute: MappedAttribute) -> bool {
         !self.templates[attribute as usize].is_empty()
+    }
+
+    fn confirmations(&self) -> Confirmations<'_> {
+        Confirmations {
+            not_nulls: &self.not_nulls,
+            fhir_base: self.fhir_base.as_deref(),
+            authorities: &self.confirmed_authorities,
+        }
     }
 
     /// Rejects unknown columns, and constants that were meant as columns.
@@ -195,7 +203,7 @@ impl AttributeMapping {
                     if is_unended {
                         check_complete(&values, template, &record)?;
                     }
-                    notes.subjects.check(&values, template, &record, self, line)?;
+                    notes.subjects.check(&values, template, &record, self.confirmations(), line)?;
                     event.subject = Some(text);
                 }
                 (MappedAttribute::EventId, None) => event.event_id = Some(text),

@@ -5,7 +5,6 @@ use std::hash::BuildHasher;
 
 use super::identity::{self, Identity};
 use super::line_list::LineList;
-use super::mapping::AttributeMapping;
 use super::numbering::{Doubt, Numberings};
 use super::record::Record;
 use super::template::Template;
@@ -17,6 +16,14 @@ const INVISIBLE: [char; 8] =
 
 /// The number of patients per file whose spelling is remembered, which bounds the memory.
 const MAX_SPELLINGS: usize = 900_000;
+
+/// What the user has stated about a file's values, which settles some doubts.
+#[derive(Clone, Copy)]
+pub(super) struct Confirmations<'a> {
+    pub(super) not_nulls: &'a [String],
+    pub(super) fhir_base: Option<&'a str>,
+    pub(super) authorities: &'a [String],
+}
 
 /// The doubtful subjects of a file.
 #[derive(Debug, Default)]
@@ -39,11 +46,11 @@ impl SubjectGuard {
         values: &[String],
         template: &Template,
         record: &Record<'_>,
-        mapping: &AttributeMapping,
+        confirmed: Confirmations<'_>,
         line: u64,
     ) -> CliResult<()> {
         let Some(last) = values.last() else { return Ok(()) };
-        let is_confirmed = values.iter().any(|value| mapping.not_nulls.contains(value));
+        let is_confirmed = values.iter().any(|value| confirmed.not_nulls.contains(value));
         let has_digits = values.iter().any(|value| value.contains(char::is_numeric));
         if matches!(record, Record::Row(table) if table.is_ragged()) {
             // Some programs omit empty cells at the end, so the count alone proves nothing.
@@ -75,8 +82,8 @@ impl SubjectGuard {
         {
             self.indirect_references.push(line);
         }
-        match identity::of_subject(template, values, record, mapping.fhir_base.as_deref())? {
-            Some(identity) => self.check_identity(&identity, &mapping.confirmed_authorities, line),
+        match identity::of_subject(template, values, record, confirmed.fhir_base)? {
+            Some(identity) => self.check_identity(&identity, confirmed.authorities, line),
             None => Ok(()),
         }
     }
