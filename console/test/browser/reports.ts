@@ -82,9 +82,10 @@ test('a proof with other subjects is saved only after a warning', async () => {
   await server.start();
   const client = await server.connect();
   const visits = await client.createStream('visits', DataClass.PHI);
+  // Events without a subject still share a block, and each may be about another person.
   await client.append(
     visits,
-    [7, 8, 9].map((n) => ({ subject: `patient/${n}`, data: 'seen' })),
+    [7, 8, 9].map((n) => ({ data: `patient ${n} was seen` })),
   );
   await using user = await User.signIn(server);
   let downloads = 0;
