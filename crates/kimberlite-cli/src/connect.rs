@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Config, ConnectOptions, StreamInfo};
-use kimberlite_crypto::KeySource;
+use kimberlite_crypto::{KeySource, read_small_file};
 use kimberlite_log::{ReadOnlyLog, has_database_files, open_directory};
 
 use crate::failure::{CliResult, Failure, exit};
@@ -205,7 +205,10 @@ impl ConnectionOptions {
 
     /// A pipe can be read only once, and the client reads only UTF-8.
     fn renewable_token_file(&self) -> Option<&Path> {
-        let is_renewable = |file: &&Path| file.is_file() && std::fs::read_to_string(file).is_ok();
+        let is_utf8 = |file: &Path| {
+            read_small_file(file, MAX_TOKEN_FILE_BYTES).is_ok_and(|it| str::from_utf8(&it).is_ok())
+        };
+        let is_renewable = |file: &&Path| file.is_file() && is_utf8(file);
         self.token_file.as_deref().filter(is_renewable)
     }
 
@@ -287,10 +290,14 @@ fn show_warnings() {
     let _ = log.try_init();
 }
 
+/// Enough for the longest token in UTF-16.
+const MAX_TOKEN_FILE_BYTES: usize = 128 << 10;
+
 /// Reads a token from a file, without surrounding white space such as a final line end.
 pub(crate) fn read_token_file(file: &Path) -> CliResult<String> {
-    let bytes = std::fs::read(file).map_err(|e| Failure::file(file, &e).during("--token-file"))?;
-    let text = decode_text(bytes)
+    let bytes = read_small_file(file, MAX_TOKEN_FILE_BYTES)
+        .map_err(|e| Failure::file(file, &e).during("--token-file"))?;
+    let text = decode_text(bytes.to_vec())
         .map_err(|e| Failure::usage(format!("--token-file {} {e}", file.display())))?;
     match text.trim() {
         "" => Err(Failure::usage(format!("--token-file {}: the file is empty", file.display()))),

@@ -1,23 +1,18 @@
 //! Reads keys from a file or from the output of a command.
 
 use std::fmt;
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::Error;
-use zeroize::Zeroizing;
 
 use crate::errors::unavailable;
 use crate::secret_text::SecretText;
+use crate::small_file::{self, Secret, TIMEOUT, in_background, timed_out};
 
 const MAX_BYTES: usize = 64 << 10;
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-type Secret = Zeroizing<Vec<u8>>;
 
 /// Where keys come from. `Display` and `Debug` omit a command's arguments, which may be secret.
 #[derive(Clone, PartialEq, Eq)]
@@ -48,7 +43,7 @@ impl KeySource {
 
     fn read_within(&self, timeout: Duration) -> Result<SecretText, Error> {
         let read = match self {
-            KeySource::File(path) => read_file(path, timeout),
+            KeySource::File(path) => small_file::read_within(path, MAX_BYTES, timeout),
             KeySource::Command(command) => run(command, timeout),
         };
         let bytes = read.map_err(|why| unavailable(format!("cannot read {self}: {why}")))?;
@@ -104,37 +99,7 @@ impl fmt::Debug for KeySource {
 }
 
 fn read_limited(reader: impl Read) -> io::Result<Secret> {
-    let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_BYTES + 1));
-    match reader.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)? {
-        0..=MAX_BYTES => Ok(bytes),
-        _ => Err(io::Error::other(format!("it exceeds the limit of {MAX_BYTES} bytes"))),
-    }
-}
-
-/// Pipes have no portable read timeout, so a thread reads them.
-fn in_background(
-    read: impl FnOnce() -> io::Result<Secret> + Send + 'static,
-) -> io::Result<Receiver<io::Result<Secret>>> {
-    let (sender, receiver) = mpsc::channel();
-    let thread = std::thread::Builder::new().name("kimberlite-keys".to_owned());
-    thread.spawn(move || drop(sender.send(read())))?;
-    Ok(receiver)
-}
-
-fn timed_out(timeout: Duration) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("it was not complete after {timeout:?}"))
-}
-
-fn read_file(path: &Path, timeout: Duration) -> io::Result<Secret> {
-    if path.is_dir() {
-        return Err(io::Error::other("it is a directory"));
-    }
-    if path.is_file() {
-        return read_limited(File::open(path)?);
-    }
-    let pipe = path.to_path_buf();
-    let content = in_background(move || read_limited(File::open(pipe)?))?;
-    content.recv_timeout(timeout).map_err(|_| timed_out(timeout))?
+    small_file::read_limited(reader, MAX_BYTES, MAX_BYTES)
 }
 
 fn run(command: &[String], timeout: Duration) -> io::Result<Secret> {

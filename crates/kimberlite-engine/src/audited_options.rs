@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
+use kimberlite_crypto::read_small_file;
 use kimberlite_log::os;
 use kimberlite_wire::{Error, ErrorCode};
 use serde_json::{Value, json};
@@ -18,6 +19,8 @@ use crate::sync::lock;
 use crate::wait::block_on;
 
 const FILE: &str = ".audited-options";
+/// A larger file counts as damaged, and is replaced.
+const MAX_FILE_BYTES: usize = 16 << 20;
 /// The file's entry for the database whose trails have the records. A restored one has another id.
 const LOG_ID: &str = "log_id";
 /// How many records are queued before they are awaited.
@@ -127,7 +130,7 @@ impl Engine {
 /// Without a valid file, no previous value is known.
 fn load(directory: Option<&Path>, log_id: [u8; 16]) -> BTreeMap<String, Value> {
     let log_id = json!(format!("{:032x}", u128::from_be_bytes(log_id)));
-    let text = directory.and_then(|directory| std::fs::read(directory.join(FILE)).ok());
+    let text = directory.and_then(|it| read_small_file(&it.join(FILE), MAX_FILE_BYTES).ok());
     text.and_then(|text| serde_json::from_slice::<BTreeMap<String, Value>>(&text).ok())
         .filter(|values| values.get(LOG_ID) == Some(&log_id))
         .unwrap_or_else(|| BTreeMap::from([(LOG_ID.to_string(), log_id)]))

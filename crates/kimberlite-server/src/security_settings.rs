@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file};
 use kimberlite_engine::{Engine, Grants};
 use kimberlite_wire::block::content_hash;
 
@@ -30,7 +31,8 @@ pub(crate) fn reloadable(config: &ServerSettings, engine: &Engine) -> Vec<(&'sta
     let client_ca = config.tls.as_ref().and_then(|tls| tls.client_ca_file.as_ref());
     // Line endings differ between platforms.
     let authorities = client_ca.map(|file| {
-        String::from_iter(std::fs::read_to_string(file).unwrap_or_default().split_whitespace())
+        let bytes = read_small_file(file, MAX_PEM_BYTES).unwrap_or_default();
+        String::from_iter(str::from_utf8(&bytes).unwrap_or_default().split_whitespace())
     });
     vec![
         ("oidc", summarize(describe_oidc(config))),

@@ -68,12 +68,12 @@ impl ImportProgress {
 
     /// Loads the progress of an earlier run, if any.
     pub(crate) fn load(path: &Path) -> CliResult<Option<ImportProgress>> {
-        let text = match std::fs::read_to_string(path) {
+        let text = match kimberlite_crypto::read_small_file(path, 16 << 20) {
             Ok(text) => text,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(Failure::file(path, &e)),
         };
-        serde_json::from_str(&text).map(Some).map_err(|e| {
+        serde_json::from_slice(&text).map(Some).map_err(|e| {
             let message = format!("{} is not a progress file: {e}", path.display());
             Failure::usage(message).hint("choose another file with --progress")
         })

@@ -25,7 +25,7 @@ use super::sequencer::SequencerPosition;
 
 const MAGIC: [u8; 4] = *b"KMBT";
 const VERSION: u16 = 1;
-const FIXED_BYTES: usize = 112;
+pub(crate) const FIXED_BYTES: usize = 112;
 
 /// Everything in a checkpoint except the body.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,6 +89,11 @@ impl CheckpointHeader {
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         out.extend_from_slice(body);
         out
+    }
+
+    /// The length of the whole file according to its first bytes, which no checksum covers yet.
+    pub(crate) fn stated_len(fixed: &[u8; FIXED_BYTES]) -> Option<u64> {
+        u64_at(fixed, 88).checked_add(u32_at(fixed, 12).into())
     }
 
     /// Decodes a file's header and body; `None` if it is damaged or of an unknown version.

@@ -5,7 +5,7 @@ use std::io;
 use crate::disk::Disk;
 use crate::disk::atomic_write::{Throttle, write_atomically};
 use crate::disk::replacement::remove_if_present;
-use crate::format::checkpoint::CheckpointHeader;
+use crate::format::checkpoint::{CheckpointHeader, FIXED_BYTES};
 use crate::format::file_names;
 use crate::format::segment::LogIdentity;
 
@@ -22,11 +22,22 @@ pub(crate) fn indexes(listed: &[String]) -> Vec<u64> {
     indexes
 }
 
-/// The content of a checkpoint's file; `None` if it cannot be read.
+/// The content of a checkpoint's file; `None` if it cannot be read. Memory is allocated only if
+/// the file has the length that its header states, and a lack of memory does not abort the process.
 pub(crate) fn read(disk: &dyn Disk, index: u64) -> Option<Vec<u8>> {
     let file = disk.open(&file_names::checkpoint(index)).ok()?;
     let len = file.len().ok().filter(|len| *len <= MAX_CHECKPOINT_BYTES)?;
-    let mut bytes = vec![0; usize::try_from(len).ok()?];
+    let mut fixed = [0; FIXED_BYTES];
+    file.read_at(0, &mut fixed).ok()?;
+    if CheckpointHeader::stated_len(&fixed) != Some(len) {
+        return None;
+    }
+    let len = usize::try_from(len).ok()?;
+    // Zeroed allocations cannot fail gracefully, and filling a reserved one costs another pass.
+    let mut probe = Vec::<u8>::new();
+    probe.try_reserve_exact(len).ok()?;
+    drop(std::hint::black_box(probe));
+    let mut bytes = vec![0; len];
     let read = file.read_at(0, &mut bytes).ok()?;
     (read == bytes.len()).then_some(bytes)
 }

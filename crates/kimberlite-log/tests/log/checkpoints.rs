@@ -137,6 +137,44 @@ fn a_start_reads_only_what_comes_after_the_checkpoint() {
     assert!(machine.applied < 4, "{} entries were read again", machine.applied);
 }
 
+/// A checkpoint that is larger than the available memory is rebuilt, whether or not its header
+/// states that size.
+#[cfg(target_os = "linux")]
+#[test]
+fn an_oversized_checkpoint_is_rebuilt() {
+    use std::os::unix::fs::FileExt;
+
+    use rustix::process::{Resource, Rlimit, setrlimit};
+    const SIZE: u64 = 3 << 30;
+    kimberlite_testbed::in_own_process(|| {
+        let limit = Rlimit { current: Some(SIZE), maximum: Some(SIZE) };
+        setrlimit(Resource::As, limit).expect("a limit can be lowered");
+        let directory = tempfile::tempdir().expect("a directory");
+        let run = |entries| {
+            let disk = kimberlite_log::open_directory(directory.path(), None).expect("it opens");
+            let (mut machine, database) =
+                (Counting::default(), Arc::new(IndexedSegments::default()));
+            let opened = open_database(disk, OPTIONS, &mut machine, database);
+            let (mut writer, _) = opened.expect("it opens");
+            let state = if entries > 0 { &write(&mut writer, 0, entries) } else { &machine };
+            writer.close_with_checkpoint(Some(state)).expect("the disk works");
+            (machine.index, machine.applied)
+        };
+        run(2);
+        for is_size_stated in [false, true] {
+            let mut files = directory.path().read_dir().expect("it exists").flatten();
+            let found = files.find(|file| file.file_name().to_string_lossy().starts_with("state-"));
+            let path = found.expect("a checkpoint").path();
+            let file = std::fs::File::options().write(true).open(path).expect("it opens");
+            file.set_len(SIZE).expect("the file is sparse");
+            if is_size_stated {
+                file.write_all_at(&(SIZE - 112).to_le_bytes(), 88).expect("the disk works");
+            }
+            assert_eq!([run(0), run(0)], [(2, 2), (2, 0)]);
+        }
+    });
+}
+
 /// Damaging any byte of a checkpoint, footer or run, or truncating the file there, changes nothing:
 /// each block is found through the index or known to the state machine, and the log goes on.
 #[test]

@@ -1,13 +1,12 @@
 //! Reads a configuration file in any encoding that editors and shells produce.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
+use kimberlite_crypto::read_small_file;
 use kimberlite_wire::Error;
 
 /// Larger files are not configurations.
-const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
 const BOM: char = '\u{feff}';
 
 /// The encoding of a configuration file.
@@ -34,14 +33,8 @@ impl ConfigText {
         let wrong = |why: String| {
             Error::invalid(format!("cannot read the configuration file {}: {why}", path.display()))
         };
-        // A device has no end, and the length of a file is not always known.
-        let mut bytes = Vec::new();
-        let file = File::open(path).map_err(|e| wrong(e.to_string()))?;
-        file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(|e| wrong(e.to_string()))?;
-        if bytes.len() as u64 > MAX_FILE_BYTES {
-            return Err(wrong(format!("it is larger than {MAX_FILE_BYTES} bytes")));
-        }
-        ConfigText::decode(bytes).map_err(wrong)
+        let bytes = read_small_file(path, MAX_FILE_BYTES).map_err(|e| wrong(e.to_string()))?;
+        ConfigText::decode(bytes.to_vec()).map_err(wrong)
     }
 
     fn decode(bytes: Vec<u8>) -> Result<ConfigText, String> {
@@ -129,7 +122,7 @@ mod tests {
         #[cfg(target_os = "linux")]
         {
             let refused = ConfigText::read(Path::new("/dev/zero")).unwrap_err();
-            assert!(refused.detail.contains("larger than 1048576 bytes"), "{refused}");
+            assert!(refused.detail.contains("limit of 1048576 bytes"), "{refused}");
         }
     }
 }

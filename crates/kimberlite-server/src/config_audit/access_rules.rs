@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
 
+use kimberlite_crypto::read_small_file;
 use kimberlite_engine::{AdminAct, AuditedToken, Grants};
 use kimberlite_log::os;
 use kimberlite_wire::Role;
@@ -15,6 +16,8 @@ use crate::token::{Tenants, TokenHash};
 
 /// Its name in the data directory. A folder with only hidden files still counts as empty.
 const FILE: &str = ".audited-tokens";
+/// A larger file counts as damaged, and is replaced.
+const MAX_FILE_BYTES: usize = 64 << 20;
 /// Keeps a record far below the size limit of an event.
 const NAMES_PER_RECORD: usize = 256;
 
@@ -212,8 +215,8 @@ impl AccessRules {
     /// The rules that were recorded last for the same database. If the folder has none, every token
     /// counts as new.
     pub(super) fn load_earlier(&self, folder: &Path) -> AccessRules {
-        let text = std::fs::read_to_string(folder.join(FILE)).unwrap_or_default();
-        let earlier = toml::from_str::<AccessRules>(&text).ok();
+        let text = read_small_file(&folder.join(FILE), MAX_FILE_BYTES).unwrap_or_default();
+        let earlier = toml::from_slice::<AccessRules>(&text).ok();
         earlier.filter(|earlier| earlier.log_id == self.log_id).unwrap_or_default()
     }
 
@@ -221,7 +224,7 @@ impl AccessRules {
     pub(super) fn store(&self, folder: &Path) -> io::Result<()> {
         let text = toml::to_string(self).map_err(io::Error::other)?;
         let (path, partial) = (folder.join(FILE), folder.join(format!("{FILE}.partial")));
-        if std::fs::read_to_string(&path).is_ok_and(|stored| stored == text) {
+        if read_small_file(&path, MAX_FILE_BYTES).is_ok_and(|stored| *stored == text.as_bytes()) {
             return Ok(());
         }
         let mut options = std::fs::OpenOptions::new();

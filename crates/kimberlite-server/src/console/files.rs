@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use kimberlite_crypto::read_small_file;
 use kimberlite_wire::Error;
 
 use super::response::Response;
@@ -20,6 +21,7 @@ const MEDIA_TYPES: [(&str, &str); 5] = [
     ("icon.svg", "image/svg+xml"),
     ("kimberlite.wasm", "application/wasm"),
 ];
+const MAX_FILE_BYTES: usize = 256 << 20;
 
 struct File {
     name: &'static str,
@@ -38,11 +40,16 @@ impl Files {
         let mut files = Vec::new();
         for (name, media_type) in MEDIA_TYPES {
             let path = directory.join(name);
-            let content = std::fs::read(&path).map_err(|error| {
+            let mut content = read_small_file(&path, MAX_FILE_BYTES).map_err(|error| {
                 Error::invalid(format!("cannot read {}: {error}. {REMEDY}", path.display()))
             })?;
             let etag = format!("\"{:x}-{:08x}\"", content.len(), crc32c::crc32c(&content));
-            files.push(File { name, media_type, etag, content: content.into() });
+            files.push(File {
+                name,
+                media_type,
+                etag,
+                content: std::mem::take(&mut *content).into(),
+            });
         }
         Ok(Files(files))
     }

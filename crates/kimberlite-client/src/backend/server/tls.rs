@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file};
 use kimberlite_wire::{ClientOptions, Error, ErrorCode, pem};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
@@ -128,7 +129,8 @@ fn server_name(name: &str) -> Result<ServerName<'static>, rustls_pki_types::Inva
 }
 
 fn read<T>(option: &str, path: &str, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, Error> {
-    let file = std::fs::read(path).map_err(|e| bad_file(option, path, &e))?;
+    let file =
+        read_small_file(path.as_ref(), MAX_PEM_BYTES).map_err(|e| bad_file(option, path, &e))?;
     parse(&file).map_err(|e| bad_file(option, path, &e))
 }
 

@@ -1,14 +1,14 @@
 //! A file whose token another program replaces, as Kubernetes does.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use kimberlite_crypto::read_small_file;
 use kimberlite_wire::{Error, limit};
 use tokio::sync::Mutex;
 
 /// The longest token with a byte order mark and a line ending.
-const MAX_FILE_BYTES: u64 = limit::TOKEN_BYTES + 5;
+const MAX_FILE_BYTES: usize = limit::TOKEN_BYTES as usize + 5;
 
 pub(super) struct TokenFile {
     path: PathBuf,
@@ -46,12 +46,10 @@ fn read(path: &Path) -> io::Result<String> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let mut text = String::new();
-    File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
+    let bytes = read_small_file(path, MAX_FILE_BYTES)?;
+    let text = str::from_utf8(&bytes).map_err(|_| io::Error::other("it is not valid UTF-8"))?;
     let token = text.trim_start_matches('\u{feff}').trim();
-    if text.len() as u64 > MAX_FILE_BYTES
-        || !(1..=limit::TOKEN_BYTES).contains(&(token.len() as u64))
-    {
+    if !(1..=limit::TOKEN_BYTES).contains(&(token.len() as u64)) {
         let bound = limit::TOKEN_BYTES;
         return Err(io::Error::other(format!("it must contain a token of 1 to {bound} bytes")));
     }
