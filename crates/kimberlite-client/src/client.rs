@@ -594,7 +594,7 @@ impl Client {
     /// Reads committed entries of the log from an index on, for a backup: about `max_bytes` of them
     /// (0 for the limit), but at least one. If the first is not committed yet, the database waits
     /// up to `wait_ms` for it, which should be well within the deadline, and then returns none.
-    /// Needs an admin of all tenants.
+    /// The timeout restarts whenever a part of the response arrives. Needs an admin of all tenants.
     pub async fn read_log(
         &self,
         from_index: u64,

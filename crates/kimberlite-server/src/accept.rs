@@ -160,7 +160,10 @@ async fn serve(
         }
         Err(HandshakeError::Http(http)) => {
             // The peer stays among the handshakes, so that downloads cannot keep clients out.
-            let bound = Duration::from_millis(shared.limits.stall_timeout_ms);
+            // A download that stalls ends sooner.
+            let limits = &shared.limits;
+            let bound =
+                Duration::from_millis(limits.stall_timeout_ms.max(limits.max_request_timeout_ms));
             let response = Box::pin(serve_http(&shared, console, *http, peer));
             tokio::select! {
                 _ = tokio::time::timeout(bound, response) => {}

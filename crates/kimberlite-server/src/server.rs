@@ -30,8 +30,8 @@ use crate::state::{Credentials, ServerStage, SharedState};
 
 /// How long connections may take to send their last responses and close after the grace period.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the database may take to close after that. Accepted changes are written much sooner,
-/// and statements that do not stop are abandoned; only a hanging disk takes longer.
+/// How long the database may take to close after that, beyond its last commit. Statements that do
+/// not stop are abandoned; only a hanging disk takes longer.
 const DATABASE_CLOSING_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a restart waits for in-flight requests. Clients repeat the others on another member.
 const RESTART_GRACE: Duration = Duration::from_millis(200);
@@ -249,7 +249,7 @@ impl Server {
 
     /// Stops accepting, finishes in-flight requests for at most `grace`, ends the rest with CLOSED
     /// and closes the database. It blocks until all of that is done, at most some seconds longer
-    /// than `grace`. TIMEOUT means that the database was still not closed then, STORAGE that its
+    /// than `grace` or the last commit of accepted changes. TIMEOUT means that the database was still not closed then, STORAGE that its
     /// log could not be closed properly. Acknowledged changes are durable in any case.
     pub fn shutdown(mut self, grace: Duration) -> Result<(), Error> {
         self.stop(grace)
@@ -281,9 +281,10 @@ impl Server {
         let engine = self.shared.engine.clone();
         let closing = engine.clone();
         let is_proven = || engine.commit_stats().proven.load(Ordering::Relaxed);
+        let commits = || engine.commit_stats().groups.load(Ordering::Relaxed);
         let member = self.shared.cluster.as_ref().map(|cluster| cluster.member.clone());
         let runtime = runtimes.first().clone();
-        let closed = close_within(DATABASE_CLOSING_TIMEOUT, is_proven, move || {
+        let closed = close_within(DATABASE_CLOSING_TIMEOUT, commits, is_proven, move || {
             if let Some(member) = member {
                 return runtime.block_on(member.stop());
             }
@@ -377,10 +378,11 @@ impl Drop for Server {
     }
 }
 
-/// Closes the database on a separate thread and waits for at most `bound`. Taking longer is an
-/// error unless the end of the log `is_proven`.
+/// Closes the database on a separate thread and waits until a period of `bound` has passed without
+/// new `commits`. That is an error unless the end of the log `is_proven`.
 fn close_within(
     bound: Duration,
+    commits: impl Fn() -> u64,
     is_proven: impl FnOnce() -> bool,
     close: impl FnOnce() -> Result<(), Error> + Clone + Send + 'static,
 ) -> Result<(), Error> {
@@ -395,7 +397,14 @@ fn close_within(
         // Without a thread there is no way to limit the wait.
         return close();
     }
-    match closed.recv_timeout(bound) {
+    let outcome = loop {
+        let before = commits();
+        match closed.recv_timeout(bound) {
+            Err(mpsc::RecvTimeoutError::Timeout) if commits() != before => {}
+            outcome => break outcome,
+        }
+    };
+    match outcome {
         Ok(result) => result,
         Err(mpsc::RecvTimeoutError::Disconnected) => {
             Err(Error::new(ErrorCode::Internal, "closing the database panicked"))
@@ -536,11 +545,11 @@ mod tests {
     }
 
     /// A close within the time returns its result. One that takes longer is abandoned, with TIMEOUT
-    /// unless the end of the log is proven. A panic is an error.
+    /// unless the end of the log is proven, but not while it commits. A panic is an error.
     #[test]
     fn closing_is_bounded() {
         let within_ms = |bound_ms, close: fn() -> Result<(), Error>, is_proven: bool| {
-            close_within(Duration::from_millis(bound_ms), || is_proven, close)
+            close_within(Duration::from_millis(bound_ms), || 0, || is_proven, close)
         };
         let refused = || Err(Error::invalid("no"));
         assert_eq!(within_ms(60_000, || Ok(()), false), Ok(()));
@@ -551,6 +560,13 @@ mod tests {
         };
         assert_eq!(within_ms(20, long, false).unwrap_err().code, ErrorCode::Timeout);
         assert_eq!(within_ms(20, long, true), Ok(()));
+        let commits = std::cell::Cell::new(0);
+        let slow = || {
+            std::thread::sleep(Duration::from_millis(50));
+            Ok(())
+        };
+        let advancing = || commits.replace(commits.get() + 1);
+        assert_eq!(close_within(Duration::from_millis(1), advancing, || false, slow), Ok(()));
         let defect = within_ms(60_000, || panic!("on command"), false);
         assert_eq!(defect.unwrap_err().code, ErrorCode::Internal);
     }

@@ -34,3 +34,12 @@ pub enum Routing {
     /// The member responds itself, and never relays the request.
     Member,
 }
+
+impl crate::generated_contract::Operation {
+    /// Whether its timeout limits each pause in the response instead of the whole of it. The caller
+    /// cannot ask for less than one entry of the log, which may take minutes on a slow link.
+    #[doc(hidden)]
+    pub const fn is_bulk_transfer(self) -> bool {
+        matches!(self, Self::ReadLog | Self::CopyLog)
+    }
+}

@@ -5,6 +5,7 @@ mod errors;
 mod folder;
 mod providers;
 mod retry;
+mod transport;
 mod variables;
 
 use std::collections::BTreeMap;

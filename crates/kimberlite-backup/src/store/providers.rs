@@ -5,7 +5,6 @@
 
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kimberlite_wire::{Error, ErrorCode};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
@@ -14,10 +13,9 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 use super::errors::with_cause;
+use super::transport::{Connector, client_options};
 use super::variables::validate;
 
-/// How long one request may take: a large object at 55 KB/s.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Where Azure App Service and Container Apps issue tokens. It lacks the provider's prefix.
 const AZURE_IDENTITY_ENDPOINT: &str = "IDENTITY_ENDPOINT";
 /// The TLS library's message for an empty trust store.
@@ -129,7 +127,7 @@ fn s3(bucket: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>, Erro
     let builder =
         AmazonS3Builder::new().with_checksum_algorithm(Checksum::SHA256).with_retry(no_retries());
     build(options.has_http_endpoint("AWS_"), |client| {
-        let builder = builder.clone().with_client_options(client);
+        let builder = builder.clone().with_client_options(client).with_http_connector(Connector);
         let builder = settings.iter().fold(builder, |b, (key, value)| b.with_config(*key, *value));
         builder.with_bucket_name(bucket).build()
     })
@@ -160,7 +158,7 @@ fn azure(container: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>
     )?;
     let builder = MicrosoftAzureBuilder::new().with_retry(no_retries());
     build(options.has_http_endpoint("AZURE_"), |client| {
-        let builder = builder.clone().with_client_options(client);
+        let builder = builder.clone().with_client_options(client).with_http_connector(Connector);
         let builder = settings.iter().fold(builder, |b, (key, value)| b.with_config(*key, *value));
         builder.with_container_name(container).build()
     })
@@ -176,7 +174,7 @@ fn google(bucket: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>, 
     )?;
     let builder = GoogleCloudStorageBuilder::new().with_retry(no_retries());
     build(options.has_http_endpoint("GOOGLE_"), |client| {
-        let builder = builder.clone().with_client_options(client);
+        let builder = builder.clone().with_client_options(client).with_http_connector(Connector);
         let builder = settings.iter().fold(builder, |b, (key, value)| b.with_config(*key, *value));
         builder.with_bucket_name(bucket).build()
     })
@@ -191,7 +189,7 @@ fn build<S: ObjectStore>(
     has_http_endpoint: bool,
     with_client: impl Fn(ClientOptions) -> object_store::Result<S>,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
-    let client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT);
+    let client = client_options();
     let mut store = with_client(client.clone());
     if store.is_err() && has_http_endpoint {
         // The HTTP client requires CA certificates even if it never uses TLS.

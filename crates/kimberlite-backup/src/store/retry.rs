@@ -20,7 +20,7 @@ const OUTAGE_FAILURES: u32 = 5;
 /// How requests to a bucket are retried after transient errors.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryOptions {
-    /// How long one request is retried; ten minutes by default.
+    /// How long one request is retried after its first failure; ten minutes by default.
     pub timeout: Duration,
     /// Called once per outage, while retries continue.
     pub on_outage: fn(&Error),
@@ -56,7 +56,7 @@ impl Retrier {
         action: &str,
         request: impl Fn() -> F,
     ) -> Result<T, Error> {
-        let (state, started) = (&self.state, Instant::now());
+        let (state, mut first_failure) = (&self.state, None);
         let (mut pause, mut failures) = (FIRST_PAUSE, 0);
         loop {
             let (kind, error) = match request().await {
@@ -81,7 +81,9 @@ impl Retrier {
                 FailureKind::Unreachable => {}
                 FailureKind::Transient => state.was_reached.store(true, Relaxed),
             }
-            let remaining = self.options.timeout.saturating_sub(started.elapsed());
+            // A slow transfer may have taken longer than the timeout before it failed.
+            let failing_for = first_failure.get_or_insert_with(Instant::now).elapsed();
+            let remaining = self.options.timeout.saturating_sub(failing_for);
             if remaining.is_zero() {
                 return Err(error);
             }

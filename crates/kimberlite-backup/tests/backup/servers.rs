@@ -9,7 +9,7 @@ use kimberlite::{Client, Config, CopyLogRequest, DataClass, ErrorCode, StreamId}
 use kimberlite_backup::RestorePoint::Latest;
 use kimberlite_backup::*;
 use kimberlite_server::{Server, ServerConfig};
-use kimberlite_testbed::{Filter, Relay, TIMEOUT, reserve_address};
+use kimberlite_testbed::{Direction, Filter, Relay, TIMEOUT, reserve_address};
 
 use crate::common::*;
 
@@ -163,4 +163,39 @@ fn a_follower_outlasts_outages_but_not_another_history() {
     });
     assert_refused(ended, ErrorCode::OffsetMismatch, "another history");
     assert!(entries(&place.path("db")).starts_with(&place.restored(Latest).unwrap()));
+}
+
+/// One entry may take longer than the client's timeout while it keeps arriving, but not once its
+/// transfer has stalled.
+#[test]
+fn the_timeout_follows_progress() {
+    let place = Place::new();
+    let server = serve(&place, "db", "127.0.0.1:0");
+    let (address, allowance) = (server.local_addr(), Arc::new(AtomicUsize::new(1 << 20)));
+    let left = allowance.clone();
+    // About 2 MB/s, until the allowance is used up.
+    let throttle: Filter = Arc::new(move |direction, bytes| {
+        std::thread::sleep(Duration::from_micros(bytes as u64 / 2));
+        let take = |left: usize| left.checked_sub(bytes);
+        while direction == Direction::Answer
+            && left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take).is_err()
+        {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        true
+    });
+    let relay = Relay::start(move |_| Some((address, throttle.clone()))).unwrap();
+    block_on(async {
+        let (client, stream, _) = connect(&server).await;
+        let last = client.append(stream, [vec![7; 7 << 20]]).await.unwrap().position;
+        let mut config = Config::new([relay.address.to_string()]).token("secret");
+        config.options.timeout_ms = 2_000;
+        let mut source = Source::server(Client::connect(config).await.unwrap()).await.unwrap();
+        let (store, options) = (place.store(), BackupOptions::default());
+        let stalled = back_up(&mut source, &store, options, &mut |_, _| {}).await;
+        assert_eq!(stalled.unwrap_err().code, ErrorCode::Timeout);
+        allowance.store(usize::MAX, Ordering::SeqCst);
+        let report = back_up(&mut source, &store, options, &mut |_, _| {}).await.unwrap();
+        assert!(report.position >= last);
+    });
 }

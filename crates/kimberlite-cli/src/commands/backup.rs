@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 use kimberlite::Error;
-use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
+use kimberlite_backup::{BackupOptions, BackupReport, Encryption, Source, Store, back_up, follow};
 use kimberlite_crypto::KeyRing;
 use tokio::sync::Notify;
 
@@ -35,7 +35,7 @@ pub(crate) struct Args {
     /// az://CONTAINER/PATH or gs://BUCKET/PATH
     to: String,
 
-    /// Updates the backup continuously until interrupted
+    /// Updates the backup continuously until interrupted, and applies rotated keys
     #[arg(short, long)]
     follow: bool,
 
@@ -91,7 +91,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
     let (keys, data_keys) =
         (args.keys.backup_keys(Some(args.to.as_ref()))?, args.connection.data_keys.load()?);
-    let mut store = store.with_encryption(encryption(keys, args.plaintext));
+    let mut store = store.with_encryption(encryption(keys.clone(), args.plaintext));
     if let Some(period) = args.renew {
         store = store.with_renewal(period);
     }
@@ -122,11 +122,17 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             return Ok(());
         }
         let (log_id, is_unreachable) = (source.log_id(), Notify::new());
-        tokio::select! {
-            ended = keep_up(&mut source, &store, options, &is_unreachable) => ended,
-            failure = replaced(connection, data_keys, log_id, &is_unreachable, signals) => {
-                Err(failure)
-            }
+        let (mut store, mut rotations) = (store.clone(), args.keys.watch(keys, interval)?);
+        loop {
+            let keys = tokio::select! {
+                ended = keep_up(&mut source, &store, options, &is_unreachable) => return ended,
+                failure = replaced(connection, data_keys, log_id, &is_unreachable, signals) => {
+                    return Err(failure);
+                }
+                Some(keys) = rotations.recv() => keys,
+            };
+            note(&format!("the keys have changed; new data gets the key {}", keys.current()));
+            store = store.with_encryption(Encryption::Keys(keys));
         }
     };
     with_source(connection, data_keys, signals, work).await?;

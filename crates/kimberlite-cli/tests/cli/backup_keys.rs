@@ -1,12 +1,14 @@
 //! The key options of `backup`, `restore` and `repair`.
 
+use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
 use kimberlite::ErrorCode;
 use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_testbed::wait_until;
 
 use crate::backup::visits;
-use crate::common::{CommandResult, Home, TOKEN, client, failed};
+use crate::common::{CommandResult, Home, TOKEN, client, dead_address, failed, server};
 
 fn run(home: &Home, line: &str) -> CommandResult {
     home.run(&line.split(' ').collect::<Vec<_>>())
@@ -91,4 +93,46 @@ fn key_commands_replace_key_files() {
     home.ok(&["key", "convert", "db", "--key-command=cat data.keys"]);
     assert!(home.ok(&["key", "status", "db", "--key-command=cat data.keys"]).contains("current"));
     failed(&home.run(&["read", "visits", "-a", "memory:", data]), 2, &["embedded:DIRECTORY"]);
+}
+
+/// A continuous backup survives an unusable key list, and then moves to a rotated key, which alone
+/// restores it.
+#[test]
+fn a_continuous_backup_applies_a_rotated_key() {
+    for option in ["--key-file=backup.keys", "--key-command=cat backup.keys"] {
+        let server = server();
+        let home = Home::of(&server);
+        ok(&home, "key new old.keys");
+        ok(&home, "key new new.keys");
+        home.write("backup.keys", home.file("old.keys"));
+        ok(&home, "append visits first --create non-phi");
+        let mut follower = home.spawn(&["backup", "backup", "-f", "--interval-ms=2", option]);
+        wait_until("the first run", || server.engine().backup_progress().is_some());
+        let mut notes = BufReader::new(follower.stderr.take().unwrap()).lines();
+        let mut replace = |keys: Vec<u8>, words| {
+            home.write("backup.keys", keys);
+            assert!(notes.any(|line| line.unwrap().contains(words)), "{words}");
+        };
+        replace(b"no key".into(), "still uses the key");
+        replace([home.file("new.keys"), home.file("old.keys")].concat(), "keys have changed");
+        ok(&home, "append visits last");
+        let last = server.engine().position();
+        wait_until("the backup catches up", || {
+            server.engine().backup_progress().is_some_and(|backup| backup.position >= last)
+        });
+        follower.kill().and_then(|()| follower.wait()).unwrap();
+        ok(&home, "restore backup new --key-file new.keys --plaintext");
+        assert_eq!(visits(&home, "embedded:new"), visits(&home, &home.address));
+    }
+}
+
+/// No file with credentials is read without a limit.
+#[cfg(unix)]
+#[test]
+fn endless_credential_files_are_rejected() {
+    let (home, address) = (Home::new(), dead_address());
+    for option in ["--token-file", "--tls-ca", "--key-file"] {
+        let result = run(&home, &format!("backup backup -a tls://{address} {option} /dev/zero"));
+        assert!(result.code != 0 && result.err.contains("exceeds the limit"), "{result:?}");
+    }
 }

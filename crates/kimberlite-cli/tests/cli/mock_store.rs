@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 const DATE: &str = "Sun, 01 Mar 2026 12:00:00 GMT";
 
@@ -15,6 +16,8 @@ pub enum Fault {
     Reset,
     /// Omits the end of the response.
     Truncate,
+    /// Sends the response in 20 parts, each after this pause.
+    Slow(Duration),
 }
 
 #[derive(Default)]
@@ -89,7 +92,17 @@ fn serve(mut socket: &TcpStream, state: &Mutex<MockState>) -> io::Result<()> {
         "HTTP/1.1 {status} Mock\r\nContent-Length: {len}\r\nETag: \"1\"\r\n\
          Last-Modified: {DATE}\r\nConnection: close\r\n\r\n"
     );
-    socket.write_all(&[head.into_bytes(), content].concat())
+    let Some(Fault::Slow(pause)) = fault else {
+        return socket.write_all(&[head.into_bytes(), content].concat());
+    };
+    // The client's timeout covers the head as a whole, so a download delays only the content.
+    let (first, rest) =
+        if content.is_empty() { (Vec::new(), head.into_bytes()) } else { (head.into(), content) };
+    socket.write_all(&first)?;
+    (0..20).try_for_each(|part| {
+        std::thread::sleep(pause);
+        socket.write_all(&rest[rest.len() * part / 20..rest.len() * (part + 1) / 20])
+    })
 }
 
 fn error(status: u16, code: &str) -> (u16, Vec<u8>) {

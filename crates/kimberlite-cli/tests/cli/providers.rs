@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use kimberlite_testbed::wait_until;
 
@@ -175,4 +176,22 @@ fn azures_identity_endpoint_is_used() {
     let requests = &fixture.store.state().requests;
     assert!(requests[0].contains("x-identity-header: proof"), "{requests:?}");
     assert!(requests[1].contains("Bearer issued"), "{requests:?}");
+}
+
+/// Uploads and downloads may take longer than the read timeout, but a silent download fails.
+#[test]
+fn only_stalled_transfers_time_out() {
+    let fixture = Fixture::new();
+    let run = |args: [&str; 3], pattern, pause_ms| {
+        let fault = Fault::Slow(Duration::from_millis(pause_ms));
+        fixture.store.state().faults.push_back((pattern, fault));
+        let args = [&args[..], &["--retry-ms", "0"]].concat();
+        let result = fixture.run(&args, &[("AWS_READ_TIMEOUT", "1500ms")]);
+        assert!(fixture.store.state().faults.is_empty(), "{result:?}");
+        result
+    };
+    succeeded(&run(["backup", S3, "--verify"], "PUT", 90));
+    let marker = "GET /backups/clinic/kimberlite-backup";
+    succeeded(&run(["restore", S3, "restored"], marker, 90));
+    failed(&run(["restore", S3, "--verify"], marker, 600_000), 1, &["timed out"]);
 }

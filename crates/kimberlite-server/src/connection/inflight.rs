@@ -75,7 +75,7 @@ pub(super) enum RequestState {
 pub(super) struct InflightRequest {
     pub(super) request_id: u64,
     pub(super) operation: Operation,
-    /// When it ends with TIMEOUT; an established subscription has no deadline.
+    /// When it ends with TIMEOUT; a subscription or a copy of the log has none once it has begun.
     pub(super) deadline: Option<Instant>,
     /// When it arrived.
     pub(super) started: Instant,

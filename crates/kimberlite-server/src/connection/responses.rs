@@ -71,6 +71,10 @@ impl Connection {
                 self.queued_bytes -= reservation.bytes();
             }
             self.shared.metrics.answered(entry.operation, entry.started.elapsed());
+            if entry.operation.is_bulk_transfer() {
+                // The stall and idle timeouts still end a transfer that makes no progress.
+                entry.deadline = None;
+            }
             if entry.operation.is_endless() {
                 entry.deadline = None;
                 entry.subscription = self.shared.count_subscription();

@@ -9,6 +9,7 @@ mod session;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use hyper::{Method, Request, StatusCode, header};
 use kimberlite_engine::Caller;
@@ -81,7 +82,8 @@ impl Console {
     ) -> io::Result<()> {
         let response = self.respond(shared, &request, peer).await;
         let policy = self.policy(shared);
-        response.send(&mut transport, &policy, request.method() != Method::HEAD).await?;
+        let stall = Duration::from_millis(shared.limits.stall_timeout_ms);
+        response.send(&mut transport, &policy, request.method() != Method::HEAD, stall).await?;
         handshake::linger(shared, &mut transport).await;
         Ok(())
     }

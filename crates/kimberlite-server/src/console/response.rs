@@ -1,10 +1,12 @@
 //! An HTTP response. The handshake has already parsed the request, and a connection has only one.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
 use tokio::io::AsyncWriteExt;
+use tokio::time::timeout;
 
 use crate::net::transport::Transport;
 
@@ -53,11 +55,13 @@ impl Response {
         Response { status, cache_control: "no-cache", ..self }.with("ETag", etag)
     }
 
+    /// Fails if the peer accepts no chunk for the time `stall`.
     pub(super) async fn send(
         self,
         transport: &mut Transport,
         policy: &str,
         wants_body: bool,
+        stall: Duration,
     ) -> io::Result<()> {
         let Response { status, cache_control, headers, body } = self;
         let head = format!(
@@ -65,13 +69,12 @@ impl Response {
              Content-Security-Policy: {policy}\r\n{FIXED_HEADERS}\r\n",
             body.len()
         );
-        transport.write_all(head.as_bytes()).await?;
-        if wants_body && status != StatusCode::NOT_MODIFIED {
-            for chunk in body.chunks(CHUNK_BYTES) {
-                transport.flush().await?;
-                transport.write_all(chunk).await?;
-            }
+        let body =
+            if wants_body && status != StatusCode::NOT_MODIFIED { body } else { Bytes::new() };
+        for chunk in std::iter::once(head.as_bytes()).chain(body.chunks(CHUNK_BYTES)) {
+            timeout(stall, transport.write_all(chunk)).await??;
+            timeout(stall, transport.flush()).await??;
         }
-        transport.flush().await
+        Ok(())
     }
 }

@@ -68,6 +68,8 @@ pub(super) struct CallState {
     pub(super) is_looked_up: bool,
     pub(super) bytes: Bytes,
     pub(super) deadline_ms: u64,
+    /// The time that it had at its start.
+    timeout_ms: u64,
     /// See [`REFUSAL_MARGIN_MS`]; a short call gets less.
     pub(super) margin_ms: u64,
     pub(super) kind: CallKind,
@@ -113,6 +115,7 @@ impl CallState {
             is_looked_up: false,
             bytes: call.payload,
             deadline_ms: call.deadline_ms,
+            timeout_ms: call.deadline_ms.saturating_sub(now_ms),
             margin_ms: (call.deadline_ms.saturating_sub(now_ms) / 8).min(REFUSAL_MARGIN_MS),
             kind: call.kind,
             owner,
@@ -577,6 +580,15 @@ impl Session {
             ErrorCode::Timeout,
             "The request was not sent, because all connections were busy.",
         )
+    }
+
+    /// Gives a call its whole time again, because its transfer has made progress.
+    pub(super) fn renew_deadline(&mut self, id: CallId, now_ms: u64) {
+        if let Some(call) = self.calls.get_mut(&id.0) {
+            self.deadlines.remove(&(call.deadline_ms, id));
+            call.deadline_ms = now_ms.saturating_add(call.timeout_ms);
+            self.deadlines.insert((call.deadline_ms, id));
+        }
     }
 
     /// Ends overdue calls, and queues those whose pause is over.

@@ -111,6 +111,9 @@ impl Session {
                 conn.answered = true;
                 self.addresses.reset_failures();
                 let served = self.calls.get(&call.0).map(|call| call.request.operation());
+                if !frame.payload.is_empty() && served.is_some_and(Operation::is_bulk_transfer) {
+                    self.renew_deadline(call, now_ms);
+                }
                 self.call_response(id, call, frame, ends)?;
                 self.note_served(id, served, now_ms);
                 Ok(())
