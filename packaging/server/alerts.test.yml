@@ -273,3 +273,39 @@ tests:
           - { labels: '{alertname="KimberliteCompactionIsOverdue",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteExpiryIsSuspended",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteExpiryFails",instance="bad"}', value: 1 }
+
+  - name: A failed reload fires until one succeeds
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="good",job="kimberlite"}', values: 1+0x90 }
+      - { series: 'kimberlite_reload_failing{instance="good"}', values: 0+0x90 }
+      - { series: 'kimberlite_reload_failing{instance="bad"}', values: 0 1+0x60 0+0x28 }
+      - { series: 'kimberlite_reloads_total{instance="bad",outcome="failed"}', values: 0 1+0x59 2+0x29 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="KimberliteReloadFailed",instance="bad"}', value: 1 }
+      - expr: *firing
+        eval_time: 63m
+        exp_samples: []
+
+  - name: A tenant approaches its quota, which is then raised
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="good",job="kimberlite"}', values: 1+0x30 }
+      - { series: 'kimberlite_tenant_quota_bytes{instance="bad",tenant="1"}', values: 100+0x30 }
+      - { series: 'kimberlite_tenant_used_bytes{instance="bad",tenant="1"}', values: 90+0x30 }
+      - { series: 'kimberlite_tenant_quota_bytes{instance="bad",tenant="2"}', values: 100+0x20 200+0x9 }
+      - { series: 'kimberlite_tenant_used_bytes{instance="bad",tenant="2"}', values: 91+0x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KimberliteQuotaAlmostUsed",instance="bad"}', value: 1 }
+      - expr: *firing
+        eval_time: 22m
+        exp_samples: []

@@ -114,11 +114,23 @@ groups:
           summary: "{{ $labels.option }} of {{ $labels.instance }} has expired or expires within a day"
           action: Replace the certificate. New connections fail once it has expired.
       - alert: KimberliteReloadFailed
-        expr: increase(kimberlite_reloads_total{outcome="failed"}[10m]) > 0
+        # The counter covers earlier releases, which lack the gauge.
+        expr: |
+          kimberlite_reload_failing == 1 or (
+            sum without (outcome) (increase(kimberlite_reloads_total{outcome="failed"}[10m])) > 0
+            unless kimberlite_reload_failing
+          )
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} did not reload its configuration"
-          action: The log names the mistake. `kimberlite-server config --check FILE` also reports it.
+          action: A revocation or rotation may not be in force, and a restart may fail. The log names the cause.
+      - alert: KimberliteQuotaAlmostUsed
+        expr: kimberlite_tenant_used_bytes / kimberlite_tenant_quota_bytes > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} on {{ $labels.instance }} has used more than 90 % of its quota"
+          action: Raise it with `kimberlite quotas set`, or expire events. Appends fail once it is used up.
       - alert: KimberliteLogLinesLost
         expr: increase(kimberlite_log_lines_lost_total[10m]) > 0
         labels: { severity: warning }

@@ -16,7 +16,7 @@ Packager: {{ authors }}
 AutoReqProv: no
 Requires: glibc >= {{ glibc }}
 {% if libgcc %}Requires: libgcc_s.so.1()(64bit){% endif %}
-Requires(pre): /usr/sbin/useradd, /usr/sbin/groupadd, coreutils
+Requires(pre): /usr/sbin/useradd, /usr/sbin/usermod, /usr/sbin/groupadd, coreutils
 # Newer versions of rpm ask for the owners of files.
 Provides: user(kimberlite), group(kimberlite)
 

@@ -176,6 +176,12 @@ impl Member {
         self.node.observed().settings.set(settings);
     }
 
+    /// Sets whether its server's last reload has failed, which the cluster's status shows.
+    #[doc(hidden)]
+    pub fn set_reload_failed(&self, has_failed: bool) {
+        self.node.observed().settings.has_reload_failed = has_failed;
+    }
+
     /// Each security setting, with the number of members whose value differs from this member's.
     pub fn differing_settings(&self) -> Vec<(String, usize)> {
         self.node.observed().settings.counts()

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 const ENCRYPTION: &str = "encryption";
 const ON: &str = "on";
+/// Reported among the settings. It has no value, so no release compares it.
+const RELOAD_FAILED: &str = "reload_failed";
 
 type Settings = BTreeMap<String, String>;
 
@@ -13,13 +15,18 @@ type Settings = BTreeMap<String, String>;
 #[derive(Debug)]
 pub(crate) struct SecuritySettings {
     own: Settings,
+    pub(crate) has_reload_failed: bool,
     peers: BTreeMap<u64, Settings>,
 }
 
 impl SecuritySettings {
     pub(crate) fn new(is_encrypted: bool) -> SecuritySettings {
         let encryption = (ENCRYPTION.into(), if is_encrypted { ON } else { "off" }.into());
-        SecuritySettings { own: [encryption].into(), peers: BTreeMap::new() }
+        SecuritySettings {
+            own: [encryption].into(),
+            has_reload_failed: false,
+            peers: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn set(&mut self, settings: &[(&str, String)]) {
@@ -28,7 +35,14 @@ impl SecuritySettings {
 
     /// The list for this member's report.
     pub(crate) fn own(&self) -> Vec<String> {
-        self.own.iter().map(|(name, value)| format!("{name}={value}")).collect()
+        let settings = self.own.iter().map(|(name, value)| format!("{name}={value}"));
+        settings.chain(self.has_reload_failed.then(|| RELOAD_FAILED.into())).collect()
+    }
+
+    /// The problem of a member that has reported these settings, if its reload has failed.
+    pub(crate) fn describe_reload(reported: &[String]) -> Option<String> {
+        let has_failed = reported.iter().any(|setting| setting == RELOAD_FAILED);
+        has_failed.then(|| "it has failed to reload its configuration; see its log".into())
     }
 
     pub(crate) fn note_report(&mut self, member_id: u64, reported: &[String]) {

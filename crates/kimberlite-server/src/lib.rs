@@ -21,7 +21,7 @@ extern crate self as kimberlite_server;
 
 // The modules from the bottom up; each uses only those that are named before it.
 //
-// 1. `truncate`, `process`, `log_output`, `token`: small parts that stand alone.
+// 1. `truncate`, `process`, `log_output`, `reload_status`, `token`: small parts that stand alone.
 // 2. `config`: what the operator asks for, checked.
 // 3. `metrics`, `budget`, `auth`, `net`, `cluster`: counters, memory, who gets in, sockets and
 //    threads, the other members.
@@ -53,6 +53,7 @@ mod net;
 mod oidc_refresh;
 mod process;
 mod reload;
+mod reload_status;
 mod security_settings;
 mod server;
 mod state;

@@ -75,7 +75,9 @@ impl Reloader {
 
     /// Counts and audits a reload that could not be attempted.
     pub(crate) fn note_failure(&self, part: &'static str) {
-        drop(self.audit.record(&lock(&self.newest).1, Some(AdminAct::ReloadFailed(vec![part]))));
+        let newest = lock(&self.newest);
+        self.shared.reloads.record(newest.0, part, true);
+        drop(self.publish(&newest.1, Some(AdminAct::ReloadFailed(vec![part]))));
         self.shared.metrics.failed_reloads.add(1);
     }
 
@@ -90,15 +92,25 @@ impl Reloader {
         let mut newest = lock(&self.newest);
         let (number, old_tls) = (newest.0 + 1, newest.1.tls.take());
         *newest = (number, config.clone());
-        let results = vec![
+        let mut results = vec![
+            // This is the thread that reads the keys, which may yet fail to start.
+            ("keys", Ok(())),
             ("oidc", self.replace_tokens(&mut newest.1)),
             ("tls", self.replace_tls(config).inspect_err(|_| newest.1.tls = old_tls)),
             ("cluster", member.map_or(Ok(()), |member| self.replace_link_tls(config, member))),
             ("tenants", create_tenants()),
         ];
+        results.extend((scope == ReloadScope::Everything).then_some(("configuration", Ok(()))));
+        self.record(number, &results);
         let occasion = (scope == ReloadScope::Everything).then_some(AdminAct::Reloaded);
         drop(self.publish(&newest.1, occasion));
         PendingReload { reloader: self.clone(), number, scope, config: config.clone(), results }
+    }
+
+    fn record(&self, number: u64, results: &[PartResult]) {
+        for (part, result) in results {
+            self.shared.reloads.record(number, part, result.is_err());
+        }
     }
 
     /// Tokens, rules and revocations apply even if a provider's files are unusable. A new provider
@@ -125,7 +137,13 @@ impl Reloader {
                 "[tls] was added or removed; restart the server to apply this",
             ));
         }
-        self.shared.credentials_mut().tls = config.tls.as_ref().map(tls::load).transpose()?;
+        let loaded = config.tls.as_ref().map(tls::load).transpose()?;
+        if let Some(problem) = loaded.as_ref().and_then(tls::TlsSettings::problem)
+            && self.shared.certificate_problem().is_none()
+        {
+            return Err(Error::invalid(format!("{problem}, so the previous one stays in use")));
+        }
+        self.shared.credentials_mut().tls = loaded;
         Ok(())
     }
 
@@ -151,7 +169,10 @@ impl Reloader {
         config: &ServerSettings,
         occasion: Option<AdminAct>,
     ) -> impl FnOnce() + use<> {
-        self.shared.cluster.iter().for_each(|cluster| cluster.configure(config));
+        if let Some(cluster) = &self.shared.cluster {
+            cluster.configure(config);
+            cluster.member.set_reload_failed(!self.shared.reloads.failing_parts().is_empty());
+        }
         self.audit.record(config, occasion)
     }
 }
@@ -167,6 +188,7 @@ impl PendingReload {
             let signing = signing.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(failed);
             [("signing", signing), ("encryption", encryption)]
         });
+        self.reloader.record(self.number, &of_keys);
         self.results.extend(of_keys);
         let failures =
             self.results.into_iter().filter_map(|(part, result)| Some((part, result.err()?)));

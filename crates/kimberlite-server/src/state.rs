@@ -18,11 +18,12 @@ use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
 use crate::cluster::Cluster;
 use crate::config::tls::{CertificateFile, TlsSettings};
-use crate::config::validity::{CertificateState, CertificateValidity};
+use crate::config::validity::CertificateValidity;
 use crate::config::{LimitsConfig, ServerSettings, tls};
 use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
 use crate::process::descriptor_limit;
+use crate::reload_status::ReloadStatus;
 
 /// Files other than connections: the log's, the admin port's, and what the system needs.
 const OTHER_FILES: u64 = 2 * crate::config::RESERVED_FILES;
@@ -75,6 +76,7 @@ pub(crate) struct SharedState {
     pub(crate) query_total_bytes: u64,
     pub(crate) handshakes: Arc<PendingHandshakes>,
     pub(crate) metrics: Metrics,
+    pub(crate) reloads: ReloadStatus,
     pub(crate) signal: watch::Sender<ServerSignal>,
     pub(crate) allow_plaintext: bool,
     credentials: RwLock<Credentials>,
@@ -143,6 +145,7 @@ impl SharedState {
             query_total_bytes: config.query.total_memory_bytes,
             handshakes: PendingHandshakes::new(config.limits.max_handshakes),
             metrics: Metrics::new(),
+            reloads: ReloadStatus::default(),
             signal: watch::Sender::new(ServerSignal::default()),
             allow_plaintext: config.allow_plaintext || config.tls.is_none(),
             credentials: RwLock::new(credentials),
@@ -193,13 +196,8 @@ impl SharedState {
 
     /// Why clients reject this server's certificate chain, if they do.
     pub(crate) fn certificate_problem(&self) -> Option<&'static str> {
-        match self.certificates().iter().find(|file| file.option == tls::CHAIN_OPTION)?.state() {
-            CertificateState::Expired => Some("a certificate in tls.certificate_file has expired"),
-            CertificateState::NotYetValid => {
-                Some("a certificate in tls.certificate_file is not valid yet")
-            }
-            CertificateState::Valid | CertificateState::ExpiresSoon => None,
-        }
+        let credentials = self.credentials.read().unwrap_or_else(PoisonError::into_inner);
+        credentials.tls.as_ref()?.problem()
     }
 
     /// How long this address has to wait before its token is checked.

@@ -1,6 +1,9 @@
-//! Validates the Prometheus alert rules and runs their tests with promtool.
+//! Validates the Prometheus alert rules and the dashboard's queries, and runs the rules' tests,
+//! with promtool.
 
 use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
 
 use crate::files;
 use crate::process::{cmd, exists, quiet, run, target};
@@ -16,8 +19,21 @@ pub fn check(root: &Path) -> Result<(), String> {
     }
     let promtool =
         if exists("promtool") { PathBuf::from("promtool") } else { unpack_promtool(root)? };
-    run(cmd!("{promtool} check rules alerts.yml").current_dir(&directory))?;
+    let queries = target(root).join("tools/dashboard-rules.yml");
+    files::write(&queries, &as_rules(&files::read(&directory.join("dashboard.json"))?)?)?;
+    run(cmd!("{promtool} check rules alerts.yml {queries}").current_dir(&directory))?;
     run(cmd!("{promtool} test rules alerts.test.yml").current_dir(&directory))
+}
+
+/// The dashboard's queries as recording rules, which promtool parses. JSON is also YAML.
+fn as_rules(dashboard: &str) -> Result<String, String> {
+    let dashboard: Value = serde_json::from_str(&dashboard.replace("$__rate_interval", "5m"))
+        .map_err(|e| format!("packaging/server/dashboard.json: {e}"))?;
+    let panels = dashboard["panels"].as_array().into_iter().flatten();
+    let queries = panels.filter_map(|panel| panel["targets"].as_array()).flatten().enumerate();
+    let rules =
+        queries.map(|(n, it)| json!({ "record": format!("query_{n}"), "expr": it["expr"] }));
+    Ok(json!({ "groups": [{ "name": "dashboard", "rules": Vec::from_iter(rules) }] }).to_string())
 }
 
 /// The package that contains promtool, which depends on the distribution's release.

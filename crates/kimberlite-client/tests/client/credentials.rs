@@ -82,7 +82,7 @@ fn a_leader_steps_down_when_its_certificate_expires() {
     cluster.start_all();
     let leader = cluster.leader();
     let (server, config) = (cluster.servers[leader].as_ref().unwrap(), &cluster.configs[leader]);
-    let tls = Some(certify(cluster.folder.path(), "expiring", Duration::from_secs(1)));
+    let tls = Some(certify(cluster.folder.path(), "expiring", Duration::from_secs(3)));
     server.reload(&ServerConfig { tls, ..config.clone() }).unwrap();
     let other = trusting(&cluster.configs[(leader + 1) % 3].listen[0], &valid);
     let client = Client::connect(other).unwrap();
@@ -123,4 +123,21 @@ fn digests_cover_token_hashes() {
             (!digests.contains(&0) && digests.len() == distinct).then_some(())
         });
     }
+}
+
+/// The cluster's status names a member whose reload has failed, until it succeeds.
+#[test]
+fn the_status_shows_a_failed_reload() {
+    let cluster = Cluster::start();
+    let (server, config) = (cluster.servers[1].as_ref().unwrap(), &cluster.configs[1]);
+    let client = cluster.client(0);
+    let failing = || {
+        let mut members = client.cluster_status(&NONE).ok()?.members;
+        members.retain(|member| member.problem.contains("failed to reload"));
+        Some(Vec::from_iter(members.into_iter().map(|member| member.address)))
+    };
+    server.reload(&ServerConfig { tenants: vec![0], ..config.clone() }).unwrap_err();
+    wait_until("the failure", || failing() == Some(vec![config.cluster.address.clone()]));
+    server.reload(config).unwrap();
+    wait_until("the recovery", || failing() == Some(Vec::new()));
 }

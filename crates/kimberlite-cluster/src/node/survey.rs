@@ -16,6 +16,7 @@ use super::{clocks, handover};
 use crate::link::reply::Report;
 use crate::link::request::{Announcement, Request};
 use crate::members::{MemberInfo, Membership, is_voter};
+use crate::settings::SecuritySettings;
 
 /// An answer that takes longer says too little about the other clock.
 const MAX_CLOCK_ROUND_TRIP: Duration = Duration::from_millis(500);
@@ -188,7 +189,8 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
         let settings = node.observed().settings.describe(*id, &node.info.address);
         let elections = (*id == node.id && node.leader().is_none())
             .then(|| node.tail.lock().election_pace.describe(node.options.election_timeout));
-        let problems = [problem, node.slow_disk(*id), elections.flatten(), clock, settings];
+        let reload = report.and_then(|report| SecuritySettings::describe_reload(&report.settings));
+        let problems = [problem, node.slow_disk(*id), elections.flatten(), clock, settings, reload];
         MemberStatus {
             member_id: *id,
             address: info.address.clone(),

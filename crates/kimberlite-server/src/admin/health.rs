@@ -78,6 +78,13 @@ impl HealthChecks {
 /// What needs an operator's attention, although a restart would not fix it.
 pub(crate) fn warnings(shared: &SharedState) -> Vec<String> {
     let mut warnings = Vec::from_iter(shared.engine.clock_stats().warning);
+    let failing = shared.reloads.failing_parts().join(", ");
+    if !failing.is_empty() {
+        warnings.push(format!(
+            "a reload has failed ({failing}), so a revocation or rotation may not be in force and \
+             a restart may fail; the log shows the cause"
+        ));
+    }
     let suspended = shared.engine.removal_stats().suspended_tenants;
     if suspended > 0 {
         warnings.push(format!(

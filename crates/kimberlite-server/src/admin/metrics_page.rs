@@ -85,6 +85,9 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     );
     page.value(&[("outcome", "ok")], metrics.reloads.get());
     page.value(&[("outcome", "failed")], metrics.failed_reloads.get());
+    let help = "1 from a failed reload until one succeeds, else 0.";
+    let is_failing = !shared.reloads.failing_parts().is_empty();
+    page.gauge("kimberlite_reload_failing", help, u8::from(is_failing));
 }
 
 fn encryption(page: &mut MetricsPage, shared: &SharedState) {

@@ -90,7 +90,7 @@ impl PollHistory {
 }
 
 pub(super) struct FileWatch {
-    config_file: Option<PathBuf>,
+    pub(super) config_file: Option<PathBuf>,
     /// The files as they were just before the last attempt to load them.
     loaded: watch::Sender<FileSnapshot>,
     changes: Option<mpsc::Receiver<FileSnapshot>>,

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use kimberlite_server::{Server, ServerSettings};
+use kimberlite_server::{Server, ServerSettings, TokenConfig};
 use kimberlite_wire::Error;
 use tracing::{error, info, warn};
 
@@ -11,12 +11,16 @@ use super::file_watch::{FileSnapshot, FileWatch, sync_key_file};
 pub(super) struct Reloads<'a> {
     pub(super) files: FileWatch,
     pub(super) read_config: &'a dyn Fn() -> Result<ServerSettings, Error>,
+    /// The last valid configuration, with the revocations of the invalid ones since.
     pub(super) last_valid: ServerSettings,
+    /// The development token, which no file lists.
+    pub(super) flag_token: Option<TokenConfig>,
 }
 
 impl Reloads<'_> {
     /// Reloads after a signal or because the files have `changed`. If the configuration is invalid,
-    /// the server keeps the previous one and reads its certificates and keys again.
+    /// the server keeps the previous one, apart from the revocations that it can understand, and
+    /// reads its certificates and keys again.
     pub(super) fn run(&mut self, server: &Server, changed: Option<FileSnapshot>) {
         let (files, before) = (&self.files, self.files.snapshot());
         let config = (self.read_config)();
@@ -47,6 +51,14 @@ impl Reloads<'_> {
             Err(error) => {
                 server.note_failed_reload();
                 log_rejection(error);
+                let (file, flag_token) = (files.config_file.as_deref(), self.flag_token.as_ref());
+                let holders = file.map(|file| self.last_valid.apply_revocations(file, flag_token));
+                if let Some(holders) = holders.filter(|holders| !holders.is_empty()) {
+                    warn!(
+                        ?holders,
+                        "rejecting the tokens that the invalid file revokes or changes"
+                    );
+                }
                 server.start_file_reload(&self.last_valid, done)
             }
         };

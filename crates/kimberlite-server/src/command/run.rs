@@ -66,7 +66,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let ((mut server, mut copied, config, development), pending) =
         startup::with_signals(&runtime, &mut signals, start)?;
     let read_config = || configuration(args, Ok(&development), Purpose::Reload);
-    let mut reloads = Reloads { files, read_config: &read_config, last_valid: config.clone() };
+    let flag_token = development.as_ref().map(|token| token.entry.clone());
+    let mut reloads =
+        Reloads { files, read_config: &read_config, last_valid: config.clone(), flag_token };
     match pending {
         Some(ProcessSignal::Reload) => reloads.run(&server, None),
         Some(ProcessSignal::End(name)) => {

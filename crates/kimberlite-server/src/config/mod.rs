@@ -20,6 +20,7 @@ mod preflight;
 mod problems;
 mod removal;
 mod resources;
+mod revocations;
 mod settings;
 mod signing;
 mod sizing;

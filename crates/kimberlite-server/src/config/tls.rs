@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file};
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::{Error, pem};
 use rustls::crypto::ring;
@@ -11,15 +12,29 @@ use rustls::{RootCertStore, ServerConfig as Rustls};
 use rustls_pki_types::CertificateDer;
 
 use super::TlsConfig;
-use super::validity::CertificateValidity;
+use super::validity::{CertificateState, CertificateValidity};
 
 /// The option for the certificate chain that clients verify.
-pub(crate) const CHAIN_OPTION: &str = "tls.certificate_file";
+const CHAIN_OPTION: &str = "tls.certificate_file";
 
 /// The settings that TLS connections use.
 pub(crate) struct TlsSettings {
     pub(crate) rustls: Arc<Rustls>,
     pub(crate) files: Vec<CertificateFile>,
+}
+
+impl TlsSettings {
+    /// Why clients reject the certificate chain now, if they do.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        let chain = self.files.iter().find(|file| file.option == CHAIN_OPTION)?;
+        match chain.validity.as_ref()?.state() {
+            CertificateState::Expired => Some("a certificate in tls.certificate_file has expired"),
+            CertificateState::NotYetValid => {
+                Some("a certificate in tls.certificate_file is not valid yet")
+            }
+            CertificateState::Valid | CertificateState::ExpiresSoon => None,
+        }
+    }
 }
 
 /// Describes a file of certificates as it was loaded.
@@ -84,7 +99,7 @@ pub(super) fn read<T>(
     path: &Path,
     parse: fn(&[u8]) -> Result<T, String>,
 ) -> Result<T, Error> {
-    let file = std::fs::read(path).map_err(|e| unusable(option, path, &e))?;
+    let file = read_small_file(path, MAX_PEM_BYTES).map_err(|e| unusable(option, path, &e))?;
     parse(&file).map_err(|e| unusable(option, path, &e))
 }
 

@@ -97,9 +97,10 @@ fn groups_have_metrics() {
     assert_eq!((of("workers"), of("parked_events")), (0.0, 1.0));
 }
 
-/// Every metric and label in the alert rules exists. The only certificate is that for members.
+/// Every metric and label in the alert rules and in the dashboard exists. The only certificate is
+/// that for members.
 #[test]
-fn alerts_name_metrics_that_exist() {
+fn alerts_and_dashboard_name_metrics_that_exist() {
     let folder = tempfile::tempdir().unwrap();
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();
@@ -113,7 +114,16 @@ fn alerts_name_metrics_that_exist() {
         // The only member of a cluster dials nobody.
         only = "localhost:1",
     ));
-    let page = server.get("/metrics");
+    // Some metrics exist only with a quota or a named reader.
+    wait_until("it is ready", || server.get("/readyz").contains(" 200 "));
+    let mut raw = RawClient::open(server.address, 1, TOKEN);
+    raw.call(&Request::SetQuota(SetQuotaRequest { tenant_id: 1, quota_bytes: 900 })).unwrap();
+    let claim = ClaimReaderRequest { name: "r".into(), owner: 1, ..Default::default() };
+    raw.call(&Request::ClaimReader(claim)).unwrap();
+    let page = kimberlite_testbed::wait_for("the reader is listed", || {
+        Some(server.get("/metrics")).filter(|page| page.contains("reader=\"r\""))
+    });
+    check_dashboard(&page);
     let rules = include_str!("../../../../packaging/server/alerts.yml");
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     let mut named = 0;
@@ -131,6 +141,35 @@ fn alerts_name_metrics_that_exist() {
         }
     }
     assert!(named >= 10, "{named}");
+}
+
+/// Each query names only existing metrics, which have the labels that it selects, groups and shows.
+fn check_dashboard(page: &str) {
+    let dashboard = include_str!("../../../../packaging/server/dashboard.json");
+    let dashboard: serde_json::Value = serde_json::from_str(dashboard).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let queries = Vec::from_iter(panels.filter_map(|panel| panel["targets"].as_array()).flatten());
+    assert!(queries.len() >= 20);
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    for query in queries {
+        let [expr, legend] = ["expr", "legendFormat"].map(|key| query[key].as_str().unwrap());
+        let names = expr.split(is_separator);
+        let mut series = String::from("{job=,instance=");
+        for name in names.filter(|it| it.starts_with("kimberlite_") || it.starts_with("process_")) {
+            let line = page.lines().find(|line| line.split(['{', ' ']).next() == Some(name));
+            series += line.unwrap_or_else(|| panic!("{name} in {expr} is not a metric"));
+        }
+        let enclosed = |text: &'_ str, open: &str, close: &str| -> Vec<String> {
+            let parts = text.split(open).skip(1).map(|rest| rest.split(close).next().unwrap());
+            parts.flat_map(|list| list.split(',')).map(|it| it.trim().to_string()).collect()
+        };
+        let used =
+            [enclosed(expr, "{", "}"), enclosed(expr, "by (", ")"), enclosed(legend, "{{", "}}")];
+        for label in used.iter().flatten().filter_map(|it| it.split(is_separator).next()) {
+            let exists = ['{', ','].iter().any(|it| series.contains(&format!("{it}{label}=")));
+            assert!(exists, "{label} in {expr} is not a label");
+        }
+    }
 }
 
 /// Each counter increases exactly by what was done.

@@ -1,6 +1,6 @@
 //! Certificate validity in readiness, metrics and the log.
 
-use kimberlite_server::{Purpose, ServerConfig};
+use kimberlite_server::{Purpose, Server, ServerConfig, TlsConfig};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
 
 use crate::process::ServerProcess;
@@ -77,4 +77,55 @@ fn every_file_is_monitored() {
     assert_eq!(metrics["kimberlite_certificate_expiry_timestamp_seconds"] as i64, start_of(2010));
     server.wait_for_log("tls.client_ca_file");
     kimberlite_testbed::wait_until("readiness", || server.get("/readyz").contains(" 200 "));
+}
+
+/// For clients and for members, a reload keeps a valid certificate instead of an invalid one, and
+/// reports that until the file is fixed.
+#[test]
+fn an_invalid_certificate_replaces_no_valid_one() {
+    let (directory, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
+    let write = |section, years| {
+        let text = certificate(&key, false, years) + &key.serialize_pem();
+        std::fs::write(directory.path().join(section), text).unwrap();
+    };
+    let [tls, links] = ["tls", "cluster"].map(|section| {
+        write(section, (2000, 4000));
+        directory.path().join(section)
+    });
+    let server = ServerProcess::start_on_disk(&format!(
+        "[tls]\ncertificate_file = {tls:?}\nkey_file = {tls:?}\n\
+         [cluster]\ncertificate_file = {links:?}\nkey_file = {links:?}\nca_file = {links:?}\n\
+         members = ['localhost:1']\naddress = 'localhost:1'\nlisten = '127.0.0.1:0'\n"
+    ));
+    for section in ["tls", "cluster"] {
+        for years in [(2000, 2010), (3000, 3500)] {
+            write(section, years);
+            server.signal("HUP");
+            server.wait_for_metrics("it fails", |now| now["kimberlite_reload_failing"] == 1.0);
+            assert!(server.get("/healthz").contains(&format!("failed ({section})")));
+            let expiry = server.metrics()["kimberlite_certificate_expiry_timestamp_seconds"];
+            assert_eq!(expiry as i64, date_time_ymd(4000, 1, 1).unix_timestamp());
+            write(section, (2000, 4000));
+            server.signal("HUP");
+            server.wait_for_metrics("it recovers", |now| now["kimberlite_reload_failing"] == 0.0);
+        }
+    }
+}
+
+/// Each TLS file is rejected if it never ends.
+#[test]
+fn endless_files_are_rejected() {
+    let (file, key) = (tempfile::NamedTempFile::new().unwrap(), KeyPair::generate().unwrap());
+    std::fs::write(&file, certificate(&key, false, (2000, 4000)) + &key.serialize_pem()).unwrap();
+    for option in ["certificate_file", "key_file", "client_ca_file"] {
+        let path = |name| if name == option { "/dev/zero".into() } else { file.path().into() };
+        let tls = Some(TlsConfig {
+            certificate_file: path("certificate_file"),
+            key_file: path("key_file"),
+            client_ca_file: Some(path("client_ca_file")),
+        });
+        let error = Server::start(ServerConfig { tls, ..ServerConfig::development("a") });
+        let expected = format!("tls.{option} /dev/zero: it exceeds the limit of 4194304 bytes");
+        assert_eq!(error.unwrap_err().detail, expected);
+    }
 }

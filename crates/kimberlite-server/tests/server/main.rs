@@ -18,14 +18,19 @@ mod log;
 #[cfg(target_os = "linux")]
 mod memory;
 mod operations;
+#[cfg(target_os = "linux")]
+mod packaging;
 mod process;
 mod providers;
 mod read_only;
 mod reload;
 #[cfg(unix)]
+mod revocations;
+#[cfg(unix)]
 mod rotation;
 mod scrub;
 mod signing;
+mod slow_links;
 #[cfg(unix)]
 mod startup;
 mod tagged_fields;

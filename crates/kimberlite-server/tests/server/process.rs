@@ -88,6 +88,13 @@ impl ServerProcess {
         process
     }
 
+    /// Replaces the configuration file and sends SIGHUP.
+    pub fn reload(&self, toml: &str) {
+        let [next, file] = ["next.toml", "kimberlite.toml"].map(|it| self.folder.path().join(it));
+        std::fs::write(&next, toml).and_then(|()| std::fs::rename(next, file)).unwrap();
+        self.signal("HUP");
+    }
+
     pub fn errors(&self) -> String {
         std::fs::read_to_string(self.folder.path().join("stderr")).unwrap_or_default()
     }

@@ -139,6 +139,12 @@ fn servers(t: &mut Table) {
         config.tokens.clear();
         running.reload(&config)
     });
+    t.holds("ServerSettings::apply_revocations", "a missing file and a directory", || {
+        let mut settings = ServerSettings::from(ServerConfig::development("secret"));
+        ["missing", "."]
+            .iter()
+            .all(|file| settings.apply_revocations(file.as_ref(), None).is_empty())
+    });
     t.holds("Server::changes_left_out", "many threads", || {
         let mut config = ServerConfig::development("secret");
         config.io_threads = 65;
