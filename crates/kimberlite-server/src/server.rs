@@ -249,8 +249,9 @@ impl Server {
 
     /// Stops accepting, finishes in-flight requests for at most `grace`, ends the rest with CLOSED
     /// and closes the database. It blocks until all of that is done, at most some seconds longer
-    /// than `grace` or the last commit of accepted changes. TIMEOUT means that the database was still not closed then, STORAGE that its
-    /// log could not be closed properly. Acknowledged changes are durable in any case.
+    /// than `grace` or the last commit of accepted changes. TIMEOUT means that the database was
+    /// still not closed then, STORAGE that its log could not be closed properly. Acknowledged
+    /// changes are durable in any case.
     pub fn shutdown(mut self, grace: Duration) -> Result<(), Error> {
         self.stop(grace)
     }

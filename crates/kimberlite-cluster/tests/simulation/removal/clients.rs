@@ -39,6 +39,8 @@ pub struct RemovalClients {
 fn check_read_error(error: &Error) {
     match error.code {
         ErrorCode::Overloaded => count("calls overtaken by a removal"),
+        // An expiry is planned by the member's own clock, before the others can outvote that.
+        ErrorCode::Internal if error.detail.contains("the system clock jumped 7200 s") => {}
         _ => crate::clients::check_read_error(error),
     }
 }

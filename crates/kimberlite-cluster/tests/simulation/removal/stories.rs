@@ -295,7 +295,8 @@ pub fn expiry_frees_full_disks(world: &mut World, [leader, ..]: [usize; 3]) {
     world.run_for(ELECTION_MS);
     world.machines.iter_mut().for_each(|machine| machine.set_free_bytes(Some(0)));
     wait(world, "all are full", |w| (0..3).all(|m| problem(w, leader, m) == "its disk is full"));
-    world.run_for(ELECTION_MS);
+    // A transfer to a member whose disk has just filled up takes two timeouts to fail.
+    world.run_for(ELECTION_MS * 4);
     let leader = world.last_leader().unwrap();
     assert_eq!(write(world, leader).unwrap_err().code, ErrorCode::Storage);
     enable_removal(world, leader);
