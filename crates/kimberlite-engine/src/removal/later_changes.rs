@@ -77,7 +77,8 @@ impl LaterChanges {
             } else if self.trails.contains(&header.stream_id) && !header.is_compacted() {
                 let block = parse_block(bytes)?;
                 block.verify_content()?;
-                block.events().for_each(|record| self.accesses.add(header, *index, record));
+                let origin = (header.tenant_id, header.timestamp_ns);
+                block.events().for_each(|record| self.accesses.add(origin, *index, record));
             }
             Ok(true)
         })

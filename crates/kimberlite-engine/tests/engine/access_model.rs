@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kimberlite_engine::{Engine, EngineOptions, PayloadStream, Storage};
-use kimberlite_log::{FaultyDisk, LogEntry};
+use kimberlite_engine::{
+    ChainCheck, Engine, EngineOptions, LaterChanges, PayloadStream, Storage, TrailGap,
+};
+use kimberlite_log::{FaultyDisk, LogEntry, RestoredLog, visit_intact_entries};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::runs::RunView;
 use kimberlite_wire::*;
@@ -36,6 +38,8 @@ struct ModelEvent {
 struct Received {
     requested: BTreeSet<EventKey>,
     sent: BTreeSet<EventKey>,
+    /// The subjects that its requests named, or that it found in events. A restore keeps them.
+    known_subjects: BTreeSet<String>,
 }
 
 struct Subscriber {
@@ -53,6 +57,7 @@ struct History {
     events: [Vec<ModelEvent>; 3],
     received: BTreeMap<String, Received>,
     subscribers: Vec<Subscriber>,
+    is_restored: bool,
 }
 
 /// Some subjects need escape sequences in JSON, and some differ only in case.
@@ -77,9 +82,11 @@ impl History {
         (stream, self.below(self.events[stream].len() as u64 + 1))
     }
 
-    fn filter(&mut self) -> EventFilter {
+    fn filter(&mut self, name: &str) -> EventFilter {
         let types = (0..self.below(2)).map(|_| format!("t{}", self.below(3))).collect();
-        let subjects = (0..self.below(2) * 6).map(|_| subject(self.below(SUBJECTS))).collect();
+        let subjects =
+            Vec::from_iter((0..self.below(2) * 6).map(|_| subject(self.below(SUBJECTS))));
+        self.received.entry(name.to_string()).or_default().known_subjects.extend(subjects.clone());
         EventFilter { types, subjects, ..EventFilter::default() }
     }
 
@@ -87,7 +94,16 @@ impl History {
         let Some(stream) = self.stream_ids.iter().position(|id| *id == stream_id) else { return };
         let received = self.received.entry(name.to_string()).or_default();
         received.sent.insert((stream, offset));
+        let event = &self.events[stream][offset as usize];
+        received.known_subjects.insert(event.subject.clone());
+        // Only a join follows an event to its relative.
+        received.known_subjects.extend(name.starts_with("analyst").then(|| event.relative.clone()));
         received.requested.extend(is_requested.then_some((stream, offset)));
+    }
+
+    fn note_statement(&mut self, name: &str, sql: &str) {
+        let named = (0..SUBJECTS).map(subject).filter(|it| sql.contains(&format!("'{it}'")));
+        self.received.entry(name.to_string()).or_default().known_subjects.extend(named);
     }
 
     /// Notes the blocks or runs in `bytes`; see [`Subscriber::from_offset`].
@@ -134,7 +150,7 @@ impl History {
         let (stream_id, max_events) = (self.stream_ids[stream], 1 + self.below(8));
         let max_bytes = 1 + self.below(3_000);
         if self.below(3) == 0 {
-            let filter = self.filter();
+            let filter = self.filter(&name);
             let request = ReadFilteredRequest {
                 stream_id,
                 from_offset,
@@ -159,7 +175,7 @@ impl History {
 
     fn subscribe(&mut self) {
         let ((name, user), (stream, offset)) = (self.user("subscriber", 4), self.place());
-        let (stream_id, filter) = (self.stream_ids[stream], self.filter());
+        let (stream_id, filter) = (self.stream_ids[stream], self.filter(&name));
         let from_position = self.below(self.engine.position());
         let follow = |stream_id, from| {
             let request =
@@ -253,6 +269,7 @@ impl History {
         user.count(&format!("SELECT count(*) FROM \"{table}\""));
         user.verify(self.stream_ids[stream]).unwrap();
         let sql = format!("SELECT id, data FROM \"{table}\" WHERE {condition}");
+        self.note_statement(&name, &sql);
         for row in user.query_at(&sql, kind, at).unwrap().rows {
             self.note(&name, self.stream_ids[stream], number(&row[0]), true);
         }
@@ -287,6 +304,7 @@ impl History {
         ];
         let sql = &statements[self.below(statements.len() as u64) as usize];
         let (name, user) = self.user("analyst", u64::MAX);
+        self.note_statement(&name, sql);
         for row in user.query(sql).unwrap() {
             for pair in row.chunks(2).filter(|pair| pair[1] != Value::Null) {
                 let stream = STREAMS.iter().position(|known| *known == text(&pair[0])).unwrap();
@@ -309,10 +327,58 @@ impl History {
         }
     }
 
+    /// Continues with a database that has the entries of `source` up to a position.
+    fn restore(&mut self, source: FaultyDisk, target: u64, options: EngineOptions) {
+        let mut entries = Vec::new();
+        visit_intact_entries(Arc::new(source), &mut |entry| entries.push(entry)).unwrap();
+        let (kept, dropped) = entries.split_at(entries.partition_point(|it| it.index <= target));
+        let (disk, mut chains) = (Arc::new(FaultyDisk::new(target)), ChainCheck::default());
+        kept.iter().for_each(|entry| chains.check_links(entry).unwrap());
+        let mut later = LaterChanges::from(&chains);
+        dropped.iter().for_each(|entry| later.add(entry).unwrap());
+        let mut log = RestoredLog::create(disk.clone(), None).unwrap();
+        log.append(kept).unwrap();
+        log.finish().unwrap();
+        let engine = open(EngineOptions { storage: Storage::Disk(disk), ..options });
+        engine.record_gap(TrailGap::Restored, target, &later).unwrap();
+        root(&engine).wait_for_indexes();
+        std::mem::replace(&mut self.engine, engine).close();
+
+        self.is_restored = true;
+        self.events.iter_mut().for_each(|events| events.retain(|it| it.position <= target));
+        for Received { requested, sent, .. } in self.received.values_mut() {
+            for keys in [requested, sent] {
+                keys.retain(|&(stream, offset)| (offset as usize) < self.events[stream].len());
+            }
+        }
+    }
+
+    /// After a restore, each subject has one mark of the gap. Other rows without events name only
+    /// subjects that the principal asked for or found.
+    fn check_rows_without_events(&self, auditor: &Client, list: &str, seed: u32) {
+        let sql = format!(
+            "SELECT principal, subject, seen FROM _access WHERE subject IN ({list}) AND events = 0"
+        );
+        let mut marks = 0;
+        for row in auditor.query(&sql).unwrap() {
+            let [name, subject, seen] = [0, 1, 2].map(|at| text(&row[at]));
+            assert!(self.is_restored, "seed {seed}: {row:?}");
+            if seen == "incomplete" {
+                marks += 1;
+            } else {
+                assert!(
+                    self.received[name].known_subjects.contains(subject),
+                    "seed {seed}: {row:?}"
+                );
+            }
+        }
+        assert_eq!(marks, if self.is_restored { SUBJECTS } else { 0 }, "seed {seed}");
+    }
+
     /// The highest certainty that the model has for each principal, subject and stream.
     fn expected(&self) -> BTreeMap<[&str; 3], &str> {
         let mut expected = BTreeMap::new();
-        for (name, Received { requested, sent }) in &self.received {
+        for (name, Received { requested, sent, .. }) in &self.received {
             let is_query = name.starts_with("analyst") || name.starts_with("poller");
             let best = if is_query { "possible" } else { "certain" };
             for (events, seen) in [(sent, "same_block"), (requested, best)] {
@@ -331,10 +397,11 @@ impl History {
         let list = Vec::from_iter((0..SUBJECTS).map(|n| format!("('{}')", subject(n)))).join(", ");
         let report = |source: String| {
             let columns = "principal, subject, stream, seen, first_offset, last_offset, events, id";
-            auditor
-                .query(&format!("SELECT {columns} FROM {source} ORDER BY 4 DESC, 8, 2, 3"))
-                .unwrap()
+            let sql =
+                format!("SELECT {columns} FROM {source} AND events > 0 ORDER BY 4 DESC, 8, 2, 3");
+            auditor.query(&sql).unwrap()
         };
+        self.check_rows_without_events(&auditor, &list, seed);
         let rows = report(format!("_access WHERE subject IN ({list})"));
         assert_eq!(rows, report(format!("(VALUES {list}) JOIN _access ON subject = column1")));
         let names = Vec::from_iter(
@@ -380,7 +447,8 @@ fn number(value: &Value) -> u64 {
 }
 
 /// The report is complete while windows are open, which is also what a crash leaves, and exact once
-/// they have closed.
+/// they have closed. Both stay true after a restore to an earlier position, where new events reuse
+/// the offsets of those that were read.
 #[test]
 fn the_report_matches_what_was_received() {
     for seed in 0..rounds(6, 600) {
@@ -403,6 +471,7 @@ fn the_report_matches_what_was_received() {
             events: Default::default(),
             received: BTreeMap::new(),
             subscribers: Vec::new(),
+            is_restored: false,
         };
         let admin = root(&history.engine);
         admin.set_index("*", "key", false).unwrap();
@@ -413,11 +482,21 @@ fn the_report_matches_what_was_received() {
         // Only packed blocks make a read receive the events of other subjects.
         admin.pack_blocks("V");
         drop(admin);
-        (0..200).for_each(|_| history.step());
+        (0..120).for_each(|_| history.step());
+        let target = history.engine.position();
+        (0..80).for_each(|_| history.step());
         history.check(false, seed);
+        let running_copy = disk.duplicate();
         history.subscribers.clear();
         std::mem::replace(&mut history.engine, memory()).close();
         history.engine = open(options());
         history.check(true, seed);
+
+        // A backup of a running database ends with open windows.
+        let is_closed = seed % 2 == 0;
+        history.restore(if is_closed { disk.duplicate() } else { running_copy }, target, options());
+        history.check(is_closed, seed);
+        (0..60).for_each(|_| history.step());
+        history.check(false, seed);
     }
 }
