@@ -141,6 +141,9 @@ async fn preview(
         let subject = options.subject.as_ref().filter(|_| calls.len() > 1);
         let label = subject.map_or(String::new(), |subject| format!(" for {subject:?}"));
         out.line(&format!("dry run{label}: events to erase: {}", new(&preview)))?;
+        if subject.is_some() && preview.erased_earlier > 0 {
+            out.line("  the request continues, so these lists include its other subjects")?;
+        }
         print_preview(out, client, reference, &preview).await?;
         if new(&preview) == 0 && preview.kept == 0 {
             let hint = options.subject.as_ref().map(|_| "; subjects are compared byte for byte");

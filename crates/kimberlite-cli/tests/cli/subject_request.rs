@@ -232,6 +232,9 @@ fn a_completed_erasure_gets_a_statement() {
     let erased = home.ok(&erase);
     assert!(erased.contains("dry run for \"lab7\": events to erase: 1"), "{erased}");
     assert!(erased.contains("erased: 2, kept: 0"), "{erased}");
+    // Only the preview of a repeat lists the events of the request's other subjects.
+    let repeated = home.run(&[&erase[..], &["--dry-run"]].concat()).out;
+    assert_eq!([&erased, &repeated].map(|out| out.contains("its other subjects")), [false, true]);
     assert_eq!(home.ok(&statement), "request: complete\n");
     let verified = verify_offline(&home, "--proof statement");
     assert_eq!((verified.code, verified.err.as_str()), (0, ""));
