@@ -1612,6 +1612,24 @@ scenarios:
       - drop_index: {streams: s, path: mrn, expected_changed: true}
       - drop_index: {streams: s, path: mrn, expected_changed: false}
 
+  - name: append_rules
+    doc: An append rule rejects whole writes with an event that lacks valid JSON or a subject.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: [old], save_position: p}
+    steps:
+      - set_append_rule: {streams: s, require_json: true, require_subject: true, expected_changed: true, expected_position_at_least: $p+1}
+      - set_append_rule: {streams: S, require_json: true, require_subject: true, expected_changed: false}
+      - query: {sql: "SELECT streams, require_json, require_subject FROM _append_rules", expected_values: [[s, 1, 1]]}
+      - append: {stream: s, events: ['{}', '{'], subjects: [ann, ann], expected_error: INVALID_ARGUMENT, expected_error_reason: 17, expected_error_detail_contains: event 1 is not valid JSON}
+      - transact: {streams: [t, s], counts: [1, 1], events: [x, '{}'], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: require_subject}
+      - append: {stream: s, events: ['{}'], subjects: [ann]}
+      - query: {sql: "SELECT (SELECT count(*) FROM s), (SELECT count(*) FROM t)", expected_values: [[2, 0]]}
+      - set_append_rule: {streams: missing, require_json: true, expected_error: STREAM_NOT_FOUND}
+      - set_append_rule: {streams: s, expected_changed: true}
+      - append: {stream: s, events: [anything]}
+
   - name: storage_quotas
     doc: A quota rejects the appends that would exceed it, until it is raised or removed.
     setup:

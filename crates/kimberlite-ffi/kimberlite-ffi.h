@@ -210,6 +210,12 @@ struct ArrowArrayStream {
 #define KMB_REASON_ERASED_EVENT_ID 16
 
 /**
+ * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+ * value is the event's index in its append.
+ */
+#define KMB_REASON_RULE_VIOLATED 17
+
+/**
  * The handler succeeded.
  */
 #define KMB_HANDLER_HANDLED 0
@@ -891,6 +897,13 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_DROP_INDEX 76
 
 /**
+ * Makes streams reject new events without valid JSON or without a subject. It replaces the earlier
+ * rule for the same name or prefix; without options, it drops that rule. The table `_append_rules`
+ * lists the rules.
+ */
+#define KMB_INVOKE_SET_APPEND_RULE 77
+
+/**
  * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
  * Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
  */
@@ -1129,6 +1142,11 @@ struct ArrowArrayStream {
  * Indexes on JSON fields per tenant.
  */
 #define KMB_LIMIT_INDEXES_PER_TENANT 64
+
+/**
+ * Append rules per tenant.
+ */
+#define KMB_LIMIT_APPEND_RULES_PER_TENANT 256
 
 /**
  * A view's query and column declarations, together.

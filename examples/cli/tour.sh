@@ -168,3 +168,11 @@ kimberlite indexes create visits patient
 kimberlite indexes                                            # shows whether each is ready
 kimberlite indexes drop visits patient
 # cut-end
+
+# cut-begin rules
+kimberlite streams create referrals --class phi
+kimberlite rules set referrals --require-json --require-subject
+kimberlite append referrals '{"to": "cardiology"}' 2>&1 | grep 'has no subject'
+kimberlite rules                                              # lists the rules
+kimberlite rules drop referrals
+# cut-end

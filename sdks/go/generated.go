@@ -100,6 +100,9 @@ const (
 	// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
 	// dropped.
 	ErrorReasonErasedEventID ErrorReason = 16
+	// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+	// value is the event's index in its append.
+	ErrorReasonRuleViolated ErrorReason = 17
 )
 
 // String returns the value's name, which is the same in every language.
@@ -139,6 +142,8 @@ func (v ErrorReason) String() string {
 		return "QuotaExceeded"
 	case ErrorReasonErasedEventID:
 		return "ErasedEventId"
+	case ErrorReasonRuleViolated:
+		return "RuleViolated"
 	}
 	return unknown("ErrorReason", uint64(v))
 }
@@ -412,6 +417,8 @@ const (
 	LimitViewsPerTenant = 1024
 	// Indexes on JSON fields per tenant.
 	LimitIndexesPerTenant = 64
+	// Append rules per tenant.
+	LimitAppendRulesPerTenant = 256
 	// A view's query and column declarations, together.
 	LimitViewBytes = 32768
 	// The longest retention period: 200 years.

@@ -951,6 +951,42 @@ func (c *Client) DropIndex(
 	return readIndexChange(r), nil
 }
 
+// SetAppendRuleOptions are the options of [Client.SetAppendRule].
+type SetAppendRuleOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Rejects events whose data is not valid JSON.
+	RequireJson bool
+	// Rejects events without a subject.
+	RequireSubject bool
+}
+
+// SetAppendRule makes streams reject new events without valid JSON or without a subject. It
+// replaces the earlier rule for the same name or prefix; without options, it drops that rule. The
+// table `_append_rules` lists the rules.
+//
+// streams: a stream's name, or a prefix followed by `*`.
+func (c *Client) SetAppendRule(
+	ctx context.Context,
+	streams string,
+	options SetAppendRuleOptions,
+) (AppendRuleChange, error) {
+	var args record
+	args.putText("streams", streams)
+	if options.RequireJson {
+		args.putFlag("require_json", options.RequireJson)
+	}
+	if options.RequireSubject {
+		args.putFlag("require_subject", options.RequireSubject)
+	}
+	traced := TracedCall{Operation: "set_append_rule"}
+	r, err := c.invoke(ctx, traced, 77, args, true)
+	if err != nil {
+		return AppendRuleChange{}, err
+	}
+	return readAppendRuleChange(r), nil
+}
+
 // SetQuota limits the stored size of a tenant's retained events; requires the admin role on all
 // tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
 //
@@ -1886,6 +1922,22 @@ func readViewList(r record) (result ViewList) {
 	result.Views = readList(r.data(), func(r *record) ViewInfo {
 		return readViewInfo(r.data())
 	})
+	return result
+}
+
+// AppendRuleChange is the result of setting an append rule.
+type AppendRuleChange struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Whether this call created, changed or dropped the rule.
+	Changed bool
+	// The position after which the change applies.
+	Position Position
+}
+
+func readAppendRuleChange(r record) (result AppendRuleChange) {
+	result.Changed = r.number() != 0
+	result.Position = Position(r.number())
 	return result
 }
 

@@ -27,6 +27,7 @@ const STREAMS = `SELECT 'stream' AS kind, name FROM _streams WHERE ${IS_READABLE
 
 const REQUIRED_RIGHTS: Record<keyof typeof TABLES, keyof Rights['may']> = {
   _access: 'audit',
+  _append_rules: 'audit',
   _audit: 'audit',
   _erasures: 'audit',
   _events: 'read',

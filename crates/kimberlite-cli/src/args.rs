@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
     holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, sign, streams, subject_request, tail, transact, verify, views,
+    repair, restore, rules, sign, streams, subject_request, tail, transact, verify, views,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -49,6 +49,7 @@ pub(crate) enum Command {
     Query(query::Args),
     Views(views::Args),
     Indexes(indexes::Args),
+    Rules(rules::Args),
     Streams(streams::Args),
     Verify(verify::Args),
     Sign(sign::Args),

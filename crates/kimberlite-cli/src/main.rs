@@ -37,7 +37,7 @@ use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
     holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, sign, streams, subject_request, tail, transact, verify, views,
+    repair, restore, rules, sign, streams, subject_request, tail, transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -102,6 +102,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         }
         Command::Query(args) => runtime.block_on(query::run(&args, signals)),
         Command::Indexes(args) => runtime.block_on(indexes::run(&args, signals)),
+        Command::Rules(args) => runtime.block_on(rules::run(&args, signals)),
         Command::Views(args) => runtime.block_on(views::run(&args, signals)),
         Command::Streams(args) => runtime.block_on(streams::run(&args, signals)),
         Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),

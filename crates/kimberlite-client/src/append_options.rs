@@ -38,6 +38,10 @@ pub struct AppendOptions {
     /// Makes the append idempotent, and gives its events the ids `REQUEST_ID/0`, `REQUEST_ID/1` and
     /// so on. They must have no ids of their own. Not for transactions.
     pub request_id: Option<String>,
+    /// Asks for one block per event in a PHI stream, as `kimberlite import` does. Only plain
+    /// appends send it.
+    #[doc(hidden)]
+    pub separate_blocks: bool,
 }
 
 impl AppendOptions {
@@ -112,7 +116,8 @@ impl AppendOptions {
                 payload_crc,
                 ..Default::default()
             };
-            return self.keyed(Request::Append(request)).map(Tagged::from);
+            let request = Tagged::from(self.keyed(Request::Append(request))?);
+            return Ok(request.with(tag::SEPARATE_BLOCKS, self.separate_blocks));
         }
         let appends = vec![StreamAppend { stream_id, expected_offset, count }];
         let request = TransactRequest { appends, count, payload_crc, ..Default::default() };

@@ -206,6 +206,10 @@ pub const KMB_REASON_QUOTA_EXCEEDED: u32 = 15;
 /// dropped.
 pub const KMB_REASON_ERASED_EVENT_ID: u32 = 16;
 
+/// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+/// value is the event's index in its append.
+pub const KMB_REASON_RULE_VIOLATED: u32 = 17;
+
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
 
@@ -639,6 +643,11 @@ pub const KMB_INVOKE_CREATE_INDEX: u32 = 75;
 /// Drops the index on a JSON field, if it exists.
 pub const KMB_INVOKE_DROP_INDEX: u32 = 76;
 
+/// Makes streams reject new events without valid JSON or without a subject. It replaces the earlier
+/// rule for the same name or prefix; without options, it drops that rule. The table `_append_rules`
+/// lists the rules.
+pub const KMB_INVOKE_SET_APPEND_RULE: u32 = 77;
+
 /// Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
 /// Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
 pub const KMB_INVOKE_SET_QUOTA: u32 = 73;
@@ -786,6 +795,9 @@ pub const KMB_LIMIT_VIEWS_PER_TENANT: u64 = 1024;
 
 /// Indexes on JSON fields per tenant.
 pub const KMB_LIMIT_INDEXES_PER_TENANT: u64 = 64;
+
+/// Append rules per tenant.
+pub const KMB_LIMIT_APPEND_RULES_PER_TENANT: u64 = 256;
 
 /// A view's query and column declarations, together.
 pub const KMB_LIMIT_VIEW_BYTES: u64 = 32768;

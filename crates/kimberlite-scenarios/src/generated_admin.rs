@@ -331,6 +331,17 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
                 client.drop_index(a["streams"].text(), a["path"].text(), &call_options(a))?;
             Ok(result.to_json())
         }
+        "set_append_rule" => {
+            let mut options = kimberlite_client::SetAppendRuleOptions::default();
+            if a.get("require_json").is_some() {
+                options = options.require_json(a["require_json"] == true);
+            }
+            if a.get("require_subject").is_some() {
+                options = options.require_subject(a["require_subject"] == true);
+            }
+            let result = client.set_append_rule(a["streams"].text(), &options, &call_options(a))?;
+            Ok(result.to_json())
+        }
         "set_quota" => {
             let result = client.set_quota(
                 a["tenant"].number(),
@@ -769,6 +780,12 @@ impl ToJson for kimberlite_client::ViewInfo {
 impl ToJson for kimberlite_client::ViewList {
     fn to_json(&self) -> Json {
         Json::from([self.views.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::AppendRuleChange {
+    fn to_json(&self) -> Json {
+        Json::from([self.changed.to_json(), self.position.to_json()])
     }
 }
 

@@ -211,6 +211,10 @@ pub mod sql_table {
             ],
         ),
         (
+            "_append_rules",
+            &["streams", "require_json", "require_subject", "created_by", "created", "created_ns"],
+        ),
+        (
             "_audit",
             &[
                 "id",
@@ -404,6 +408,8 @@ pub mod limit {
     pub const VIEWS_PER_TENANT: u64 = 1024;
     /// Indexes on JSON fields per tenant.
     pub const INDEXES_PER_TENANT: u64 = 64;
+    /// Append rules per tenant.
+    pub const APPEND_RULES_PER_TENANT: u64 = 256;
     /// A view's query and column declarations, together.
     pub const VIEW_BYTES: u64 = 32768;
     /// The longest retention period: 200 years.
@@ -661,11 +667,13 @@ pub enum ErrorReason {
     QuotaExceeded = 15,
     /// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped.
     ErasedEventId = 16,
+    /// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append.
+    RuleViolated = 17,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 17] = [
+    pub const ALL: [ErrorReason; 18] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -683,6 +691,7 @@ impl ErrorReason {
         ErrorReason::InvalidData,
         ErrorReason::QuotaExceeded,
         ErrorReason::ErasedEventId,
+        ErrorReason::RuleViolated,
     ];
 
     /// The value with this number, if there is one.
@@ -705,6 +714,7 @@ impl ErrorReason {
             14 => Some(ErrorReason::InvalidData),
             15 => Some(ErrorReason::QuotaExceeded),
             16 => Some(ErrorReason::ErasedEventId),
+            17 => Some(ErrorReason::RuleViolated),
             _ => None,
         }
     }
@@ -734,6 +744,7 @@ impl ErrorReason {
             ErrorReason::InvalidData => "InvalidData",
             ErrorReason::QuotaExceeded => "QuotaExceeded",
             ErrorReason::ErasedEventId => "ErasedEventId",
+            ErrorReason::RuleViolated => "RuleViolated",
         }
     }
 }
@@ -1693,7 +1704,7 @@ pub enum Operation {
     Prove = 28,
     /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
     ReadLedger = 29,
-    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`, unless it changes only `pack_blocks`.
     SetPolicy = 30,
     /// Places a legal hold on existing and future events.
     PlaceHold = 31,
@@ -1755,6 +1766,8 @@ pub enum Operation {
     TenantUsage = 72,
     /// Creates or drops an index on a JSON field.
     SetIndex = 73,
+    /// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
+    SetAppendRule = 74,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1772,7 +1785,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 60] = [
+    pub const ALL: [Operation; 61] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1833,6 +1846,7 @@ impl Operation {
         Operation::SetQuota,
         Operation::TenantUsage,
         Operation::SetIndex,
+        Operation::SetAppendRule,
     ];
 
     /// The operation with this number, if there is one.
@@ -1898,6 +1912,7 @@ impl Operation {
             71 => Some(Operation::SetQuota),
             72 => Some(Operation::TenantUsage),
             73 => Some(Operation::SetIndex),
+            74 => Some(Operation::SetAppendRule),
             _ => None,
         }
     }
@@ -1970,6 +1985,7 @@ impl Operation {
             Operation::SetQuota => "set_quota",
             Operation::TenantUsage => "tenant_usage",
             Operation::SetIndex => "set_index",
+            Operation::SetAppendRule => "set_append_rule",
         }
     }
 
@@ -2036,6 +2052,7 @@ impl Operation {
             Operation::SetQuota => Role::Admin,
             Operation::TenantUsage => Role::Admin,
             Operation::SetIndex => Role::Admin,
+            Operation::SetAppendRule => Role::Admin,
         }
     }
 
@@ -2102,6 +2119,7 @@ impl Operation {
             Operation::SetQuota => SentTwice::Same,
             Operation::TenantUsage => SentTwice::Read,
             Operation::SetIndex => SentTwice::Same,
+            Operation::SetAppendRule => SentTwice::Same,
         }
     }
 }

@@ -3332,7 +3332,7 @@ impl ReadLedgerResponse {
     }
 }
 
-/// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+/// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`, unless it changes only `pack_blocks`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SetPolicyRequest {
     /// The stream; 0 for all streams with the prefix.
@@ -5462,6 +5462,70 @@ impl SetIndexResponse {
     }
 }
 
+/// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetAppendRuleRequest {
+    /// A stream's name, or a prefix followed by `*`.
+    pub streams: String,
+    /// Each event's data must be valid JSON.
+    pub require_json: bool,
+    /// Each event must have a subject.
+    pub require_subject: bool,
+}
+
+impl SetAppendRuleRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.streams.put(out);
+        self.require_json.put(out);
+        self.require_subject.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<SetAppendRuleRequest, DecodeError> {
+        SetAppendRuleRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetAppendRuleRequest, DecodeError> {
+        Ok(SetAppendRuleRequest {
+            streams: reader.field("streams")?,
+            require_json: reader.field("require_json")?,
+            require_subject: reader.field("require_subject")?,
+        })
+    }
+}
+
+/// The answer to [`SetAppendRuleRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetAppendRuleResponse {
+    /// The position that the response reflects.
+    pub position: u64,
+    /// False if the request had no effect.
+    pub changed: bool,
+}
+
+impl SetAppendRuleResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+        self.changed.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<SetAppendRuleResponse, DecodeError> {
+        SetAppendRuleResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SetAppendRuleResponse, DecodeError> {
+        Ok(SetAppendRuleResponse {
+            position: reader.required("position")?,
+            changed: reader.required("changed")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -5523,7 +5587,7 @@ pub enum Request {
     Prove(ProveRequest),
     /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
     ReadLedger(ReadLedgerRequest),
-    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`, unless it changes only `pack_blocks`.
     SetPolicy(SetPolicyRequest),
     /// Places a legal hold on existing and future events.
     PlaceHold(PlaceHoldRequest),
@@ -5585,6 +5649,8 @@ pub enum Request {
     TenantUsage(TenantUsageRequest),
     /// Creates or drops an index on a JSON field.
     SetIndex(SetIndexRequest),
+    /// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
+    SetAppendRule(SetAppendRuleRequest),
 }
 
 impl Request {
@@ -5651,6 +5717,7 @@ impl Request {
             Request::SetQuota(_) => Operation::SetQuota,
             Request::TenantUsage(_) => Operation::TenantUsage,
             Request::SetIndex(_) => Operation::SetIndex,
+            Request::SetAppendRule(_) => Operation::SetAppendRule,
         }
     }
 
@@ -5717,6 +5784,7 @@ impl Request {
             Request::SetQuota(body) => body.encode(out),
             Request::TenantUsage(body) => body.encode(out),
             Request::SetIndex(body) => body.encode(out),
+            Request::SetAppendRule(body) => body.encode(out),
         }
     }
 
@@ -5799,6 +5867,7 @@ impl Request {
             Operation::SetQuota => Request::SetQuota(SetQuotaRequest::read(reader)?),
             Operation::TenantUsage => Request::TenantUsage(TenantUsageRequest::read(reader)?),
             Operation::SetIndex => Request::SetIndex(SetIndexRequest::read(reader)?),
+            Operation::SetAppendRule => Request::SetAppendRule(SetAppendRuleRequest::read(reader)?),
         })
     }
 }
@@ -5864,7 +5933,7 @@ pub enum Response {
     Prove(ProveResponse),
     /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
     ReadLedger(ReadLedgerResponse),
-    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`, unless it changes only `pack_blocks`.
     SetPolicy(SetPolicyResponse),
     /// Places a legal hold on existing and future events.
     PlaceHold(PlaceHoldResponse),
@@ -5926,6 +5995,8 @@ pub enum Response {
     TenantUsage(TenantUsageResponse),
     /// Creates or drops an index on a JSON field.
     SetIndex(SetIndexResponse),
+    /// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
+    SetAppendRule(SetAppendRuleResponse),
 }
 
 impl Response {
@@ -5992,6 +6063,7 @@ impl Response {
             Response::SetQuota(_) => Operation::SetQuota,
             Response::TenantUsage(_) => Operation::TenantUsage,
             Response::SetIndex(_) => Operation::SetIndex,
+            Response::SetAppendRule(_) => Operation::SetAppendRule,
         }
     }
 
@@ -6058,6 +6130,7 @@ impl Response {
             Response::SetQuota(body) => body.encode(out),
             Response::TenantUsage(body) => body.encode(out),
             Response::SetIndex(body) => body.encode(out),
+            Response::SetAppendRule(body) => body.encode(out),
         }
     }
 
@@ -6158,6 +6231,9 @@ impl Response {
             Operation::SetQuota => Response::SetQuota(SetQuotaResponse::read(reader)?),
             Operation::TenantUsage => Response::TenantUsage(TenantUsageResponse::read(reader)?),
             Operation::SetIndex => Response::SetIndex(SetIndexResponse::read(reader)?),
+            Operation::SetAppendRule => {
+                Response::SetAppendRule(SetAppendRuleResponse::read(reader)?)
+            }
         })
     }
 }

@@ -183,6 +183,7 @@ impl Operation {
             Operation::SetQuota => Auditor::No,
             Operation::TenantUsage => Auditor::No,
             Operation::SetIndex => Auditor::No,
+            Operation::SetAppendRule => Auditor::No,
         }
     }
 
@@ -250,6 +251,7 @@ impl Operation {
             Operation::SetQuota => Grant::Unrestricted,
             Operation::TenantUsage => Grant::Unrestricted,
             Operation::SetIndex => Grant::Unrestricted,
+            Operation::SetAppendRule => Grant::Unrestricted,
         }
     }
 
@@ -317,6 +319,7 @@ impl Operation {
             Operation::SetQuota => Routing::CatchUp,
             Operation::TenantUsage => Routing::CatchUp,
             Operation::SetIndex => Routing::CatchUp,
+            Operation::SetAppendRule => Routing::CatchUp,
         }
     }
 
@@ -384,6 +387,7 @@ impl Operation {
             Operation::SetQuota => 4,
             Operation::TenantUsage => 4,
             Operation::SetIndex => 5,
+            Operation::SetAppendRule => 5,
         }
     }
 
@@ -576,6 +580,8 @@ pub mod tag {
     pub const BLOCKING_EVENTS: Tag<Vec<BlockingEntry>> = Tag::new(24, false);
     /// With `discard`, also advances partitions past the selected events that they are retrying or handling.
     pub const SKIPS_BLOCKING: Tag<bool> = Tag::new(25, true);
+    /// In a PHI stream, stores each event in its own block, unless a policy sets `pack_blocks`.
+    pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -728,5 +734,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::SKIPS_BLOCKING.number,
         requests: &[Operation::ResolveParked],
         is_valid: |bytes| is_valid(tag::SKIPS_BLOCKING, bytes),
+    },
+    TaggedField {
+        name: "separate_blocks",
+        number: tag::SEPARATE_BLOCKS.number,
+        requests: &[Operation::Append],
+        is_valid: |bytes| is_valid(tag::SEPARATE_BLOCKS, bytes),
     },
 ];

@@ -4,16 +4,17 @@
 
 use kimberlite_client::Error;
 pub use kimberlite_client::{
-    BlockingEvent, BlockingEvents, ClockConfirmation, ClockStatus, CreateViewOptions,
-    CreateViewResult, DeleteStreamOptions, DeleteStreamResult, DiscardParkedOptions,
-    DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions, EraseSubjectOptions,
-    ErasureReaders, ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
-    GroupStatus, HistoryReport, IndexChange, IssueProofOptions, IssuedProof, MemberRemoval,
-    ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent,
-    ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions,
-    RewindReaderOptions, RewindResult, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions,
-    TenantUsage, TokenIdentity, VerifiedCheckpoint, ViewInfo, ViewList, WaitResult,
-    parse_removal_notice, verify_checkpoint, verify_proof,
+    AppendRuleChange, BlockingEvent, BlockingEvents, ClockConfirmation, ClockStatus,
+    CreateViewOptions, CreateViewResult, DeleteStreamOptions, DeleteStreamResult,
+    DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
+    EraseSubjectOptions, ErasureReaders, ErasureReceipt, ErasureSettlement, EventRange,
+    ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IndexChange, IssueProofOptions,
+    IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions,
+    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
+    RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult,
+    SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, TenantUsage,
+    TokenIdentity, VerifiedCheckpoint, ViewInfo, ViewList, WaitResult, parse_removal_notice,
+    verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -355,6 +356,19 @@ impl Client {
         self.as_core().drop_index(streams, path, &self.options).await
     }
 
+    /// Makes streams reject new events without valid JSON or without a subject. It replaces the
+    /// earlier rule for the same name or prefix; without options, it drops that rule. The table
+    /// `_append_rules` lists the rules.
+    ///
+    /// `streams`: A stream's name, or a prefix followed by `*`.
+    pub async fn set_append_rule(
+        &self,
+        streams: &str,
+        options: &SetAppendRuleOptions,
+    ) -> Result<AppendRuleChange, Error> {
+        self.as_core().set_append_rule(streams, options, &self.options).await
+    }
+
     /// Limits the stored size of a tenant's retained events; requires the admin role on all
     /// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
     ///
@@ -606,6 +620,15 @@ mod blocking {
         /// See [`crate::Client::drop_index`].
         pub fn drop_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
             block_on(self.to_async().drop_index(streams, path))
+        }
+
+        /// See [`crate::Client::set_append_rule`].
+        pub fn set_append_rule(
+            &self,
+            streams: &str,
+            options: &SetAppendRuleOptions,
+        ) -> Result<AppendRuleChange, Error> {
+            block_on(self.to_async().set_append_rule(streams, options))
         }
 
         /// See [`crate::Client::set_quota`].

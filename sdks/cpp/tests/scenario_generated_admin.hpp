@@ -281,6 +281,12 @@ inline Json fields_of(const kimberlite::ViewList &r) {
       each(r.views, [](const auto &e) { return fields_of(e); }));
 }
 
+inline Json fields_of(const kimberlite::AppendRuleChange &r) {
+  return row(
+      r.changed,
+      r.position);
+}
+
 inline Json fields_of(const kimberlite::TenantUsage &r) {
   return row(
       r.used_bytes,
@@ -521,6 +527,14 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
     const auto result = client.drop_index(text(a["streams"]), text(a["path"]), options);
+    return fields_of(result);
+  }
+  if (op == "set_append_rule") {
+    kimberlite::SetAppendRuleOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("require_json")) options.require_json = a["require_json"].get<bool>();
+    if (a.contains("require_subject")) options.require_subject = a["require_subject"].get<bool>();
+    const auto result = client.set_append_rule(text(a["streams"]), options);
     return fields_of(result);
   }
   if (op == "set_quota") {

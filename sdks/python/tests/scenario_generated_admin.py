@@ -180,6 +180,11 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"streams": "streams", "path": "path", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "set_append_rule": (
+        "set_append_rule",
+        {"streams": "streams", "require_json": "require_json", "require_subject": "require_subject", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "set_quota": (
         "set_quota",
         {"tenant": "tenant_id", "quota_bytes": "quota_bytes", "timeout_ms": "timeout_ms"},

@@ -221,6 +221,18 @@ export interface CreateViewOptions extends CallOptions {
   replace?: boolean | undefined;
 }
 
+/** The options of {@link Client.setAppendRule}. */
+export interface SetAppendRuleOptions extends CallOptions {
+  /**
+   * Rejects events whose data is not valid JSON.
+   */
+  requireJson?: boolean | undefined;
+  /**
+   * Rejects events without a subject.
+   */
+  requireSubject?: boolean | undefined;
+}
+
 /**
  * The result of setting a retention policy.
  */
@@ -1293,6 +1305,27 @@ function readViewList(r: RecordReader): ViewList {
 }
 
 /**
+ * The result of setting an append rule.
+ */
+export interface AppendRuleChange {
+  /**
+   * Whether this call created, changed or dropped the rule.
+   */
+  readonly changed: boolean;
+  /**
+   * The position after which the change applies.
+   */
+  readonly position: Position;
+}
+
+function readAppendRuleChange(r: RecordReader): AppendRuleChange {
+  return withJson({
+    changed: r.number() === 1,
+    position: r.number(),
+  });
+}
+
+/**
  * A tenant's storage usage and quota.
  */
 export interface TenantUsage {
@@ -2003,6 +2036,29 @@ export abstract class AdminMethods extends CompatibilityMethods {
     call.text('path', path);
     const r = await this[INVOKE]('drop_index', call, options);
     return readIndexChange(r);
+  }
+
+  /**
+   * Makes streams reject new events without valid JSON or without a subject. It replaces the
+   * earlier rule for the same name or prefix; without options, it drops that rule. The table
+   * `_append_rules` lists the rules.
+   * @param streams A stream's name, or a prefix followed by `*`.
+   */
+  async setAppendRule(
+    streams: string,
+    options: SetAppendRuleOptions = {},
+  ): Promise<AppendRuleChange> {
+    checkKnown(options, 'options', ['requireJson', 'requireSubject', ...OPTIONS.call]);
+    const call = new Invocation(77);
+    call.text('streams', streams);
+    if (options.requireJson !== undefined) {
+      call.flag('require_json', options.requireJson, 'requireJson');
+    }
+    if (options.requireSubject !== undefined) {
+      call.flag('require_subject', options.requireSubject, 'requireSubject');
+    }
+    const r = await this[INVOKE]('set_append_rule', call, options);
+    return readAppendRuleChange(r);
   }
 
   /**

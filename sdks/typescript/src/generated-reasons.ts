@@ -36,6 +36,8 @@ export const ErrorReason = {
   QuotaExceeded: 15,
   /** EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped. */
   ErasedEventId: 16,
+  /** INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append. */
+  RuleViolated: 17,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

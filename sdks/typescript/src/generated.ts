@@ -842,6 +842,8 @@ export const Limit = {
   VIEWS_PER_TENANT: 1024,
   /** Indexes on JSON fields per tenant. */
   INDEXES_PER_TENANT: 64,
+  /** Append rules per tenant. */
+  APPEND_RULES_PER_TENANT: 256,
   /** A view's query and column declarations, together. */
   VIEW_BYTES: 32768,
   /** The longest retention period: 200 years. */

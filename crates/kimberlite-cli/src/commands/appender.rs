@@ -1,9 +1,10 @@
 //! Opens a stream and appends batches to it, for the commands that write events.
 
 use clap::ValueEnum;
-use kimberlite::core::ExpectedOffset;
+use kimberlite::core::Stop;
 use kimberlite::{
-    CallOptions, Client, DataClass, Error, ErrorCode, EventBatch, NewEvent, StreamId,
+    AppendOptions, CallOptions, Client, DataClass, Error, ErrorCode, ErrorReason, EventBatch,
+    NewEvent, StreamId,
 };
 
 use crate::connect::{check_stream_name, find_stream};
@@ -54,6 +55,10 @@ pub(crate) struct Appender<'a> {
     pub(crate) expected: Option<u64>,
     /// The number of appended events.
     pub(crate) appended: u64,
+    /// The number of the input's events that earlier runs appended.
+    pub(crate) appended_before: u64,
+    /// Whether each event of a PHI stream gets its own block.
+    pub(crate) separates_blocks: bool,
     first_offset: u64,
     next_offset: u64,
     position: u64,
@@ -66,6 +71,8 @@ impl<'a> Appender<'a> {
             stream,
             expected,
             appended: 0,
+            appended_before: 0,
+            separates_blocks: false,
             first_offset: 0,
             next_offset: 0,
             position: 0,
@@ -77,11 +84,14 @@ impl<'a> Appender<'a> {
     pub(crate) async fn append(&mut self, events: &[NewEvent]) -> CliResult<()> {
         let batch = EventBatch::from_events(events)?;
         let count = u64::from(batch.count());
-        let expected = self.expected.map_or(ExpectedOffset::Any, ExpectedOffset::Exact);
-        let (core, options) = (self.client.as_core(), CallOptions::default());
-        let mut result = core.append(self.stream, expected, batch.clone(), &options).await;
+        let mut append = AppendOptions::default();
+        append.expected_offset = self.expected;
+        append.separate_blocks = self.separates_blocks;
+        let (core, stop, call) = (self.client.as_core(), Stop::default(), CallOptions::default());
+        let mut result = core.append_with(&stop, self.stream, batch.clone(), &append, &call).await;
         if let Some(key) = result.as_ref().err().and_then(|e| e.outcome_unknown) {
-            let settled = core.append_with_key(key, self.stream, expected, batch, &options).await;
+            let settled =
+                core.append_with(&stop, self.stream, batch, &append.key(key), &call).await;
             // If that fails too, the outcome remains unknown.
             result = settled.or(result);
         }
@@ -99,12 +109,17 @@ impl<'a> Appender<'a> {
     fn explain(&self, error: Error) -> Failure {
         let mismatch = error.code == ErrorCode::OffsetMismatch;
         let unknown = error.outcome_unknown.is_some();
+        let violates_rule = error.reason() == ErrorReason::RuleViolated;
         let actual = error.value;
         let failure = Failure::from(error);
         if unknown {
             return failure
                 .during("it is unknown whether the last batch was appended")
                 .hint("read the end of the stream to find out");
+        }
+        if violates_rule {
+            let number = self.appended_before + self.appended + actual + 1;
+            return failure.hint(format!("counting from 1, that is event {number} of the input"));
         }
         if mismatch {
             return failure.hint(format!(

@@ -134,7 +134,8 @@ impl<'a> AuthorityCheck<'a> {
         };
         let event = |numbering| {
             let json = serde_json::to_vec(numbering).map_err(|e| Failure::failed(e.to_string()))?;
-            Ok(NewEvent::new(json).event_type(EVENT_TYPE))
+            // The subject satisfies an append rule for all streams.
+            Ok(NewEvent::new(json).event_type(EVENT_TYPE).subject(REGISTRY))
         };
         let events = new.iter().map(event).collect::<CliResult<Vec<_>>>()?;
         let appended = Appender::new(client, stream, Some(next_offset)).append(&events).await;

@@ -549,9 +549,12 @@ impl<'a> Import<'a> {
         progress.options = Some(args.reading_options());
         let expected = progress.next_offset();
         let bar = progress::bytes_bar("import", reader.input.plain_length());
+        let mut appender = Appender::new(client, stream, Some(expected));
+        // A proof discloses its whole block, and a file's rows are usually about different people.
+        appender.separates_blocks = true;
         Import {
             reader,
-            appender: Appender::new(client, stream, Some(expected)),
+            appender,
             client,
             stream,
             batch: usize::try_from(args.batch).unwrap_or(usize::MAX),
@@ -639,6 +642,7 @@ impl<'a> Import<'a> {
         authorities: &mut AuthorityCheck<'_>,
         signals: &Signals,
     ) -> CliResult<()> {
+        self.appender.appended_before = self.progress.events;
         loop {
             if let Some(signal) = signals.received() {
                 return Err(Failure::Signal(signal));

@@ -36,6 +36,7 @@ pub(crate) mod readers;
 pub(crate) mod removals;
 pub(crate) mod repair;
 pub(crate) mod restore;
+pub(crate) mod rules;
 mod salvage;
 pub(crate) mod sign;
 pub(crate) mod streams;

@@ -38,9 +38,10 @@ pub(crate) struct Args {
 enum Action {
     /// Lists the tenant's policies; the default
     List(ListArgs),
-    /// Sets the policy of a stream, a prefix or the tenant; needs allow_removal
+    /// Sets the policy of a stream, a prefix or the tenant
     ///
-    /// Omitted settings stay unchanged, unless --replace is given.
+    /// Omitted settings stay unchanged, unless --replace is given. A change of anything other than
+    /// --pack-blocks needs allow_removal.
     Set(SetArgs),
 }
 
@@ -80,7 +81,7 @@ struct SetArgs {
     #[arg(long, requires = "expire_after")]
     delete_empty: bool,
 
-    /// Lets subjects share blocks, which saves space but weakens verification after an erasure
+    /// Lets subjects share blocks, which saves space but puts them in each other's proofs
     #[arg(long, group = "settings")]
     pack_blocks: bool,
 

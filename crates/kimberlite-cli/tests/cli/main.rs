@@ -40,6 +40,7 @@ mod released;
 mod removal;
 mod resume;
 mod retention;
+mod rules;
 mod subject_request;
 mod tables;
 #[cfg(target_os = "linux")]

@@ -64,6 +64,36 @@ fn the_fixtures_verify_offline() {
     assert!(wrong.out.is_empty() && !exists(home.path("db")));
 }
 
+/// An imported PHI event has its own block, even without a subject. An admin opts out, and back in,
+/// without `allow_removal`, but cannot clear another setting that way.
+#[test]
+fn imports_keep_other_events_out_of_proofs() {
+    let home = signed();
+    home.write("rows.csv", "id,note\nx,a\nx,b\ny,c\n");
+    let warning = |stream: &str, options: &str| {
+        ok(&home, &format!("import {stream} rows.csv --progress {stream}.progress {options}"));
+        ok(&home, "sign");
+        let proved = run(&home, &format!("prove {stream} 1"));
+        assert_eq!(proved.code, 0, "{}", proved.err);
+        proved.err
+    };
+    ok(&home, "policies set --prefix packed --pack-blocks");
+    assert_eq!(warning("plain", "--create phi"), "");
+    assert_eq!(warning("mapped", "--create phi --subject-from p/{id}"), "");
+    assert!(warning("other", "--create non-phi").contains("all 3 events"));
+    assert!(warning("packed1", "--create phi --subject-from p/{id}").contains("all 3 events"));
+    ok(&home, "policies set --prefix packed --replace");
+    assert_eq!(warning("packed2", "--create phi"), "");
+    ok(&home, "verify");
+
+    let officer = format!("--address {}&allow_removal=true", address("db"));
+    ok(&home, &format!("policies set --all --keep-for 1d {officer}"));
+    ok(&home, "policies set --all --pack-blocks");
+    for options in ["--replace", "--pack-blocks --replace", "--pack-blocks --keep-for 0"] {
+        failed(&run(&home, &format!("policies set --all --yes {options}")), 4, &["allow_removal"]);
+    }
+}
+
 /// Mistakes are named, and neither overwrite a file nor skip a check.
 #[test]
 fn mistakes() {

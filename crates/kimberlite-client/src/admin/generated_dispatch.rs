@@ -50,6 +50,7 @@ pub async fn invoke(
         72 => Box::pin(list_views(client, record, call)).await,
         75 => Box::pin(create_index(client, record, call)).await,
         76 => Box::pin(drop_index(client, record, call)).await,
+        77 => Box::pin(set_append_rule(client, record, call)).await,
         73 => Box::pin(set_quota(client, record, call)).await,
         74 => Box::pin(tenant_usage(client, record, call)).await,
         50 => Box::pin(create_tenant(client, record, call)).await,
@@ -73,7 +74,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         40 => parse_removal_notice(record),
         _ if [
             6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34, 35,
-            36, 37, 38, 70, 71, 72, 75, 76, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -478,6 +479,21 @@ async fn drop_index(client: &Client, record: &[u8], call: &CallOptions) -> Resul
     let streams: String = given.required("streams")?;
     let path: String = given.required("path")?;
     let result = client.drop_index(&streams, &path, call).await?;
+    result.to_record()
+}
+
+async fn set_append_rule(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["streams", "require_json", "require_subject"])?;
+    let streams: String = given.required("streams")?;
+    let options = SetAppendRuleOptions {
+        require_json: given.optional("require_json")?.unwrap_or(false),
+        require_subject: given.optional("require_subject")?.unwrap_or(false),
+    };
+    let result = client.set_append_rule(&streams, &options, call).await?;
     result.to_record()
 }
 
@@ -913,6 +929,12 @@ impl ToRecord for ViewInfo {
 impl ToRecord for ViewList {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("views", &self.views)])
+    }
+}
+
+impl ToRecord for AppendRuleChange {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("changed", &self.changed), ("position", &self.position)])
     }
 }
 

@@ -530,6 +530,21 @@ impl Client {
         super::indexes::drop_index(self, streams, path, call).await
     }
 
+    /// Makes streams reject new events without valid JSON or without a subject. It replaces the
+    /// earlier rule for the same name or prefix; without options, it drops that rule. The table
+    /// `_append_rules` lists the rules.
+    ///
+    /// `streams`: A stream's name, or a prefix followed by `*`.
+    pub async fn set_append_rule(
+        &self,
+        streams: &str,
+        options: &SetAppendRuleOptions,
+        call: &CallOptions,
+    ) -> Result<AppendRuleChange, Error> {
+        streams.check("streams")?;
+        super::append_rules::set_append_rule(self, streams, options, call).await
+    }
+
     /// Limits the stored size of a tenant's retained events; requires the admin role on all
     /// tenants. Writes that would exceed the quota fail with `LIMIT_EXCEEDED`.
     ///
@@ -846,6 +861,16 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<IndexChange, Error> {
             block_on(self.to_async().drop_index(streams, path, call))
+        }
+
+        /// See [`crate::Client::set_append_rule`].
+        pub fn set_append_rule(
+            &self,
+            streams: &str,
+            options: &SetAppendRuleOptions,
+            call: &CallOptions,
+        ) -> Result<AppendRuleChange, Error> {
+            block_on(self.to_async().set_append_rule(streams, options, call))
         }
 
         /// See [`crate::Client::set_quota`].

@@ -448,6 +448,32 @@ impl CreateViewOptions {
     }
 }
 
+/// The options of [`Client::set_append_rule`](crate::Client::set_append_rule).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SetAppendRuleOptions {
+    /// Rejects events whose data is not valid JSON.
+    pub require_json: bool,
+    /// Rejects events without a subject.
+    pub require_subject: bool,
+}
+
+impl SetAppendRuleOptions {
+    /// Rejects events whose data is not valid JSON.
+    #[must_use]
+    pub fn require_json(mut self, require_json: bool) -> Self {
+        self.require_json = require_json;
+        self
+    }
+
+    /// Rejects events without a subject.
+    #[must_use]
+    pub fn require_subject(mut self, require_subject: bool) -> Self {
+        self.require_subject = require_subject;
+        self
+    }
+}
+
 /// The result of setting a retention policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -974,6 +1000,16 @@ pub struct ViewInfo {
 pub struct ViewList {
     /// The views, ordered by name.
     pub views: Vec<ViewInfo>,
+}
+
+/// The result of setting an append rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppendRuleChange {
+    /// Whether this call created, changed or dropped the rule.
+    pub changed: bool,
+    /// The position after which the change applies.
+    pub position: u64,
 }
 
 /// A tenant's storage usage and quota.

@@ -1,6 +1,7 @@
 //! Administrative calls. `generated_methods` validates arguments and calls the implementations, and
 //! `generated_dispatch` serves other SDKs.
 
+mod append_rules;
 mod clock;
 mod erase_scopes;
 pub(crate) mod generated_dispatch;

@@ -2,11 +2,12 @@
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    At, ClusterChange, Config, CreateViewOptions, ErrorCode, PlaceHoldOptions,
+    At, ClusterChange, Config, CreateViewOptions, ErrorCode, ExpectedOffset, PlaceHoldOptions,
+    SetAppendRuleOptions,
 };
 use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::wait_for;
-use kimberlite_wire::Role;
+use kimberlite_wire::{DataClass, ErrorReason, EventBatch, Role};
 
 use crate::common::cluster::{Cluster, OFFICER};
 use crate::common::*;
@@ -53,7 +54,7 @@ fn members_forbid_and_record() {
     }
 }
 
-/// Holds, views and indexes survive their leader, and relayed calls keep their `allow_removal`.
+/// Holds, views, indexes and rules survive their leader, and relayed calls keep `allow_removal`.
 #[test]
 fn holds_and_views_are_relayed_and_replicated() {
     let mut cluster = Cluster::prepare();
@@ -71,10 +72,16 @@ fn holds_and_views_are_relayed_and_replicated() {
     let typed = CreateViewOptions::default().columns("n integer");
     cluster.client((first + 2) % 3).create_view("v", "SELECT '7' AS n", &typed, &NONE).unwrap();
     cluster.client((first + 1) % 3).create_index("*", "mrn", &NONE).unwrap();
+    let rule = SetAppendRuleOptions::default().require_json(true);
+    cluster.client((first + 2) % 3).set_append_rule("*", &rule, &NONE).unwrap();
     cluster.servers[first] = None;
     let second = wait_for("another leader", || Some(cluster.leader()).filter(|at| *at != first));
     let follower = 3 - first - second;
     let admin = cluster.client(follower);
+    let stream = admin.create_stream("visits", DataClass::NonPhi, &NONE).unwrap();
+    let events = EventBatch::from_events(["{}", "{"]).unwrap();
+    let error = admin.append(stream, ExpectedOffset::Any, events, &NONE).unwrap_err();
+    assert_eq!((error.reason(), error.value), (ErrorReason::RuleViolated, 1));
     assert!(admin.drop_index("*", "mrn", &NONE).unwrap().changed);
     assert_eq!(admin.list_views(&NONE).unwrap().views[0].columns, "n integer");
     assert!(admin.drop_view("v", &NONE).unwrap().dropped);

@@ -80,6 +80,15 @@ impl CommitGroup<'_> {
         })
     }
 
+    /// STREAM_NOT_FOUND unless `streams` is a prefix followed by `*`, or an existing stream's name.
+    pub(super) fn check_pattern_exists(&self, tenant_id: u64, streams: &str) -> Result<(), Error> {
+        if streams.ends_with('*') || self.stream_named(tenant_id, streams).is_some() {
+            return Ok(());
+        }
+        let detail = format!("there is no stream named {streams:?}; a prefix ends with *");
+        Err(Error::new(ErrorCode::StreamNotFound, detail))
+    }
+
     fn stage_stream(
         &mut self,
         tenant_id: u64,

@@ -105,6 +105,7 @@ impl CommitGroup<'_> {
         first_offset: u64,
     ) -> Result<AppendOutcome, Error> {
         let tenant_id = request.caller.tenant_id();
+        self.check_rules(tenant_id, appends)?;
         let usage = self.check_quota(tenant_id, appends)?;
         self.check_space()?;
         // Both may add commands, which end the current entry.

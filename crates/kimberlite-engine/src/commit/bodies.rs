@@ -6,7 +6,7 @@ use kimberlite_wire::{Attribute, DataClass, EventBatch, limit};
 use super::salts;
 use crate::caller::Caller;
 use crate::queue::{AppendEvents, BlockBodies, BlockBody, StreamEvents};
-use crate::state::AppliedState;
+use crate::state::{AppliedState, Requirements};
 
 /// Batches of up to this many bytes may share a block with others.
 const SMALL_BATCH_BYTES: usize = 16 << 10;
@@ -38,17 +38,51 @@ pub(super) fn lay_out(
         return stream_events(caller, stream_id, expected_offset, batch);
     }
     let trailer = salts::trailer(caller.origin());
-    // Each block repeats the five-byte header of every column.
-    let repeated = trailer.len() + 5 * Attribute::ALL.len();
-    let overhead = blocks.max(1) * block_len(repeated);
-    if *request_bytes + overhead > limit::BATCH_BYTES as usize + MAX_OVERHEAD_BYTES {
+    if !add_overhead(request_bytes, blocks.max(1), &trailer) {
         return stream_events(caller, stream_id, expected_offset, batch);
     }
-    *request_bytes += overhead;
-    let bytes = Vec::with_capacity(batch.stored_bytes() + blocks.max(1) * repeated);
+    let bytes = Vec::with_capacity(batch.stored_bytes() + blocks.max(1) * repeated_bytes(&trailer));
     let bodies = BlockBodies { events: batch, bytes, blocks: Vec::with_capacity(blocks) };
     let events = AppendEvents::Separate(Box::new(separate(bodies, &trailer)));
-    StreamEvents { stream_id, expected_offset, events, writer: Some(BlockWriter::Field(trailer)) }
+    let (writer, verified) = (Some(BlockWriter::Field(trailer)), Requirements::default());
+    StreamEvents { stream_id, expected_offset, events, writer, verified }
+}
+
+/// Like [`lay_out`], but gives each event of a PHI stream its own block. Events without a subject
+/// may be about different people too.
+pub(super) fn lay_out_singly(
+    applied: &AppliedState,
+    caller: &Caller,
+    target: (u64, u64),
+    batch: EventBatch,
+    request_bytes: &mut usize,
+) -> StreamEvents {
+    let ((stream_id, expected_offset), count) = (target, batch.count() as usize);
+    let trailer = salts::trailer(caller.origin());
+    let is_split = unpacked_class(applied, stream_id) == Some(DataClass::Phi)
+        && add_overhead(request_bytes, count, &trailer);
+    let Some(Ok(parts)) = is_split.then(|| batch.split_by_counts(&vec![1; count])) else {
+        return lay_out(applied, caller, target, batch, request_bytes);
+    };
+    let has_field = applied.is_removal_enabled() || needs_field(caller, &batch);
+    let writer = has_field.then_some(BlockWriter::Field(trailer));
+    let events = hashed(parts, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
+    StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
+}
+
+/// Each block repeats the trailer, and the five-byte header of every column.
+fn repeated_bytes(trailer: &[u8]) -> usize {
+    trailer.len() + 5 * Attribute::ALL.len()
+}
+
+/// Adds the cost of separate blocks to `request_bytes`, unless the request would get too large.
+fn add_overhead(request_bytes: &mut usize, blocks: usize, trailer: &[u8]) -> bool {
+    let total = *request_bytes + blocks * block_len(repeated_bytes(trailer));
+    let fits = total <= limit::BATCH_BYTES as usize + MAX_OVERHEAD_BYTES;
+    if fits {
+        *request_bytes = total;
+    }
+    fits
 }
 
 /// A stream's data class, unless a policy sets `pack_blocks` for it.
@@ -91,11 +125,15 @@ pub(super) fn stream_events(
     expected_offset: u64,
     batch: EventBatch,
 ) -> StreamEvents {
-    // Events that are only bytes stay readable for clients of version 1, which a field would end.
-    let has_field = !batch.attributes().is_empty() || caller.actor().is_some();
+    let has_field = needs_field(caller, &batch);
     let writer = has_field.then(|| BlockWriter::Field(salts::trailer(caller.origin())));
     let events = prepare_events(batch, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
-    StreamEvents { stream_id, expected_offset, events, writer }
+    StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
+}
+
+/// Events that are only bytes stay readable for clients of version 1, which a field would end.
+fn needs_field(caller: &Caller, batch: &EventBatch) -> bool {
+    !batch.attributes().is_empty() || caller.actor().is_some()
 }
 
 /// Splits a large batch into bodies and hashes them. That takes a while, so the thread that
@@ -104,7 +142,12 @@ fn prepare_events(batch: EventBatch, writer: &BlockWriter) -> AppendEvents {
     if batch.stored_bytes() <= SMALL_BATCH_BYTES {
         return AppendEvents::Small(batch);
     }
-    let bodies = batch.split(BLOCK_BODY_BYTES - writer.body_bytes()).into_iter().map(|events| {
+    hashed(batch.split(BLOCK_BODY_BYTES - writer.body_bytes()), writer)
+}
+
+/// Makes each part the body of a block, with its own salt if the writer has a field for one.
+fn hashed(parts: Vec<EventBatch>, writer: &BlockWriter) -> AppendEvents {
+    let bodies = parts.into_iter().map(|events| {
         let writer = salts::salted(writer);
         let digests = writer.digests(events.payload(), events.crc());
         BlockBody { events, digests, writer }

@@ -7,15 +7,17 @@ use kimberlite_wire::attributes::{ERASED_TYPE, check_name};
 use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{
     AppendKey, AppendRequest, Attribute, CreateStreamRequest, DataClass, Error, ErrorCode,
-    EventBatch, Operation, TransactRequest,
+    EventBatch, Operation, SetAppendRuleRequest, TransactRequest,
 };
 use serde_json::value::RawValue;
 
-use super::{bodies, worker_groups};
+use super::{append_rules, bodies, worker_groups};
 use crate::caller::Caller;
 use crate::permissions;
-use crate::queue::{AppendOperation, EventsRequest, ReaderChange, Transaction, WriteOperation};
-use crate::state::{AppliedState, stream_names};
+use crate::queue::{
+    AppendOperation, EventsRequest, ReaderChange, StreamEvents, Transaction, WriteOperation,
+};
+use crate::state::{AppendRule, AppliedState, Requirements, stream_names};
 
 /// The longest name that fits into a block beside the largest event and its attributes.
 const MAX_WRITER_BYTES: u64 = 8 << 10;
@@ -40,6 +42,7 @@ pub(crate) fn append(
     caller: &Arc<Caller>,
     request: &AppendRequest,
     payload: Bytes,
+    separates_blocks: bool,
 ) -> Result<WriteOperation, Error> {
     check_caller(applied, caller, Operation::Append)?;
     let AppendRequest { stream_id, producer_id, sequence, acked_below, .. } = *request;
@@ -47,7 +50,10 @@ pub(crate) fn append(
     let (mut checked, batch) =
         events(caller, numbers, request.count, payload, request.payload_crc)?;
     let target = (stream_id, request.expected_offset);
-    let append = bodies::lay_out(applied, caller, target, batch, &mut checked.payload_len);
+    let verified = append_rules::verify(applied, caller.tenant_id(), stream_id, &batch);
+    let lay_out = if separates_blocks { bodies::lay_out_singly } else { bodies::lay_out };
+    let laid_out = lay_out(applied, caller, target, batch, &mut checked.payload_len);
+    let append = StreamEvents { verified, ..laid_out };
     let request = EventsRequest { stream_id, ..checked };
     Ok(WriteOperation::Append(AppendOperation { request, append }))
 }
@@ -83,7 +89,9 @@ pub(crate) fn transaction(
         checked.digest = crc32c::crc32c_append(checked.digest, &append.stream_id.to_le_bytes());
         checked.digest = crc32c::crc32c_append(checked.digest, &append.count.to_le_bytes());
         let target = (append.stream_id, append.expected_offset);
-        bodies::lay_out(applied, caller, target, batch, &mut checked.payload_len)
+        let verified = append_rules::verify(applied, caller.tenant_id(), append.stream_id, &batch);
+        let laid_out = bodies::lay_out(applied, caller, target, batch, &mut checked.payload_len);
+        StreamEvents { verified, ..laid_out }
     });
     let (appends, unchanged) = (appends.collect(), request.unchanged.clone());
     Ok((Transaction { request: checked, appends, unchanged }, batches))
@@ -217,6 +225,22 @@ pub(crate) fn create_stream(
         Error::new(ErrorCode::InvalidDataClass, detail)
     })?;
     Ok(WriteOperation::CreateStream { caller: caller.clone(), name: request.name, data_class })
+}
+
+pub(crate) fn set_append_rule(
+    applied: &AppliedState,
+    caller: &Arc<Caller>,
+    request: SetAppendRuleRequest,
+) -> Result<WriteOperation, Error> {
+    check_caller(applied, caller, Operation::SetAppendRule)?;
+    stream_names::check_pattern(&request.streams)?;
+    let rule = AppendRule {
+        streams: request.streams,
+        requires: Requirements { json: request.require_json, subject: request.require_subject },
+        created_by: caller.principal().into(),
+        created_ns: 0,
+    };
+    Ok(WriteOperation::SetAppendRule { caller: caller.clone(), rule: Box::new(rule) })
 }
 
 pub(crate) fn open_producer(

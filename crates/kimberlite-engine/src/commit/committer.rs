@@ -389,6 +389,7 @@ fn position_of(response: &Response) -> Option<u64> {
         Response::DeleteReader(done) => Some(done.position),
         Response::SetView(done) => Some(done.position),
         Response::SetIndex(done) => Some(done.position),
+        Response::SetAppendRule(done) => Some(done.position),
         Response::SetQuota(done) => Some(done.position),
         Response::SetPolicy(done) => Some(done.position),
         Response::PlaceHold(done) => Some(done.position),

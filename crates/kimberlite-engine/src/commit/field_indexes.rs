@@ -51,11 +51,8 @@ impl CommitGroup<'_> {
             Err(Error::new(ErrorCode::VersionMismatch, detail))
         } else if count >= most {
             Err(Error::limit("the number of the tenant's indexes", count + 1, most))
-        } else if index.prefix().is_none() && self.stream_named(tenant_id, name).is_none() {
-            let detail = format!("there is no stream named {name:?}; a prefix ends with *");
-            Err(Error::new(ErrorCode::StreamNotFound, detail))
         } else {
-            Ok(())
+            self.check_pattern_exists(tenant_id, name)
         }
     }
 }

@@ -92,7 +92,9 @@ impl MemberCommitter {
             || catalogue.has_quotas
             || catalogue.gaps.has_confirmations()
             || catalogue.has_format_3_readers;
-        match (catalogue.has_format_4_groups || catalogue.has_indexes, has_format_3) {
+        let has_format_4 =
+            catalogue.has_format_4_groups || catalogue.has_indexes || catalogue.has_append_rules;
+        match (has_format_4, has_format_3) {
             (true, _) => 4,
             (_, true) => 3,
             _ => 1 + u16::from(self.has_format_2()),

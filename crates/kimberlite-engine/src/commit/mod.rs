@@ -5,6 +5,7 @@
 
 mod admin;
 mod append_if;
+mod append_rules;
 mod appends;
 mod bodies;
 pub(crate) mod checks;

@@ -29,7 +29,10 @@ pub(crate) fn change_retention(
     match &change {
         RetentionChange::SetPolicy(request, delete_empty) => {
             check_caller(applied, caller, Operation::SetPolicy)?;
-            caller.check_removal(Operation::SetPolicy)?;
+            // The committer checks the other requests, because only it knows what they clear.
+            if request.keep_for_ms > 0 || request.expire_after_ms > 0 || *delete_empty {
+                caller.check_removal(Operation::SetPolicy)?;
+            }
             check_policy(request, *delete_empty)?;
             if request.expire_after_ms > 0 {
                 permissions::check_removal_enabled(applied, "expire_after")?;
@@ -89,6 +92,11 @@ impl CommitGroup<'_> {
                 let scope = PolicyScope::new(request.stream_id, &request.prefix);
                 let old = self.staged_retention(caller.tenant_id()).policy(&scope);
                 let new = old.changed_by(request, *delete_empty);
+                let is_only_layout = (old.pack_blocks || new.pack_blocks)
+                    && Policy { pack_blocks: old.pack_blocks, ..new } == old;
+                if !is_only_layout {
+                    caller.check_removal(Operation::SetPolicy)?;
+                }
                 let shortens_retention = new.keep_for_ms < old.keep_for_ms;
                 self.check_exemption(caller.tenant_id(), request)?;
                 let streams = self.set_policy(caller, request, new)?;

@@ -159,6 +159,9 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::SetIndex { caller, index, is_dropped } => {
                 self.set_index(caller, index, *is_dropped)
             }
+            WriteOperation::SetAppendRule { caller, rule } => {
+                self.set_append_rule(caller, rule).map(Some)
+            }
             WriteOperation::Quota { tenant_id, request } => self.change_quota(*tenant_id, request),
             WriteOperation::Retention { caller, change } => {
                 self.change_retention(caller, change).map(Some)

@@ -241,7 +241,7 @@ fn passing_a_time_divides_a_group() {
 }
 
 fn retention(change: RetentionChange) -> WriteOperation {
-    WriteOperation::Retention { caller: caller(), change }
+    WriteOperation::Retention { caller: Arc::new(caller().allowing_removal(true)), change }
 }
 
 fn place_hold(name: impl ToString) -> WriteOperation {

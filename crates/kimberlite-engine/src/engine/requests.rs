@@ -192,7 +192,13 @@ impl Engine {
                     Arc::new(move |at, waker| queue.wake_at(at, &mut None, waker));
                 ready(read::follow(reads.clone(), caller.clone(), request, &tags, timer))
             }
-            Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
+            Request::Append(request) => {
+                let separates_blocks = tags.or_default(tag::SEPARATE_BLOCKS);
+                write(checks::append(applied, caller, &request, payload, separates_blocks))
+            }
+            Request::SetAppendRule(request) => {
+                write(checks::set_append_rule(applied, caller, request))
+            }
             Request::CreateStream(request) => {
                 write(checks::create_stream(applied, caller, request))
             }

@@ -77,10 +77,10 @@ pub(crate) fn check_reader(
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
-/// Whether a caller may query `_attestations`, `_erasures`, `_holds`, `_indexes` and `_policies`.
+/// Whether a caller may query the tables of a tenant's settings and erasure requests.
 pub(crate) fn check_retention_tables(role: Role, grants: Option<&Grants>) -> Result<(), Error> {
-    let detail = "reading _attestations, _erasures, _holds, _indexes or _policies needs the role \
-                  Auditor or Admin";
+    let detail = "reading _append_rules, _attestations, _erasures, _holds, _indexes or _policies \
+                  needs the role Auditor or Admin";
     check_audit_grant(role, grants)?;
     if may_read_audit(role, grants) {
         return Ok(());
@@ -93,8 +93,8 @@ pub(crate) fn check_audit_grant(role: Role, grants: Option<&Grants>) -> Result<(
     if may_read_audit(role, None) == may_read_audit(role, grants) {
         return Ok(());
     }
-    let detail =
-        "_audit, _access, _erasures, _holds, _indexes and _policies need the grant read:_audit";
+    let detail = "_audit, _access, _append_rules, _erasures, _holds, _indexes and _policies need \
+                  the grant read:_audit";
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 

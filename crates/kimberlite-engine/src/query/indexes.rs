@@ -38,10 +38,7 @@ pub(crate) async fn set_index(
 
 fn declaration(request: SetIndexRequest, caller: &Caller) -> Result<FieldIndex, Error> {
     let SetIndexRequest { streams, path, .. } = request;
-    if streams != "*" {
-        let named = |error: Error| Error { detail: format!("streams: {}", error.detail), ..error };
-        stream_names::check(&streams).map_err(named)?;
-    }
+    stream_names::check_pattern(&streams)?;
     let bytes = path.len() as u64;
     if bytes > limit::ATTRIBUTE_BYTES {
         return Err(Error::limit("the length of path in bytes", bytes, limit::ATTRIBUTE_BYTES));

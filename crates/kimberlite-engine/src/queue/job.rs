@@ -18,7 +18,7 @@ use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
-use crate::state::{Command, FieldIndex, View};
+use crate::state::{AppendRule, Command, FieldIndex, Requirements, View};
 
 /// The largest append, in bytes, that is copied about as quickly as one thread wakes another.
 const MAX_INLINE_APPEND_BYTES: usize = 256 << 10;
@@ -52,6 +52,10 @@ pub(crate) enum WriteOperation {
         caller: Arc<Caller>,
         index: Box<FieldIndex>,
         is_dropped: bool,
+    },
+    SetAppendRule {
+        caller: Arc<Caller>,
+        rule: Box<AppendRule>,
     },
     Quota {
         tenant_id: u64,
@@ -249,6 +253,8 @@ pub(crate) struct StreamEvents {
     pub(crate) events: AppendEvents,
     /// `None` for the principal's number, which only the committer knows.
     pub(crate) writer: Option<BlockWriter>,
+    /// What every event is already known to have, so that the committer need not check it.
+    pub(crate) verified: Requirements,
 }
 
 #[derive(Debug)]
@@ -276,6 +282,16 @@ pub(crate) enum AppendEvents {
 }
 
 impl AppendEvents {
+    /// The events in order, in one or several batches.
+    pub(crate) fn batches(&self) -> impl Iterator<Item = &EventBatch> {
+        let (whole, bodies) = match self {
+            AppendEvents::Small(batch) => (Some(batch), &[][..]),
+            AppendEvents::Separate(bodies) => (Some(&bodies.events), &[][..]),
+            AppendEvents::Bodies(bodies) => (None, &bodies[..]),
+        };
+        whole.into_iter().chain(bodies.iter().map(|body| &body.events))
+    }
+
     pub(crate) fn count(&self) -> u32 {
         match self {
             AppendEvents::Small(batch) => batch.count(),
@@ -403,7 +419,7 @@ impl CommitJob {
                 WriteOperation::Reader { change, .. } => change.bytes(),
                 // The audit record has two definitions, whose escapes may take six bytes each.
                 WriteOperation::SetView { .. } => 14 * kimberlite_wire::limit::VIEW_BYTES as usize,
-                WriteOperation::SetIndex { .. } => 16 << 10,
+                WriteOperation::SetIndex { .. } | WriteOperation::SetAppendRule { .. } => 16 << 10,
                 // The change and its audit record both contain its names.
                 WriteOperation::Retention { .. } | WriteOperation::Quota { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {

@@ -309,7 +309,8 @@ impl Snapshot for TenantSnapshot {
             index: path.declared.clone(),
         });
         let (holds, policies) = (holds.collect(), policies.collect());
-        Ok(RetentionRows { holds, policies, indexes: indexes.collect() })
+        let append_rules = self.applied.catalogue().append_rules(self.tenant_id).to_vec();
+        Ok(RetentionRows { holds, policies, indexes: indexes.collect(), append_rules })
     }
 
     fn indexes(&self) -> Vec<Arc<IndexedPath>> {

@@ -11,7 +11,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo};
 use super::erasure_rows::{Attestation, ErasureRow};
 use super::field_keys::IndexedPath;
 use crate::blocks::PartialReads;
-use crate::state::{AppliedState, FieldIndex, Hold, Policy, Stream, View};
+use crate::state::{AppendRule, AppliedState, FieldIndex, Hold, Policy, Stream, View};
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -55,7 +55,7 @@ pub trait Snapshot: Send + Sync {
         Vec::new()
     }
 
-    /// The rows of `_holds`, `_indexes` and `_policies`, or PERMISSION_DENIED.
+    /// The rows of `_append_rules`, `_holds`, `_indexes` and `_policies`, or PERMISSION_DENIED.
     #[doc(hidden)]
     fn retention(&self) -> Result<RetentionRows, Error> {
         Ok(RetentionRows::default())
@@ -98,12 +98,13 @@ pub struct RemovalRow {
     pub(crate) reference: Option<[u8; 32]>,
 }
 
-/// A tenant's holds, policies and indexes, with the names of their streams.
+/// A tenant's holds, policies, indexes and append rules, with the names of their streams.
 #[derive(Default)]
 pub struct RetentionRows {
     pub(crate) holds: Vec<HoldRow>,
     pub(crate) policies: Vec<PolicyRow>,
     pub(crate) indexes: Vec<IndexRow>,
+    pub(crate) append_rules: Vec<AppendRule>,
 }
 
 pub(crate) struct IndexRow {

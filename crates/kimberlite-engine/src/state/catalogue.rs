@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{DataClass, Error, ErrorCode, Place};
 
+use super::append_rule::AppendRule;
 use super::field_index::FieldIndex;
 use super::former_streams::FormerStream;
 use super::group_changes::GroupChanges;
@@ -49,6 +50,8 @@ pub(crate) struct Catalogue {
     pub(crate) has_views: bool,
     /// Whether the log has ever had an index on a field.
     pub(crate) has_indexes: bool,
+    /// Whether the log has ever had an append rule.
+    pub(crate) has_append_rules: bool,
     /// Whether the log has ever had a quota.
     pub(crate) has_quotas: bool,
 }
@@ -102,6 +105,8 @@ pub(crate) struct Tenant {
     pub(crate) views: Arc<Views>,
     /// In the order of their creation.
     pub(crate) indexes: Vec<Arc<FieldIndex>>,
+    /// In the order of their last change.
+    pub(crate) append_rules: Vec<AppendRule>,
     /// Set while its blocks are counted: for a quota, or for one that is about to be set.
     pub(crate) metered: Option<Quota>,
 }
@@ -256,6 +261,7 @@ impl Catalogue {
             retention: Arc::default(),
             views: Arc::default(),
             indexes: Vec::new(),
+            append_rules: Vec::new(),
             deleted_names: NameSummary::default(),
             metered: None,
         };
@@ -439,6 +445,23 @@ impl Catalogue {
         let tenants = self.tenants.keys().take_while(|_| self.has_indexes);
         let live = tenants.filter_map(|id| Some((*id, self.tenant(*id)?)));
         live.flat_map(|(id, tenant)| tenant.indexes.iter().map(move |index| (id, index)))
+    }
+
+    /// Replaces or drops the rule for the same streams. False if the tenant does not exist.
+    pub(super) fn set_append_rule(&mut self, tenant_id: u64, rule: AppendRule) -> bool {
+        let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
+            return false;
+        };
+        self.has_append_rules = true;
+        tenant.append_rules.retain(|other| !other.has_scope_of(&rule));
+        tenant.append_rules.extend((!rule.requires.is_empty()).then_some(rule));
+        true
+    }
+
+    /// A tenant's append rules; none if it does not exist.
+    pub(crate) fn append_rules(&self, tenant_id: u64) -> &[AppendRule] {
+        let tenant = self.has_append_rules.then(|| self.tenant(tenant_id)).flatten();
+        tenant.map_or(&[], |tenant| &tenant.append_rules)
     }
 
     /// Whether a stream with this id was ever created.

@@ -31,6 +31,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 16, encode: deletions::encode_former, decode: deletions::decode_former },
     Section { tag: 17, encode: encode_indexes, decode: decode_indexes },
     Section { tag: 18, encode: deletions::encode_names, decode: deletions::decode_names },
+    Section { tag: 19, encode: encode_append_rules, decode: decode_append_rules },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -154,6 +155,31 @@ fn decode_indexes(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<
     while !reader.is_empty() {
         if !catalogue.set_index(u64::take(reader)?, Field::take(reader)?, false) {
             return Err(DecodeError::new("has an index of an unknown tenant"));
+        }
+    }
+    Ok(())
+}
+
+fn encode_append_rules(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_append_rules {
+        true.put(out);
+    }
+    for tenant_id in catalogue.tenant_ids() {
+        for rule in catalogue.append_rules(tenant_id) {
+            tenant_id.put(out);
+            rule.put(out);
+        }
+    }
+}
+
+fn decode_append_rules(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    catalogue.has_append_rules = bool::take(reader)?;
+    while !reader.is_empty() {
+        if !catalogue.set_append_rule(u64::take(reader)?, Field::take(reader)?) {
+            return Err(DecodeError::new("has an append rule of an unknown tenant"));
         }
     }
     Ok(())

@@ -7,6 +7,7 @@
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 
+use super::append_rule::AppendRule;
 use super::erasure_notes::ErasureNote;
 use super::field_index::FieldIndex;
 use super::group_changes::{GroupAdvance, GroupChanges};
@@ -52,6 +53,8 @@ pub(crate) enum Command {
     SetView { tenant_id: u64, view: View },
     /// Creates or drops an index on a field. It needs member format 4.
     SetIndex { tenant_id: u64, index: FieldIndex, is_dropped: bool },
+    /// Replaces or drops an append rule. It needs member format 4.
+    SetAppendRule { tenant_id: u64, rule: AppendRule },
     /// Changes a tenant's quota or its usage. It needs member format 3.
     ChangeQuota { tenant_id: u64, change: QuotaChange },
     /// Records the progress of an erasure. It needs member format 3.
@@ -148,6 +151,11 @@ impl Command {
                 tenant_id.put(out_ref);
                 index.put(out_ref);
                 is_dropped.put(out_ref);
+            }
+            Command::SetAppendRule { tenant_id, rule } => {
+                25u8.put(out_ref);
+                tenant_id.put(out_ref);
+                rule.put(out_ref);
             }
             Command::ChangeQuota { tenant_id, change } => {
                 21u8.put(out_ref);
@@ -253,6 +261,9 @@ impl Command {
                 index: Field::take(reader)?,
                 is_dropped: bool::take(reader)?,
             },
+            25 => {
+                Command::SetAppendRule { tenant_id: u64::take(reader)?, rule: Field::take(reader)? }
+            }
             _ => return Ok(None),
         }))
     }
@@ -291,6 +302,7 @@ mod tests {
             Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes: extended },
             Command::AdvanceGroup(advance),
             Command::SetIndex { tenant_id: 7, index: FieldIndex::default(), is_dropped: true },
+            Command::SetAppendRule { tenant_id: 7, rule: AppendRule::default() },
             Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },
         ]
     }

@@ -2,6 +2,8 @@
 
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
+use super::stream_names;
+
 /// One declaration.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FieldIndex {
@@ -22,12 +24,7 @@ impl FieldIndex {
 
     /// Whether it includes the stream with this name. Internal streams are never included.
     pub(crate) fn includes(&self, name: &str) -> bool {
-        let has_prefix = |prefix: &str| {
-            let start = name.as_bytes().get(..prefix.len());
-            start.is_some_and(|start| start.eq_ignore_ascii_case(prefix.as_bytes()))
-        };
-        !name.starts_with('_')
-            && self.prefix().map_or_else(|| self.streams.eq_ignore_ascii_case(name), has_prefix)
+        stream_names::matches(&self.streams, name)
     }
 
     pub(crate) fn has_definition(&self, other: &FieldIndex) -> bool {

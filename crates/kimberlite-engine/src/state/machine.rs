@@ -309,6 +309,12 @@ impl EngineStateMachine {
                     return Err(Error::new(ErrorCode::Corruption, detail));
                 }
             }
+            Command::SetAppendRule { tenant_id, rule } => {
+                if !catalogue.set_append_rule(tenant_id, rule) {
+                    let detail = format!("entry {index} has an append rule of an unknown tenant");
+                    return Err(Error::new(ErrorCode::Corruption, detail));
+                }
+            }
             Command::SetReader { tenant_id, name, record } => {
                 self.has_changed_readers = true;
                 if !catalogue.set_reader(tenant_id, name, record) {

@@ -3,6 +3,7 @@
 //! Readers share [`AppliedState`]; the committer alone owns [`EngineStateMachine`]. Invariant: the
 //! state changes only by applying committed entries, at recovery as while the database runs.
 
+mod append_rule;
 mod applied;
 mod apply_records;
 mod backups;
@@ -55,6 +56,7 @@ mod value_window;
 mod views;
 mod worker_group;
 
+pub(crate) use self::append_rule::{AppendRule, Requirements};
 pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::backups::Backups;
 pub use self::backups::UNLISTED_BACKUPS;

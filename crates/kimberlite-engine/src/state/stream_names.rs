@@ -52,6 +52,22 @@ pub(crate) fn check(name: &str) -> Result<(), Error> {
     }
 }
 
+/// Validates the argument `streams`: a stream's name, or a prefix followed by `*`.
+pub(crate) fn check_pattern(streams: &str) -> Result<(), Error> {
+    let named = |error: Error| Error { detail: format!("streams: {}", error.detail), ..error };
+    if streams == "*" { Ok(()) } else { check(streams).map_err(named) }
+}
+
+/// Whether a name, or a prefix followed by `*`, includes a stream. It never includes internal ones.
+pub(crate) fn matches(pattern: &str, name: &str) -> bool {
+    let has_prefix = |prefix: &str| {
+        let start = name.as_bytes().get(..prefix.len());
+        start.is_some_and(|start| start.eq_ignore_ascii_case(prefix.as_bytes()))
+    };
+    !name.starts_with('_')
+        && pattern.strip_suffix('*').map_or_else(|| pattern.eq_ignore_ascii_case(name), has_prefix)
+}
+
 #[cfg(test)]
 mod tests {
     use kimberlite_wire::ErrorCode;

@@ -3,6 +3,7 @@
 mod access_model;
 mod access_table;
 mod append_read;
+mod append_rules;
 mod audit;
 mod audit_refusals;
 mod audit_subjects;

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 52] = [
+const OPERATIONS: [(Operation, Role); 53] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -64,6 +64,7 @@ const OPERATIONS: [(Operation, Role); 52] = [
     (Operation::WaitForReader, Role::Reader),
     (Operation::SetView, Role::Admin),
     (Operation::SetIndex, Role::Admin),
+    (Operation::SetAppendRule, Role::Admin),
     (Operation::SetPolicy, Role::Admin),
     (Operation::PlaceHold, Role::Admin),
     (Operation::ReleaseHold, Role::Admin),
@@ -203,6 +204,10 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             streams: "*".into(),
             path: "mrn".into(),
             is_dropped: false,
+        }),
+        Operation::SetAppendRule => Request::SetAppendRule(kimberlite_wire::SetAppendRuleRequest {
+            streams: "*".into(),
+            ..Default::default()
         }),
         Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest { name }),
         Operation::ListTenants => Request::ListTenants(ListTenantsRequest {}),

@@ -307,6 +307,13 @@ static void put_ViewList_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_ViewList(cJSON *list, KmbField record) { put_ViewList_fields(put_list(list), record); }
 
+static void put_AppendRuleChange_fields(cJSON *list, KmbField record) {
+  convert_bool(list, field_of(record, "changed", NULL));
+  convert_number(list, field_of(record, "position", NULL));
+}
+
+__attribute__((unused)) static void convert_AppendRuleChange(cJSON *list, KmbField record) { put_AppendRuleChange_fields(put_list(list), record); }
+
 static void put_TenantUsage_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "used_bytes", NULL));
   convert_number(list, field_of(record, "quota_bytes", NULL));
@@ -519,6 +526,12 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "streams", "streams", "path", "path", NULL };
     TRY(invoke(KMB_INVOKE_DROP_INDEX, false, names, a, &out));
     put_IndexChange_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "set_append_rule") == 0) {
+    const char *const names[] = { "streams", "streams", "require_json", "require_json", "require_subject", "require_subject", NULL };
+    TRY(invoke(KMB_INVOKE_SET_APPEND_RULE, false, names, a, &out));
+    put_AppendRuleChange_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "set_quota") == 0) {

@@ -41,9 +41,11 @@ impl ErrorReason {
             Self::UnknownTable => ErrorCode::QuerySyntax,
             Self::DamagedBlock => ErrorCode::Corruption,
             Self::UnknownRelayedWrite => ErrorCode::Protocol,
-            Self::AddressInUse | Self::InsecureListener | Self::UnknownType | Self::InvalidData => {
-                ErrorCode::InvalidArgument
-            }
+            Self::AddressInUse
+            | Self::InsecureListener
+            | Self::UnknownType
+            | Self::InvalidData
+            | Self::RuleViolated => ErrorCode::InvalidArgument,
         }
     }
 

@@ -181,6 +181,16 @@ struct CreateViewOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `set_append_rule`. Set them by name, because later versions may add more.
+struct SetAppendRuleOptions : private internal::Extensible {
+  /// Rejects events whose data is not valid JSON.
+  bool require_json = false;
+  /// Rejects events without a subject.
+  bool require_subject = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The result of setting a retention policy.
 struct SetPolicyResult {
   /// The number of existing streams that the policy applies to.
@@ -604,6 +614,14 @@ struct ViewList {
   std::vector<ViewInfo> views{};
 };
 
+/// The result of setting an append rule.
+struct AppendRuleChange : private internal::Extensible {
+  /// Whether this call created, changed or dropped the rule.
+  bool changed{};
+  /// The position after which the change applies.
+  Position position{};
+};
+
 /// A tenant's storage usage and quota.
 struct TenantUsage {
   /// The stored size of its retained events, before compression.
@@ -914,6 +932,13 @@ inline ViewInfo read_view_info(RecordReader r) {
 inline ViewList read_view_list(RecordReader r) {
   ViewList result;
   result.views = r.nested().elements([](RecordReader &e) { return read_view_info(e.nested()); });
+  return result;
+}
+
+inline AppendRuleChange read_append_rule_change(RecordReader r) {
+  AppendRuleChange result;
+  result.changed = r.number() != 0;
+  result.position = r.number();
   return result;
 }
 
@@ -1399,6 +1424,21 @@ class AdminCalls {
     arguments.add("path", path);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_DROP_INDEX, arguments, options.timeout, internal::read_index_change);
+  }
+
+  /// Makes streams reject new events without valid JSON or without a subject. It replaces the
+  /// earlier rule for the same name or prefix; without options, it drops that rule. The table
+  /// `_append_rules` lists the rules.
+  /// @param streams A stream's name, or a prefix followed by `*`.
+  /// @param options The options.
+  /// @return `AppendRuleChange`
+  auto set_append_rule(std::string_view streams, const SetAppendRuleOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("streams", streams);
+    if (options.require_json) arguments.add("require_json", 1U);
+    if (options.require_subject) arguments.add("require_subject", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SET_APPEND_RULE, arguments, options.timeout, internal::read_append_rule_change);
   }
 
   /// Limits the stored size of a tenant's retained events; requires the admin role on all tenants.

@@ -132,6 +132,9 @@ enum class ErrorReason : std::uint32_t {
   /// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
   /// dropped.
   ErasedEventId = 16,
+  /// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+  /// value is the event's index in its append.
+  RuleViolated = 17,
 };
 
 /// The name in the contract, the same in every language.
@@ -154,6 +157,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::InvalidData: return "InvalidData";
     case ErrorReason::QuotaExceeded: return "QuotaExceeded";
     case ErrorReason::ErasedEventId: return "ErasedEventId";
+    case ErrorReason::RuleViolated: return "RuleViolated";
   }
   return "unknown";
 }
@@ -372,6 +376,8 @@ inline constexpr std::uint64_t retention_rules = 65536;
 inline constexpr std::uint64_t views_per_tenant = 1024;
 /// Indexes on JSON fields per tenant.
 inline constexpr std::uint64_t indexes_per_tenant = 64;
+/// Append rules per tenant.
+inline constexpr std::uint64_t append_rules_per_tenant = 256;
 /// A view's query and column declarations, together.
 inline constexpr std::uint64_t view_bytes = 32768;
 /// The longest retention period: 200 years.

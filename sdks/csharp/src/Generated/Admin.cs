@@ -647,6 +647,28 @@ namespace Kimberlite.Client
                 r => IndexChange.Read(r),
                 cancellationToken);
 
+        /// <summary>Makes streams reject new events without valid JSON or without a subject. It
+        /// replaces the earlier rule for the same name or prefix; without options, it drops that
+        /// rule. The table <c>_append_rules</c> lists the rules.</summary>
+        /// <param name="streams">A stream's name, or a prefix followed by <c>*</c>.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<AppendRuleChange> SetAppendRuleAsync(
+            string streams,
+            SetAppendRuleOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("set_append_rule"),
+                77,
+                call =>
+                {
+                    call.Add("streams", streams);
+                    options?.AddTo(call);
+                },
+                r => AppendRuleChange.Read(r),
+                cancellationToken);
+
         /// <summary>Limits the stored size of a tenant's retained events; requires the admin role
         /// on all tenants. Writes that would exceed the quota fail with
         /// <c>LIMIT_EXCEEDED</c>.</summary>
@@ -1395,6 +1417,28 @@ namespace Kimberlite.Client
             if (Replace)
             {
                 call.Add("replace", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.SetAppendRuleAsync"/>.</summary>
+    public sealed class SetAppendRuleOptions
+    {
+        /// <summary>Rejects events whose data is not valid JSON.</summary>
+        public bool RequireJson { get; set; }
+
+        /// <summary>Rejects events without a subject.</summary>
+        public bool RequireSubject { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (RequireJson)
+            {
+                call.Add("require_json", true);
+            }
+            if (RequireSubject)
+            {
+                call.Add("require_subject", true);
             }
         }
     }
@@ -2275,6 +2319,22 @@ namespace Kimberlite.Client
         internal static ViewList Read(RecordReader r) => new ViewList
         {
             Views = r.Nested().Elements(r => ViewInfo.Read(r.Nested())),
+        };
+    }
+
+    /// <summary>The result of setting an append rule.</summary>
+    public sealed class AppendRuleChange
+    {
+        /// <summary>Whether this call created, changed or dropped the rule.</summary>
+        public bool Changed { get; init; }
+
+        /// <summary>The position after which the change applies.</summary>
+        public long Position { get; init; }
+
+        internal static AppendRuleChange Read(RecordReader r) => new AppendRuleChange
+        {
+            Changed = r.Number() != 0,
+            Position = r.Number(),
         };
     }
 

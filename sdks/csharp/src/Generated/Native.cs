@@ -302,6 +302,10 @@ namespace Kimberlite.Client
         /// redelivery can be dropped.</summary>
         internal const uint ReasonErasedEventId = 16;
 
+        /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing
+        /// was stored. The value is the event's index in its append.</summary>
+        internal const uint ReasonRuleViolated = 17;
+
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;
 

@@ -72,6 +72,9 @@ namespace Kimberlite.Client
         /// <summary>EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a
         /// redelivery can be dropped.</summary>
         ErasedEventId = 16,
+        /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing
+        /// was stored. The value is the event's index in its append.</summary>
+        RuleViolated = 17,
     }
 
     /// <summary>The severity of a log message.</summary>
@@ -221,6 +224,9 @@ namespace Kimberlite.Client
 
         /// <summary>Indexes on JSON fields per tenant.</summary>
         public const int IndexesPerTenant = 64;
+
+        /// <summary>Append rules per tenant.</summary>
+        public const int AppendRulesPerTenant = 256;
 
         /// <summary>A view's query and column declarations, together.</summary>
         public const int ViewBytes = 32768;

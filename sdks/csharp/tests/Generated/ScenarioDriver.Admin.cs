@@ -43,6 +43,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "ListViewsAsync",
             "CreateIndexAsync",
             "DropIndexAsync",
+            "SetAppendRuleAsync",
             "SetQuotaAsync",
             "TenantUsageAsync",
         };
@@ -270,6 +271,14 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.DropIndexAsync(a.Text("streams"), a.Text("path"));
                 return result;
             }
+            if (op == "set_append_rule")
+            {
+                var options = new SetAppendRuleOptions();
+                if (a.Has("require_json")) options.RequireJson = a.Flag("require_json");
+                if (a.Has("require_subject")) options.RequireSubject = a.Flag("require_subject");
+                var result = await client.SetAppendRuleAsync(a.Text("streams"), options);
+                return result;
+            }
             if (op == "set_quota")
             {
                 var result = await client.SetQuotaAsync(a.Number("tenant"), a.Number("quota_bytes"));
@@ -363,6 +372,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             DropViewResult r => new object[] { r.Dropped, r.Position },
             ViewInfo r => new object[] { r.Name, r.Sql, r.Columns, r.Version, r.CreatedBy, r.CreatedNs },
             ViewList r => new object[] { r.Views },
+            AppendRuleChange r => new object[] { r.Changed, r.Position },
             TenantUsage r => new object[] { r.UsedBytes, r.QuotaBytes, r.Position },
             _ => value,
         };

@@ -181,6 +181,8 @@ const (
 	ReasonQuotaExceeded = 15
 	// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped.
 	ReasonErasedEventID = 16
+	// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append.
+	ReasonRuleViolated = 17
 )
 
 // The result of a worker's handler.

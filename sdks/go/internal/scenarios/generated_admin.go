@@ -236,6 +236,16 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 	case "drop_index":
 		result, err := client.DropIndex(ctx, a.text("streams"), a.text("path"))
 		return result, err
+	case "set_append_rule":
+		var options kimberlite.SetAppendRuleOptions
+		if a.has("require_json") {
+			options.RequireJson = a["require_json"] == true
+		}
+		if a.has("require_subject") {
+			options.RequireSubject = a["require_subject"] == true
+		}
+		result, err := client.SetAppendRule(ctx, a.text("streams"), options)
+		return result, err
 	case "set_quota":
 		result, err := client.SetQuota(ctx, a.number("tenant"), a.number("quota_bytes"))
 		return result, err

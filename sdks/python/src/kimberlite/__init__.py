@@ -90,6 +90,7 @@ if TYPE_CHECKING:
     )
     from kimberlite._transfers import Transferred
     from kimberlite.admin import (
+        AppendRuleChange,
         BlockingEvent,
         BlockingEvents,
         ClockConfirmation,
@@ -144,13 +145,13 @@ else:
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
         "admin": """
-            BlockingEvent BlockingEvents ClockConfirmation ClockStatus CreateViewResult
-            DeleteStreamResult DropViewResult ErasureReaders ErasureReceipt ErasureSettlement
-            EventRange ExpireResult GroupStatus HistoryReport IndexChange IssuedProof MemberRemoval
-            ParkedEvent ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult
-            RemovalNotice RemovalStatus RewindResult SetPolicyResult TenantUsage TokenIdentity
-            VerifiedCheckpoint ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint
-            verify_proof
+            AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
+            CreateViewResult DeleteStreamResult DropViewResult ErasureReaders ErasureReceipt
+            ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport IndexChange
+            IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus PlaceHoldResult
+            ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult SetPolicyResult
+            TenantUsage TokenIdentity VerifiedCheckpoint ViewInfo ViewList WaitResult
+            parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -178,6 +179,7 @@ __all__ = [
     "Append",
     "AppendKey",
     "AppendResult",
+    "AppendRuleChange",
     "AsyncClient",
     "AsyncCursor",
     "AsyncEventTable",

@@ -844,6 +844,9 @@ class Limit:
     INDEXES_PER_TENANT: Final = 64
     """Indexes on JSON fields per tenant."""
 
+    APPEND_RULES_PER_TENANT: Final = 256
+    """Append rules per tenant."""
+
     VIEW_BYTES: Final = 32768
     """A view's query and column declarations, together."""
 

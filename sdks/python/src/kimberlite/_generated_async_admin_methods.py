@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from kimberlite._events import StreamId
     from kimberlite._results import ReaderInfo, StreamInfo, Verification
     from kimberlite.admin import (
+        AppendRuleChange,
         BlockingEvents,
         ClockConfirmation,
         ClockStatus,
@@ -871,6 +872,37 @@ class AsyncAdminMethods:
         call.text("path", path)
         operation = call.operation("drop_index", self._handle, timeout_ms)
         return read_index_change(await self._queue.run(operation))
+
+    async def set_append_rule(
+        self: Any,
+        streams: str,
+        *,
+        require_json: bool = False,
+        require_subject: bool = False,
+        timeout_ms: int | None = None,
+    ) -> AppendRuleChange:
+        """Makes streams reject new events without valid JSON or without a subject. It replaces the
+        earlier rule for the same name or prefix; without options, it drops that rule. The table
+        `_append_rules` lists the rules.
+
+        :param streams:
+            A stream's name, or a prefix followed by `*`.
+        :param require_json:
+            Rejects events whose data is not valid JSON.
+        :param require_subject:
+            Rejects events without a subject.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_append_rule_change
+
+        call = Invocation(77)
+        call.text("streams", streams)
+        if require_json is not False:
+            call.flag("require_json", require_json)
+        if require_subject is not False:
+            call.flag("require_subject", require_subject)
+        operation = call.operation("set_append_rule", self._handle, timeout_ms)
+        return read_append_rule_change(await self._queue.run(operation))
 
     async def set_quota(
         self: Any,

@@ -59,6 +59,10 @@ class ErrorReason(enum.IntEnum):
     """EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
     dropped."""
 
+    RULE_VIOLATED = 17
+    """INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+    value is the event's index in its append."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

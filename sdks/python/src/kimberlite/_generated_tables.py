@@ -36,6 +36,13 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
         ],
         ["id", "subject", "stream"],
     ),
+    "_append_rules": (
+        [
+            "*",
+            "created_ns",
+        ],
+        ["streams"],
+    ),
     "_audit": (
         [
             "*",

@@ -888,6 +888,36 @@ def read_view_list(r: Reader) -> ViewList:
     )
 
 
+@dataclasses.dataclass(frozen=True, init=False)
+class AppendRuleChange:
+    """The result of setting an append rule."""
+
+    changed: bool
+    """Whether this call created, changed or dropped the rule."""
+    position: Position
+    """The position after which the change applies."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        changed: bool,
+        position: Position,
+    ) -> None:
+        vars(self).update(
+            changed=changed,
+            position=position,
+        )
+
+
+def read_append_rule_change(r: Reader) -> AppendRuleChange:
+    return AppendRuleChange(
+        changed=bool(r.number()),
+        position=Position(r.number()),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class TenantUsage:
     """A tenant's storage usage and quota."""
@@ -966,6 +996,7 @@ def parse_removal_notice(
 
 
 __all__ = [
+    "AppendRuleChange",
     "BlockingEvent",
     "BlockingEvents",
     "ClockConfirmation",

@@ -351,6 +351,17 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'set_append_rule': {
+      const result = await client.setAppendRule(
+        a.text('streams'),
+        {
+          ...a.call,
+          ...(a.has('require_json') && { requireJson: a.flag('require_json') }),
+          ...(a.has('require_subject') && { requireSubject: a.flag('require_subject') }),
+        },
+      );
+      return result;
+    }
     case 'set_quota': {
       const result = await client.setQuota(
         a.number('tenant'),

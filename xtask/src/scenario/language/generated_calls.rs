@@ -394,6 +394,13 @@ pub const CALLS: &[Shape] = &[
         results: &[("changed", Bool), ("position", Number)],
     },
     Shape {
+        name: "set_append_rule",
+        shows: "",
+        required: 1,
+        arguments: &[("streams", Text), ("require_json", Bool), ("require_subject", Bool)],
+        results: &[("changed", Bool), ("position", Number)],
+    },
+    Shape {
         name: "set_quota",
         shows: "",
         required: 2,

@@ -23,6 +23,7 @@ use crate::sql::tables::{
     RetentionTable, StreamListTable, StreamTable, VIEWS_TABLE, ViewsTable,
 };
 use crate::sql::{ACCESS_TABLE, ALL_EVENTS, EventTable, HoldRow, IndexRow, PolicyRow, STREAM_LIST};
+use crate::state::AppendRule;
 use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
@@ -101,6 +102,8 @@ impl<'a> Compiler<'a> {
             self.add(name, RetentionTable::<PolicyRow>::new(state)?);
         } else if name.eq_ignore_ascii_case(IndexRow::TABLE) {
             self.add(name, RetentionTable::<IndexRow>::new(state)?);
+        } else if name.eq_ignore_ascii_case(AppendRule::TABLE) {
+            self.add(name, RetentionTable::<AppendRule>::new(state)?);
         } else if name.eq_ignore_ascii_case(VIEWS_TABLE) {
             self.add(name, ViewsTable(state));
         } else if name.eq_ignore_ascii_case(REMOVALS_TABLE) {

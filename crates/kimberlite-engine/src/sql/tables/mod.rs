@@ -62,6 +62,7 @@ mod tests {
     use super::virtual_table::VirtualTable;
     use super::*;
     use crate::sql::snapshot::{HoldRow, IndexRow, PolicyRow};
+    use crate::state::AppendRule;
 
     fn columns_of<T: VirtualTable>() -> BTreeSet<&'static str> {
         let (_, definitions) = T::schema().to_str().unwrap().split_once('(').unwrap();
@@ -77,6 +78,7 @@ mod tests {
         assert_eq!(set(STREAM_COLUMNS), columns_of::<StreamTable>());
         let schemas = [
             ("_access", columns_of::<AccessTable>()),
+            ("_append_rules", columns_of::<RetentionTable<AppendRule>>()),
             ("_audit", columns_of::<AuditTable>()),
             ("_erasures", columns_of::<ErasuresTable>()),
             ("_events", columns_of::<AllEventsTable>()),

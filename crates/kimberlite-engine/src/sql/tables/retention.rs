@@ -1,4 +1,4 @@
-//! The tables `_holds`, `_indexes` and `_policies`.
+//! The tables `_append_rules`, `_holds`, `_indexes` and `_policies`.
 
 use std::ffi::{CStr, c_int};
 use std::marker::PhantomData;
@@ -11,6 +11,7 @@ use super::operands::Operands;
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::running::QueryState;
 use crate::sql::snapshot::{HoldRow, IndexRow, PolicyRow, RetentionRows};
+use crate::state::AppendRule;
 
 /// A row of one of these tables.
 pub(crate) trait RetentionRow: Sized + 'static {
@@ -87,6 +88,28 @@ impl RetentionRow for IndexRow {
             3 => Cell::Text(self.index.created_by.as_bytes()),
             4 => Cell::unsigned(self.index.created_ns / 1_000_000_000),
             5 => Cell::unsigned(self.index.created_ns),
+            _ => Cell::Null,
+        }
+    }
+}
+
+impl RetentionRow for AppendRule {
+    const TABLE: &'static str = "_append_rules";
+    const SCHEMA: &'static CStr = c"CREATE TABLE x(streams TEXT, require_json INTEGER, \
+        require_subject INTEGER, created_by TEXT, created INTEGER, created_ns INTEGER HIDDEN)";
+
+    fn all(rows: &RetentionRows) -> &[AppendRule] {
+        &rows.append_rules
+    }
+
+    fn cell(&self, column: c_int) -> Cell<'_> {
+        match column {
+            0 => Cell::Text(self.streams.as_bytes()),
+            1 => Cell::Integer(self.requires.json.into()),
+            2 => Cell::Integer(self.requires.subject.into()),
+            3 => Cell::Text(self.created_by.as_bytes()),
+            4 => Cell::unsigned(self.created_ns / 1_000_000_000),
+            5 => Cell::unsigned(self.created_ns),
             _ => Cell::Null,
         }
     }

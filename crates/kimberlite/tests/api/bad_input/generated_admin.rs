@@ -472,6 +472,18 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::drop_index", "streams", blocking.drop_index("", "x"));
     rejects(t, "Client::drop_index", "path", block_on(client.drop_index("x", "")));
     rejects(t, "blocking::Client::drop_index", "path", blocking.drop_index("x", ""));
+    rejects(
+        t,
+        "Client::set_append_rule",
+        "streams",
+        block_on(client.set_append_rule("", &SetAppendRuleOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::set_append_rule",
+        "streams",
+        blocking.set_append_rule("", &SetAppendRuleOptions::default()),
+    );
 }
 
 pub fn of_client(t: &mut Table) {
@@ -1041,6 +1053,18 @@ pub fn of_client(t: &mut Table) {
     rejects(t, "blocking::Client::drop_index", "streams", blocking.drop_index("", "x", &call));
     rejects(t, "Client::drop_index", "path", block_on(client.drop_index("x", "", &call)));
     rejects(t, "blocking::Client::drop_index", "path", blocking.drop_index("x", "", &call));
+    rejects(
+        t,
+        "Client::set_append_rule",
+        "streams",
+        block_on(client.set_append_rule("", &SetAppendRuleOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::set_append_rule",
+        "streams",
+        blocking.set_append_rule("", &SetAppendRuleOptions::default(), &call),
+    );
 
     rejects(t, "verify_proof", "proof", verify_proof("", "x", "x"));
     rejects(t, "verify_proof", "public_key", verify_proof("x", "", "x"));
@@ -1161,6 +1185,12 @@ fn builders(t: &mut Table) {
     t.holds("CreateViewOptions::replace", "any value", || {
         CreateViewOptions::default().replace(true).replace
     });
+    t.holds("SetAppendRuleOptions::require_json", "any value", || {
+        SetAppendRuleOptions::default().require_json(true).require_json
+    });
+    t.holds("SetAppendRuleOptions::require_subject", "any value", || {
+        SetAppendRuleOptions::default().require_subject(true).require_subject
+    });
 }
 
 fn records(t: &mut Table, client: &Client) {
@@ -1176,7 +1206,7 @@ fn records(t: &mut Table, client: &Client) {
     }
     for number in [
         6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33, 34,
-        35, 36, 37, 38, 70, 71, 72, 75, 76, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

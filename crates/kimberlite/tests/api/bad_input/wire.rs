@@ -118,6 +118,8 @@ fn messages(table: &mut Table) {
         SetViewResponse: [1; 7], "position";
         SetIndexRequest: [1; 7], "streams";
         SetIndexResponse: [1; 7], "position";
+        SetAppendRuleRequest: [1; 7], "streams";
+        SetAppendRuleResponse: [1; 7], "position";
         SetQuotaRequest: [1; 7], "tenant_id";
         SetQuotaResponse: [1; 7], "used_bytes";
         TenantUsageRequest: [1; 7], "tenant_id";

@@ -433,6 +433,12 @@ final class Abi {
     static final int REASON_ERASED_EVENT_ID = 16;
 
     /**
+     * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+     * value is the event's index in its append.
+     */
+    static final int REASON_RULE_VIOLATED = 17;
+
+    /**
      * The handler succeeded.
      */
     static final int HANDLER_HANDLED = 0;

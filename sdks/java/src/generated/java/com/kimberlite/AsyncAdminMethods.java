@@ -753,6 +753,41 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * Makes streams reject new events without valid JSON or without a subject. It replaces the
+     * earlier rule for the same name or prefix; without options, it drops that rule. The table
+     * {@code _append_rules} lists the rules.
+     *
+     * @param streams A stream's name, or a prefix followed by {@code *}.
+     * @return the result
+     */
+    public CompletableFuture<AppendRuleChange> setAppendRule(String streams) {
+        return setAppendRule(streams, SetAppendRuleOptions.DEFAULT);
+    }
+
+    /**
+     * Makes streams reject new events without valid JSON or without a subject. It replaces the
+     * earlier rule for the same name or prefix; without options, it drops that rule. The table
+     * {@code _append_rules} lists the rules.
+     *
+     * @param streams A stream's name, or a prefix followed by {@code *}.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<AppendRuleChange> setAppendRule(String streams, SetAppendRuleOptions options) {
+        Invocation call = new Invocation(77);
+        call.add("streams", streams);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, AppendRuleChange>() {
+            @Override
+            public AppendRuleChange apply(Invocation.Reader r) {
+                return AppendRuleChange.read(r);
+            }
+        };
+        return start(
+                call.operation("set_append_rule", 0, operations(), read));
+    }
+
+    /**
      * Limits the stored size of a tenant's retained events; requires the admin role on all tenants.
      * Writes that would exceed the quota fail with {@code LIMIT_EXCEEDED}.
      *

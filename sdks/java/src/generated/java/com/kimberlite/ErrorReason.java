@@ -89,7 +89,13 @@ public enum ErrorReason {
      * EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
      * dropped.
      */
-    ERASED_EVENT_ID;
+    ERASED_EVENT_ID,
+
+    /**
+     * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
+     * value is the event's index in its append.
+     */
+    RULE_VIOLATED;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -109,6 +115,7 @@ public enum ErrorReason {
             case 14 -> INVALID_DATA;
             case 15 -> QUOTA_EXCEEDED;
             case 16 -> ERASED_EVENT_ID;
+            case 17 -> RULE_VIOLATED;
             default -> UNSPECIFIED;
         };
     }

@@ -60,6 +60,11 @@ final class JdbcContract {
                             "inventory",
                             "data_class"),
                     List.of("id", "subject", "stream"))),
+            Map.entry("_append_rules", new Table(
+                    List.of(
+                            "*",
+                            "created_ns"),
+                    List.of("streams"))),
             Map.entry("_audit", new Table(
                     List.of(
                             "*",

@@ -185,6 +185,11 @@ public final class Limits {
     public static final int INDEXES_PER_TENANT = 64;
 
     /**
+     * Append rules per tenant.
+     */
+    public static final int APPEND_RULES_PER_TENANT = 256;
+
+    /**
      * A view's query and column declarations, together.
      */
     public static final int VIEW_BYTES = 32768;

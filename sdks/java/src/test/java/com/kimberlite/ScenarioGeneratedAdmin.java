@@ -330,6 +330,19 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(c -> c.dropIndex(streams, path), c -> c.dropIndex(streams, path));
                 return result;
             }
+            case "set_append_rule" -> {
+                var streams = a.text("streams");
+                var chosen = SetAppendRuleOptions.DEFAULT;
+                if (a.has("require_json")) {
+                    chosen = chosen.withRequireJson(a.flag("require_json"));
+                }
+                if (a.has("require_subject")) {
+                    chosen = chosen.withRequireSubject(a.flag("require_subject"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.setAppendRule(streams, options), c -> c.setAppendRule(streams, options));
+                return result;
+            }
             case "set_quota" -> {
                 var tenantId = a.number("tenant");
                 var quotaBytes = a.number("quota_bytes");
@@ -483,6 +496,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof ViewList r) {
             return List.<Object>of(r.views());
+        }
+        if (value instanceof AppendRuleChange r) {
+            return List.<Object>of(r.changed(), r.position());
         }
         if (value instanceof TenantUsage r) {
             return List.<Object>of(r.usedBytes(), r.quotaBytes(), r.position());

@@ -1,0 +1,31 @@
+//! The command `rules`, and what its rules do to `append` and `import`.
+
+use crate::common::{Home, failed, words};
+
+/// An import stops before the batch with a bad event, names that event, and resumes once it is
+/// corrected. The rule is part of a backup.
+#[test]
+fn a_rule_stops_an_import_and_survives_a_restore() {
+    let home = Home::new();
+    home.ok(&words("streams create visits --class phi"));
+    failed(&home.run(&words("rules set visits")), 2, &["--require-json"]);
+    home.ok(&words("rules set visits --require-json"));
+    assert!(home.ok(&words("rules -f csv")).contains("visits,1,0,local,20"));
+
+    let import = words("import visits visits.txt --format lines --batch 2");
+    home.write("visits.txt", "1\n2\n3\nsecret\n");
+    for _ in 0..2 {
+        let result = home.run(&import);
+        failed(&result, 2, &["require_json", "event 4 of the input"]);
+        assert!(!result.err.contains("secret"));
+    }
+    home.write("visits.txt", "1\n2\n3\n4\n");
+    assert_eq!(home.ok(&import), "imported: 4 events, offsets 0 to 3\n");
+
+    home.ok(&words("backup offsite"));
+    home.ok(&words("restore offsite restored"));
+    failed(&home.run(&words("append visits x --address embedded:restored")), 2, &["require_json"]);
+    home.ok(&words("rules drop visits"));
+    failed(&home.run(&words("rules drop visits")), 3, &["no rule"]);
+    home.ok(&words("append visits x"));
+}
