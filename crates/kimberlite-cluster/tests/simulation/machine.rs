@@ -267,7 +267,10 @@ impl Machine {
             failures.push(error.clone());
             self.starts_at = u64::MAX;
         } else if let Err(error) = result {
-            let is_excused = self.disk.state().was_faulty && error.code == ErrorCode::Storage;
+            // A trap that a process springs as it ends hits the next one.
+            let was_faulty =
+                self.disk.state().was_faulty || error.detail.ends_with("a simulated error");
+            let is_excused = was_faulty && error.code == ErrorCode::Storage;
             assert!(is_excused, "m{} has failed: {error}", self.number);
             count("members that their disk stopped");
             self.starts_at = now() + within(1..=200);
