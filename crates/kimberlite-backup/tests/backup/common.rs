@@ -9,6 +9,7 @@ use kimberlite_backup::*;
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_log::{EntryDraft, EntryKind, FsDisk, LogEntry, LogOptions, MemberLog, ReadOnlyLog};
+use kimberlite_testbed::with_decompressed;
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{AppendRequest, CreateStreamRequest, EventBatch, Request, Response};
 use tempfile::TempDir;
@@ -152,8 +153,10 @@ pub fn renewing(store: Store) -> Store {
 /// Whether any file contains this text, also after decompression.
 pub fn contains(folder: &Path, text: &str) -> bool {
     files(folder).iter().filter(|file| !file.ends_with("reserve")).any(|file| {
-        let bytes = std::fs::read(file).unwrap();
-        String::from_utf8_lossy(&zstd::decode_all(&bytes[..]).unwrap_or(bytes)).contains(text)
+        // A running database may replace a file meanwhile.
+        let bytes = std::fs::read(file).unwrap_or_default();
+        let plain = zstd::decode_all(&bytes[..]).unwrap_or_else(|_| with_decompressed(&bytes));
+        String::from_utf8_lossy(&plain).contains(text)
     })
 }
 

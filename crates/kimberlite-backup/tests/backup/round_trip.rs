@@ -180,3 +180,28 @@ fn views_are_restored() {
         assert_eq!(rows, [(expected,)]);
     }
 }
+
+/// While a restore runs, all but two segments are compressed. At its end, all but the last one are.
+#[test]
+fn a_restore_compresses_as_it_writes() {
+    const SEGMENT_BYTES: u64 = 1 << 16;
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database
+        .append(200, 10_000)
+        .0
+        .compress_now(std::time::Duration::ZERO, &mut |_, _| true)
+        .unwrap();
+    place.back_up("db").unwrap();
+    let size = |folder: &str| -> u64 {
+        let is_segment = |file: &std::path::PathBuf| file.to_string_lossy().contains("segment-");
+        let segments = files(&place.path(folder)).into_iter().filter(is_segment);
+        segments.map(|file| file.metadata().map_or(0, |metadata| metadata.len())).sum()
+    };
+    let allowed = size("db") * 12 / 10 + 2 * SEGMENT_BYTES;
+    assert!(allowed < 200 * 10_000 / 4, "{allowed}");
+    let mut check = |_, _| assert!(size("new.restoring") <= allowed);
+    block_on(restore(&place.store(), &place.path("new"), Latest, &mut check)).unwrap();
+    assert!(size("new") <= allowed);
+    assert_eq!(verified(&place.path("new")).0, 200);
+}

@@ -55,6 +55,12 @@ impl EarlyIndex {
         }
     }
 
+    /// Returns once every segment that it has taken is indexed.
+    pub(super) fn settle(&mut self) {
+        self.wait();
+        self.indexer.run(&mut unthrottled);
+    }
+
     fn wait(&mut self) {
         // A panic was reported when it happened.
         let _ = self.thread.take().map(JoinHandle::join);

@@ -8,6 +8,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::early_index::EarlyIndex;
 use super::segment_file::{Framing, SegmentFile};
+use crate::disk::packed_writer::PackedWriter;
 use crate::disk::packing::PackingDisk;
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::encryption::probe::check_all_decrypted;
@@ -24,10 +25,12 @@ use crate::scan::SegmentScanner;
 
 /// No log has this many empty segments in a row; an entry that says so would fill the folder.
 const MAX_SEGMENT_STEP: u64 = 1024;
+/// No commit waits for these syncs, so they can be large.
+const COMPRESSED_BYTES_PER_SYNC: usize = 16 << 20;
 
 /// Writes a new log from given entries. It has their indexes, times and segments, but an id of its
 /// own, and nothing of the cluster that they may come from: every term is 1, and membership entries
-/// become blank ones. Segments with compacted blocks are packed.
+/// become blank ones. Each complete segment is compressed while the next is written.
 ///
 /// Before [`RestoredLog::finish`] has returned, the folder holds a part of the log that may open,
 /// so give it its name only afterwards.
@@ -39,8 +42,8 @@ pub struct RestoredLog {
     /// The segment that the last entry named. If `finish` sealed that one before the restore was
     /// interrupted, its remaining entries go into the active segment.
     last_segment: u64,
-    /// Syncs the previous segment while the next is written.
-    syncing: Option<JoinHandle<io::Result<()>>>,
+    /// Compresses or syncs the previous segment. Declared before the lock, like the index.
+    previous: Background,
     /// Declared before the lock, so that its thread ends first.
     index: Option<EarlyIndex>,
     _lock: Box<dyn DiskLock>,
@@ -71,7 +74,7 @@ impl RestoredLog {
             identity,
             active,
             last_segment: 1,
-            syncing: None,
+            previous: Background(None),
             index,
             _lock: lock,
         })
@@ -107,7 +110,8 @@ impl RestoredLog {
         if let Some(index) = &mut index {
             complete.into_iter().for_each(|summary| index.add(summary));
         }
-        Ok(RestoredLog { disk, identity, active, syncing: None, last_segment, index, _lock: lock })
+        let previous = Background(None);
+        Ok(RestoredLog { disk, identity, active, previous, last_segment, index, _lock: lock })
     }
 
     /// The id of the new log.
@@ -151,38 +155,73 @@ impl RestoredLog {
             // Only a complete segment can be packed.
             self.roll()?;
         }
-        let last = self.active.shut_down()?;
-        self.start_sync(last)?;
-        self.finish_sync()?;
+        self.active.shut_down()?.sync_data().map_err(|e| storage("sync a restored segment", &e))?;
+        self.previous.wait()?;
         self.index = None;
         self.disk.sync_names().map_err(|e| storage("sync the restored directory", &e))
     }
 
+    /// Waits until every complete segment is compressed and indexed, so that finishing is quick.
+    #[doc(hidden)]
+    pub fn settle(&mut self) -> Result<(), Error> {
+        self.index.iter_mut().for_each(EarlyIndex::settle);
+        self.previous.wait()
+    }
+
     /// Completes the active segment, and begins the next.
     fn roll(&mut self) -> Result<(), Error> {
-        let complete = self.active.seal(true)?;
-        self.start_sync(complete)?;
+        // Sealing may pack the segment, under the temporary name that compression uses.
+        self.previous.wait()?;
+        let (file, summary) = (self.active.seal(true)?, self.active.summary());
+        let (disk, number) = (self.disk.clone(), self.active.number());
+        let store = move || match compress(&disk, number, summary.end) {
+            // The copy needs room, but the segment may fit as it is.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => file.sync_data(),
+            result => result,
+        };
+        let thread = std::thread::Builder::new().name("kimberlite-pack".to_owned());
+        self.previous.0 = Some(thread.spawn(store).map_err(|e| storage("start a thread", &e))?);
         if let Some(index) = &mut self.index {
-            index.add(self.active.summary());
+            index.add(summary);
         }
-        let (next, cursor) = (self.active.number() + 1, self.active.cursor());
-        self.active = begin_segment(&self.disk, self.identity, next, cursor)?;
+        self.active = begin_segment(&self.disk, self.identity, number + 1, self.active.cursor())?;
         Ok(())
     }
+}
 
-    fn start_sync(&mut self, file: Arc<dyn DiskFile>) -> Result<(), Error> {
-        self.finish_sync()?;
-        let thread = std::thread::Builder::new().name("kimberlite-sync".to_owned());
-        let thread = thread.spawn(move || file.sync_data());
-        self.syncing = Some(thread.map_err(|e| storage("start a thread", &e))?);
-        Ok(())
-    }
+/// A thread that stores a segment. Dropping it waits, so that the directory is no longer in use.
+#[derive(Debug)]
+struct Background(Option<JoinHandle<io::Result<()>>>);
 
-    fn finish_sync(&mut self) -> Result<(), Error> {
-        let Some(thread) = self.syncing.take() else { return Ok(()) };
-        let synced = thread.join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")));
-        synced.map_err(|e| storage("sync a restored segment", &e))
+impl Background {
+    fn wait(&mut self) -> Result<(), Error> {
+        let Some(thread) = self.0.take() else { return Ok(()) };
+        let stored = thread.join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")));
+        stored.map_err(|e| storage("store a restored segment", &e))
     }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        // The restore has ended without this segment, and resuming checks it.
+        let _ = self.wait();
+    }
+}
+
+/// Durably replaces a sealed segment of this length by its compressed form.
+fn compress(disk: &PackingDisk, number: u64, len: u64) -> io::Result<()> {
+    let (file, header) = open_segment(disk, number)?;
+    // The backup may lack later removals, so the position 0 leaves them all to compaction.
+    let mut packed = PackedWriter::create(disk, header, len, 0)?.compressing()?;
+    packed.write_bytes = COMPRESSED_BYTES_PER_SYNC;
+    let mut piece = vec![0; len.min(1 << 20) as usize];
+    for start in (SEGMENT_HEADER_BYTES..len).step_by(piece.len()) {
+        piece.truncate((len - start) as usize);
+        let count = file.read_at(start, &mut piece)?;
+        packed.push(&piece[..count])?;
+    }
+    packed.finish()?;
+    packed.commit()
 }
 
 fn open_segment(disk: &dyn Disk, number: u64) -> io::Result<(Arc<dyn DiskFile>, SegmentHeader)> {

@@ -203,7 +203,7 @@ impl Node {
             for (sector, content) in (0..).zip(bytes.chunks_mut(480)) {
                 _ = file.read_at(sector * 480, content);
             }
-            String::from_utf8_lossy(&bytes).into_owned()
+            String::from_utf8_lossy(&kimberlite_testbed::with_decompressed(&bytes)).into_owned()
         };
         disk.list().unwrap().iter().filter(|name| *name != "reserve").map(read).collect()
     }
