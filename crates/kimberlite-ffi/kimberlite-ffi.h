@@ -2594,6 +2594,11 @@ typedef struct {
 #define KMB_ERR_REMOVED 35
 
 /**
+ * The tenant is moving, or has moved, to another database.
+ */
+#define KMB_ERR_TENANT_MOVED 36
+
+/**
  * A signed 64-bit integer.
  */
 #define KMB_PARAM_INT64 0

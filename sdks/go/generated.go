@@ -251,6 +251,9 @@ const (
 	// given in the error detail, or set skip_expired. To verify a stream with removals, use
 	// verify_history.
 	ErrRemoved ErrorCode = 35
+	// ErrTenantMoved: The tenant is moving, or has moved, to another database. Confirm the
+	// addresses in the error detail with your operator, and connect a new client to them.
+	ErrTenantMoved ErrorCode = 36
 )
 
 // text gives an error's name in the contract and what it means.
@@ -326,6 +329,8 @@ func (c ErrorCode) text() (name, message string) {
 		return "RETAINED", "A legal hold or retention policy forbids this change."
 	case ErrRemoved:
 		return "REMOVED", "The events have expired or were erased."
+	case ErrTenantMoved:
+		return "TENANT_MOVED", "The tenant is moving, or has moved, to another database."
 	}
 	return ErrUnknown.text()
 }

@@ -4,7 +4,8 @@
 //! A backup holds the log's entries without their frames, in objects that never change, in a
 //! [`Store`]: a folder or a bucket. [`back_up`] and [`follow`] add to it what a [`Source`] has,
 //! [`restore`] writes a new database from it, and [`repair`] takes single segments from any source.
-//! [`verify`] checks a whole backup without writing anything.
+//! [`verify`] checks a whole backup without writing anything. [`move_tenant`] restores one tenant
+//! from its running database, and hands it over to that copy.
 //!
 //! # Guarantees
 //!
@@ -54,7 +55,8 @@ pub use kimberlite_engine::LaterRule;
 pub use repair::{RepairedSegment, repair, repair_with};
 pub use report::{forget, register};
 pub use restore::{
-    ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint, RestoreReport, restore,
+    MoveOptions, MoveProgress, MoveStage, MoveState, ReappliedRemoval, RestoreOptions,
+    RestoreOutcome, RestorePoint, RestoreReport, cancel_move, describe_move, move_tenant, restore,
     restore_with, verify,
 };
 pub use server::MemberAccess;

@@ -116,9 +116,12 @@ impl Source {
 
     /// The backup in a store, as it is now.
     pub async fn backup(store: &Store) -> Result<Source, Error> {
-        let catalogue = Inventory::for_reading(store).await?.into_longest();
+        Ok(Source::generation(Inventory::for_reading(store).await?.into_longest()))
+    }
+
+    pub(crate) fn generation(catalogue: Catalogue) -> Source {
         let (log_id, is_encrypted) = (catalogue.generation.log_id, catalogue.header.key.is_some());
-        Ok(Source::new(log_id, SourceKind::Backup(catalogue), is_encrypted))
+        Source::new(log_id, SourceKind::Backup(catalogue), is_encrypted)
     }
 
     /// Its entries contain nothing that was removed up to this position.

@@ -105,6 +105,7 @@ impl TruncatedPart {
     }
 
     fn apply(&self, engine: &Engine, report: SalvageReport) -> Result<SalvageOutcome, Error> {
+        engine.begin_recovery();
         let notes = self.changes.erasure_notes();
         let remaining = notes.partition_point(|note| note.index <= report.last_index);
         let reapplied = reapply(engine, &notes[remaining..], &self.removals)?;

@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
     holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, rules, sign, streams, subject_request, tail, transact, verify, views,
+    repair, restore, rules, sign, streams, subject_request, tail, tenants, transact, verify, views,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -66,6 +66,7 @@ pub(crate) enum Command {
     Import(import::Args),
     Export(export::Args),
     Cluster(cluster::Args),
+    Tenants(tenants::Args),
     Backup(backup::Args),
     Restore(restore::Args),
     Repair(repair::Args),

@@ -150,6 +150,7 @@ fn code_of(code: ErrorCode) -> u8 {
     match code {
         ErrorCode::StreamNotFound
         | ErrorCode::TenantNotFound
+        | ErrorCode::TenantMoved
         | ErrorCode::OffsetOutOfRange
         | ErrorCode::Removed => exit::NOT_FOUND,
         ErrorCode::InvalidArgument
@@ -205,6 +206,7 @@ fn hint_of_code(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::AuthFailed => "pass the token with --token-file FILE or KIMBERLITE_TOKEN",
         ErrorCode::PermissionDenied => "use a token whose role and grants allow this on the tenant",
         ErrorCode::TenantNotFound => "check --tenant",
+        ErrorCode::TenantMoved => "`kimberlite tenants status TENANT` shows the state of the move",
         ErrorCode::StreamNotFound => {
             "`kimberlite streams list` shows all streams, `kimberlite streams create` creates one"
         }

@@ -37,7 +37,7 @@ use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
     holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, rules, sign, streams, subject_request, tail, transact, verify, views,
+    repair, restore, rules, sign, streams, subject_request, tail, tenants, transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -120,6 +120,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
         Command::Clock(args) => runtime.block_on(clock::run(&args, signals)),
         Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),
+        Command::Tenants(args) => runtime.block_on(tenants::run(&args, signals)),
         Command::Backup(args) => runtime.block_on(backup::run(&args, signals)),
         Command::Restore(args) => runtime.block_on(restore::run(&args, signals)),
         Command::Repair(args) => runtime.block_on(repair::run(&args, signals)),

@@ -323,6 +323,15 @@ impl Client {
         block_on(self.inner.report_backup(backup, call))
     }
 
+    /// See [`crate::Client::move_tenant`].
+    pub fn move_tenant(
+        &self,
+        request: MoveTenantRequest,
+        call: &CallOptions,
+    ) -> Result<MoveTenantResponse, Error> {
+        block_on(self.inner.move_tenant(request, call))
+    }
+
     /// See [`crate::Client::copy_removals`].
     pub fn copy_removals(
         &self,

@@ -65,9 +65,10 @@ pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, BackupGeneration, BackupState, ClientOptions,
     ClusterChange, ClusterStatusResponse, Column, CopyLogRequest, CopyLogResponse, DataClass,
     DeliveryAction, Error, ErrorCode, ErrorReason, EventBatch, EventFilter, HandlerOutcome,
-    MemberStatus, NewEvent, Place, ReaderInfo, RemovalRecord, Role, StreamAppend, StreamInfo,
-    StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType, VerifyResponse, constant,
-    limit, sql_table, system_event_type,
+    MemberStatus, MoveAction, MoveTenantRequest, MoveTenantResponse, NewEvent, Place, ReaderInfo,
+    RemovalRecord, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition,
+    SubscriptionState, Value, ValueType, VerifyResponse, constant, limit, sql_table,
+    system_event_type,
 };
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_log::{Compactor, LogEntry};
+use kimberlite_proof::Move;
 use kimberlite_wire::{Error, MemberCompaction, RemovalRecord};
 
 use crate::audit::TrailGap;
@@ -11,6 +12,7 @@ use crate::removal::report_files::ReportFile;
 use crate::removal::{self, LaterChanges, LaterRule, MemberSurvey, RemovalSettings, RemovalStats};
 use crate::response::BoxFuture;
 use crate::stats::QuotaStats;
+use crate::sync::Ordering;
 use crate::wait::block_on;
 
 impl Engine {
@@ -96,6 +98,25 @@ impl Engine {
     /// The next removal records of all tenants after a position, in order; none at the end.
     pub fn removal_records(&self, after_position: u64) -> Result<Vec<RemovalRecord>, Error> {
         removal::removal_records(&self.read_paths().0, after_position)
+    }
+
+    /// Lets a restore or repair add its records to frozen tenants too, until the engine closes.
+    #[doc(hidden)]
+    pub fn begin_recovery(&self) {
+        self.writes().applied.is_recovering.store(true, Ordering::Relaxed);
+    }
+
+    /// The newest record of a tenant's move.
+    #[doc(hidden)]
+    pub fn last_move(&self, tenant_id: u64) -> Option<Move> {
+        self.writes().applied.catalogue().moves.get(tenant_id).map(|moving| moving.record.clone())
+    }
+
+    /// TENANT_MOVED if the tenant was deleted after a move.
+    #[doc(hidden)]
+    pub fn check_not_moved(&self, tenant_id: u64) -> Result<(), Error> {
+        let catalogue = self.writes().applied.catalogue();
+        catalogue.tenant(tenant_id).map_or_else(|| catalogue.moves.check(tenant_id), |_| Ok(()))
     }
 
     /// Tells a restored database which events later erasures kept, and which event ids they erased.

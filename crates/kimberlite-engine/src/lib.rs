@@ -79,6 +79,8 @@ pub use removal::{
 #[doc(hidden)]
 pub use response::TaggedResponse;
 pub use response::{BoxFuture, PayloadStream};
+#[doc(hidden)]
+pub use state::TenantFilter;
 pub use state::UNLISTED_BACKUPS;
 pub use state::chains::ChainCheck;
 pub use stats::{CommitStats, Histogram, Load, QuotaStats, WorkerGroupStats};

@@ -115,6 +115,9 @@ pub const KMB_ERR_RETAINED: KmbError = 34;
 /// The events have expired or were erased.
 pub const KMB_ERR_REMOVED: KmbError = 35;
 
+/// The tenant is moving, or has moved, to another database.
+pub const KMB_ERR_TENANT_MOVED: KmbError = 36;
+
 /// Protected health information: every read and query is audited.
 pub const KMB_DATA_CLASS_PHI: u8 = 0;
 

@@ -11,6 +11,7 @@ use crate::checkpoint::Checkpoint;
 use crate::policies::LockedPolicies;
 use crate::record::{Erase, Expire, Head, LedgerEntry};
 use crate::stream_history::{StreamHistory, UNKNOWN_END};
+use crate::tenant_move::Move;
 use crate::text::invalid;
 use crate::tree::{Frontier, leaf_hash};
 
@@ -138,6 +139,10 @@ impl HistoryVerifier {
             self.signed_tree.push(leaf_hash(record));
         }
         self.next_index += 1;
+        // A move changes no event.
+        if Move::decode(record)?.is_some() {
+            return Ok(());
+        }
         match LedgerEntry::decode(record)? {
             LedgerEntry::Head(head) if index < self.heads_until => {
                 self.pending = Some(head);

@@ -16,6 +16,7 @@ mod record;
 #[cfg(not(target_family = "wasm"))]
 mod signer;
 mod stream_history;
+mod tenant_move;
 mod text;
 mod tombstone;
 pub mod tree;
@@ -32,3 +33,4 @@ pub use record::{Deletion, reference_hash};
 pub use record::{Erase, ErasedRange, Expire, Head, LedgerEntry, Policy, Restore, SharedBlock};
 #[cfg(not(target_family = "wasm"))]
 pub use signer::Signer;
+pub use tenant_move::{Move, MoveStep};

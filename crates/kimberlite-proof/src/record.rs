@@ -14,8 +14,9 @@ const RESTORE: u8 = 4;
 const EXPIRE: u8 = 5;
 const DELETE: u8 = 6;
 const DELETING_POLICY: u8 = 7;
+pub(crate) const MOVE: u8 = 8;
 
-/// One record of a ledger.
+/// One record of a ledger, other than a [`Move`](crate::Move).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LedgerEntry {
     /// A point on a stream's hash chain.
@@ -315,6 +316,10 @@ impl LedgerEntry {
             EXPIRE => Field::take(reader).map(LedgerEntry::Expire),
             DELETE => Field::take(reader).map(LedgerEntry::Delete),
             DELETING_POLICY => Field::take(reader).map(LedgerEntry::DeletingPolicy),
+            MOVE => {
+                let detail = "this record belongs to a tenant's move; decode it with Move";
+                return Err(Error::new(ErrorCode::VersionMismatch, detail));
+            }
             _ => {
                 let detail = format!("ledger record type {tag} is unknown; upgrade Kimberlite");
                 return Err(Error::new(ErrorCode::VersionMismatch, detail));

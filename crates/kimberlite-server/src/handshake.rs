@@ -314,6 +314,9 @@ async fn authenticate(
 
 fn check_tenant(shared: &SharedState, tenant_id: u64, rights: &Rights) -> Result<(), Error> {
     if !shared.engine.tenant_exists(tenant_id) {
+        if !matches!(rights.role, Role::None | Role::Auditor) {
+            shared.engine.check_not_moved(tenant_id)?;
+        }
         let was_deleted = shared.engine.tenant_was_deleted(tenant_id);
         let detail = match rights.role {
             Role::Auditor if was_deleted => return Ok(()),

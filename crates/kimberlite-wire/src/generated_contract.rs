@@ -983,6 +983,71 @@ impl ClusterChange {
     }
 }
 
+/// What move_tenant does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum MoveAction {
+    /// Returns the state of the move.
+    Describe = 1,
+    /// Fails as Freeze would, but changes nothing.
+    Check = 2,
+    /// Stops the tenant's reads and writes, and names its successor.
+    Freeze = 3,
+    /// Ends a freeze that has not been released.
+    Cancel = 4,
+    /// On a copy, signs the frozen ledger. On the source, signs the ledger with its release.
+    Sign = 5,
+    /// Gives the tenant to the copy that has signed the frozen ledger.
+    Release = 6,
+    /// Makes that copy writable.
+    Activate = 7,
+}
+
+impl MoveAction {
+    /// Every value, by number.
+    pub const ALL: [MoveAction; 7] = [
+        MoveAction::Describe,
+        MoveAction::Check,
+        MoveAction::Freeze,
+        MoveAction::Cancel,
+        MoveAction::Sign,
+        MoveAction::Release,
+        MoveAction::Activate,
+    ];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<MoveAction> {
+        match number {
+            1 => Some(MoveAction::Describe),
+            2 => Some(MoveAction::Check),
+            3 => Some(MoveAction::Freeze),
+            4 => Some(MoveAction::Cancel),
+            5 => Some(MoveAction::Sign),
+            6 => Some(MoveAction::Release),
+            7 => Some(MoveAction::Activate),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            MoveAction::Describe => "Describe",
+            MoveAction::Check => "Check",
+            MoveAction::Freeze => "Freeze",
+            MoveAction::Cancel => "Cancel",
+            MoveAction::Sign => "Sign",
+            MoveAction::Release => "Release",
+            MoveAction::Activate => "Activate",
+        }
+    }
+}
+
 /// The kind of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
@@ -1326,11 +1391,13 @@ pub enum ErrorCode {
     Retained = 34,
     /// The events have expired or were erased. Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
     Removed = 35,
+    /// The tenant is moving, or has moved, to another database. Confirm the addresses in the error detail with your operator, and connect a new client to them.
+    TenantMoved = 36,
 }
 
 impl ErrorCode {
     /// Every error, in the contract's order.
-    pub const ALL: [ErrorCode; 36] = [
+    pub const ALL: [ErrorCode; 37] = [
         ErrorCode::Ok,
         ErrorCode::NullPointer,
         ErrorCode::InvalidUtf8,
@@ -1367,6 +1434,7 @@ impl ErrorCode {
         ErrorCode::ProofInvalid,
         ErrorCode::Retained,
         ErrorCode::Removed,
+        ErrorCode::TenantMoved,
     ];
 
     /// The error with this number, if this version knows it.
@@ -1408,6 +1476,7 @@ impl ErrorCode {
             33 => Some(ErrorCode::ProofInvalid),
             34 => Some(ErrorCode::Retained),
             35 => Some(ErrorCode::Removed),
+            36 => Some(ErrorCode::TenantMoved),
             _ => None,
         }
     }
@@ -1456,6 +1525,7 @@ impl ErrorCode {
             ErrorCode::ProofInvalid => "PROOF_INVALID",
             ErrorCode::Retained => "RETAINED",
             ErrorCode::Removed => "REMOVED",
+            ErrorCode::TenantMoved => "TENANT_MOVED",
         }
     }
 
@@ -1512,6 +1582,7 @@ impl ErrorCode {
             }
             ErrorCode::Retained => "A legal hold or retention policy forbids this change.",
             ErrorCode::Removed => "The events have expired or were erased.",
+            ErrorCode::TenantMoved => "The tenant is moving, or has moved, to another database.",
         }
     }
 
@@ -1596,6 +1667,9 @@ impl ErrorCode {
             ErrorCode::Removed => {
                 "Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history."
             }
+            ErrorCode::TenantMoved => {
+                "Confirm the addresses in the error detail with your operator, and connect a new client to them."
+            }
         }
     }
 
@@ -1638,6 +1712,7 @@ impl ErrorCode {
             ErrorCode::ProofInvalid => false,
             ErrorCode::Retained => false,
             ErrorCode::Removed => false,
+            ErrorCode::TenantMoved => false,
         }
     }
 }
@@ -1768,6 +1843,8 @@ pub enum Operation {
     SetIndex = 73,
     /// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
     SetAppendRule = 74,
+    /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
+    MoveTenant = 90,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1785,7 +1862,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 61] = [
+    pub const ALL: [Operation; 62] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1847,6 +1924,7 @@ impl Operation {
         Operation::TenantUsage,
         Operation::SetIndex,
         Operation::SetAppendRule,
+        Operation::MoveTenant,
     ];
 
     /// The operation with this number, if there is one.
@@ -1913,6 +1991,7 @@ impl Operation {
             72 => Some(Operation::TenantUsage),
             73 => Some(Operation::SetIndex),
             74 => Some(Operation::SetAppendRule),
+            90 => Some(Operation::MoveTenant),
             _ => None,
         }
     }
@@ -1986,6 +2065,7 @@ impl Operation {
             Operation::TenantUsage => "tenant_usage",
             Operation::SetIndex => "set_index",
             Operation::SetAppendRule => "set_append_rule",
+            Operation::MoveTenant => "move_tenant",
         }
     }
 
@@ -2053,6 +2133,7 @@ impl Operation {
             Operation::TenantUsage => Role::Admin,
             Operation::SetIndex => Role::Admin,
             Operation::SetAppendRule => Role::Admin,
+            Operation::MoveTenant => Role::Admin,
         }
     }
 
@@ -2120,6 +2201,7 @@ impl Operation {
             Operation::TenantUsage => SentTwice::Read,
             Operation::SetIndex => SentTwice::Same,
             Operation::SetAppendRule => SentTwice::Same,
+            Operation::MoveTenant => SentTwice::Same,
         }
     }
 }

@@ -5526,6 +5526,86 @@ impl SetAppendRuleResponse {
     }
 }
 
+/// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MoveTenantRequest {
+    /// The tenant.
+    pub tenant_id: u64,
+    /// A MoveAction.
+    pub action: u8,
+    /// For Check and Freeze: the successor's client addresses, separated by commas.
+    pub addresses: String,
+    /// For Check and Freeze: the successor's public signing keys, one per line.
+    pub successor_key: String,
+    /// For Release and Activate: the successor's response to Sign.
+    pub successor_checkpoint: String,
+    /// For Activate: the source's response to Sign.
+    pub source_checkpoint: String,
+}
+
+impl MoveTenantRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.tenant_id.put(out);
+        self.action.put(out);
+        self.addresses.put(out);
+        self.successor_key.put(out);
+        self.successor_checkpoint.put(out);
+        self.source_checkpoint.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<MoveTenantRequest, DecodeError> {
+        MoveTenantRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<MoveTenantRequest, DecodeError> {
+        Ok(MoveTenantRequest {
+            tenant_id: reader.field("tenant_id")?,
+            action: reader.field("action")?,
+            addresses: reader.field("addresses")?,
+            successor_key: reader.field("successor_key")?,
+            successor_checkpoint: reader.field("successor_checkpoint")?,
+            source_checkpoint: reader.field("source_checkpoint")?,
+        })
+    }
+}
+
+/// The answer to [`MoveTenantRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MoveTenantResponse {
+    /// The tenant's newest `move` record; empty if its ledger has none.
+    pub record: Vec<u8>,
+    /// Whether the tenant was deleted from this database.
+    pub is_deleted: bool,
+    /// For Sign: the signed checkpoint.
+    pub checkpoint: String,
+}
+
+impl MoveTenantResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.record.put(out);
+        self.is_deleted.put(out);
+        self.checkpoint.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<MoveTenantResponse, DecodeError> {
+        MoveTenantResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<MoveTenantResponse, DecodeError> {
+        Ok(MoveTenantResponse {
+            record: reader.required("record")?,
+            is_deleted: reader.required("is_deleted")?,
+            checkpoint: reader.required("checkpoint")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -5651,6 +5731,8 @@ pub enum Request {
     SetIndex(SetIndexRequest),
     /// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
     SetAppendRule(SetAppendRuleRequest),
+    /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
+    MoveTenant(MoveTenantRequest),
 }
 
 impl Request {
@@ -5718,6 +5800,7 @@ impl Request {
             Request::TenantUsage(_) => Operation::TenantUsage,
             Request::SetIndex(_) => Operation::SetIndex,
             Request::SetAppendRule(_) => Operation::SetAppendRule,
+            Request::MoveTenant(_) => Operation::MoveTenant,
         }
     }
 
@@ -5785,6 +5868,7 @@ impl Request {
             Request::TenantUsage(body) => body.encode(out),
             Request::SetIndex(body) => body.encode(out),
             Request::SetAppendRule(body) => body.encode(out),
+            Request::MoveTenant(body) => body.encode(out),
         }
     }
 
@@ -5868,6 +5952,7 @@ impl Request {
             Operation::TenantUsage => Request::TenantUsage(TenantUsageRequest::read(reader)?),
             Operation::SetIndex => Request::SetIndex(SetIndexRequest::read(reader)?),
             Operation::SetAppendRule => Request::SetAppendRule(SetAppendRuleRequest::read(reader)?),
+            Operation::MoveTenant => Request::MoveTenant(MoveTenantRequest::read(reader)?),
         })
     }
 }
@@ -5997,6 +6082,8 @@ pub enum Response {
     SetIndex(SetIndexResponse),
     /// Replaces the append rule of a stream or a prefix. A rule that requires nothing is dropped.
     SetAppendRule(SetAppendRuleResponse),
+    /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
+    MoveTenant(MoveTenantResponse),
 }
 
 impl Response {
@@ -6064,6 +6151,7 @@ impl Response {
             Response::TenantUsage(_) => Operation::TenantUsage,
             Response::SetIndex(_) => Operation::SetIndex,
             Response::SetAppendRule(_) => Operation::SetAppendRule,
+            Response::MoveTenant(_) => Operation::MoveTenant,
         }
     }
 
@@ -6131,6 +6219,7 @@ impl Response {
             Response::TenantUsage(body) => body.encode(out),
             Response::SetIndex(body) => body.encode(out),
             Response::SetAppendRule(body) => body.encode(out),
+            Response::MoveTenant(body) => body.encode(out),
         }
     }
 
@@ -6234,6 +6323,7 @@ impl Response {
             Operation::SetAppendRule => {
                 Response::SetAppendRule(SetAppendRuleResponse::read(reader)?)
             }
+            Operation::MoveTenant => Response::MoveTenant(MoveTenantResponse::read(reader)?),
         })
     }
 }

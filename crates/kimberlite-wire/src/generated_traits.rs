@@ -85,6 +85,7 @@ impl Operation {
                 | Operation::GroupHeartbeat
                 | Operation::DeleteStream
                 | Operation::SetDeletingPolicy
+                | Operation::MoveTenant
         )
     }
 
@@ -184,6 +185,7 @@ impl Operation {
             Operation::TenantUsage => Auditor::No,
             Operation::SetIndex => Auditor::No,
             Operation::SetAppendRule => Auditor::No,
+            Operation::MoveTenant => Auditor::No,
         }
     }
 
@@ -252,6 +254,7 @@ impl Operation {
             Operation::TenantUsage => Grant::Unrestricted,
             Operation::SetIndex => Grant::Unrestricted,
             Operation::SetAppendRule => Grant::Unrestricted,
+            Operation::MoveTenant => Grant::Unrestricted,
         }
     }
 
@@ -320,6 +323,7 @@ impl Operation {
             Operation::TenantUsage => Routing::CatchUp,
             Operation::SetIndex => Routing::CatchUp,
             Operation::SetAppendRule => Routing::CatchUp,
+            Operation::MoveTenant => Routing::CatchUp,
         }
     }
 
@@ -388,6 +392,7 @@ impl Operation {
             Operation::TenantUsage => 4,
             Operation::SetIndex => 5,
             Operation::SetAppendRule => 5,
+            Operation::MoveTenant => 5,
         }
     }
 
@@ -482,6 +487,7 @@ impl Request {
             Request::Expire(body) => body.deleted_tenant,
             Request::SetQuota(body) => body.tenant_id,
             Request::TenantUsage(body) => body.tenant_id,
+            Request::MoveTenant(body) => body.tenant_id,
             _ => 0,
         }
     }

@@ -34,6 +34,7 @@ import {
   StorageError,
   StreamExistsError,
   StreamNotFoundError,
+  TenantMovedError,
   TenantNotFoundError,
   TimeoutError,
   UnknownError,
@@ -349,6 +350,7 @@ export const ERROR_CLASSES: ReadonlyMap<number, ErrorClass> = new Map<number, Er
   [33, ProofInvalidError],
   [34, RetainedError],
   [35, RemovedError],
+  [36, TenantMovedError],
 ]);
 
 /** Each option's name in the contract. */

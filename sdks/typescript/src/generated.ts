@@ -722,6 +722,24 @@ export class RemovedError extends KimberliteError {
   }
 }
 
+/** The tenant is moving, or has moved, to another database. Confirm the addresses in the error detail with your operator, and connect a new client to them. */
+export class TenantMovedError extends KimberliteError {
+  declare readonly code: 'TENANT_MOVED';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'TenantMovedError',
+      code: 'TENANT_MOVED',
+      number: 36,
+      meaning: "The tenant is moving, or has moved, to another database.",
+      retryable: false,
+      helpUrl: `${ERROR_PAGES}TENANT_MOVED.html`,
+    };
+    super(kind, detail, facts);
+  }
+}
+
 /** The name of an error in the contract. */
 export type ErrorCode =
   | 'NULL_POINTER'
@@ -758,7 +776,8 @@ export type ErrorCode =
   | 'KEY_UNAVAILABLE'
   | 'PROOF_INVALID'
   | 'RETAINED'
-  | 'REMOVED';
+  | 'REMOVED'
+  | 'TENANT_MOVED';
 
 /** The event types that Kimberlite itself writes. */
 export const SystemEventType = {

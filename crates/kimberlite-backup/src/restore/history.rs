@@ -1,6 +1,6 @@
 //! Verifies that the objects of a backup form a single history, up to a restore point.
 
-use kimberlite_engine::ChainCheck;
+use kimberlite_engine::{ChainCheck, TenantFilter};
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -51,28 +51,41 @@ pub(super) struct VerifiedHistory {
     /// Whether the next entry is after the restore point.
     pub is_complete: bool,
     pub chains: ChainCheck,
+    /// Set if only one tenant is restored. `last` is not filtered.
+    pub filter: Option<TenantFilter>,
     bytes: u64,
 }
 
 impl VerifiedHistory {
+    pub(super) fn new(tenant_id: Option<u64>) -> VerifiedHistory {
+        VerifiedHistory { filter: tenant_id.map(TenantFilter::new), ..VerifiedHistory::default() }
+    }
+
     pub(super) fn position(&self) -> u64 {
         self.last.as_ref().map_or(0, |entry| entry.index)
     }
 
-    pub(super) fn add_entry(&mut self, entry: &LogEntry) -> Result<(), Error> {
-        self.chains.check_links(entry)?;
-        self.bytes += entry_bytes(entry);
+    /// The part of the next entry that is restored.
+    pub(super) fn filtered(&mut self, entry: &LogEntry) -> Result<LogEntry, Error> {
+        self.filter.as_mut().map_or_else(|| Ok(entry.clone()), |filter| filter.apply(entry))
+    }
+
+    /// Adds the next entry, and returns it filtered.
+    pub(super) fn add_entry(&mut self, entry: &LogEntry) -> Result<LogEntry, Error> {
+        let kept = self.filtered(entry)?;
+        self.chains.check_links(&kept)?;
+        self.bytes += entry_bytes(&kept);
         self.last = Some(entry.clone());
-        Ok(())
+        Ok(kept)
     }
 
     /// Adds an object that contains the next entry, and returns its new entries up to `point`.
-    pub(super) fn add_object<'a>(
+    pub(super) fn add_object(
         &mut self,
-        object: &'a Object,
+        object: &Object,
         place: &str,
         point: RestorePoint,
-    ) -> Result<&'a [LogEntry], Error> {
+    ) -> Result<Vec<LogEntry>, Error> {
         let known = object.entries.partition_point(|entry| entry.index <= self.position());
         let (known, new) = object.entries.split_at(known);
         let last = self.last.as_ref();
@@ -89,8 +102,7 @@ impl VerifiedHistory {
         }
         let count = new.iter().take_while(|entry| point.includes(entry)).count();
         self.is_complete = count < new.len();
-        new[..count].iter().try_for_each(|entry| self.add_entry(entry))?;
-        Ok(&new[..count])
+        new[..count].iter().map(|entry| self.add_entry(entry)).collect()
     }
 
     pub(super) fn report(&self, backup_position: u64) -> RestoreReport {

@@ -38,7 +38,7 @@ impl LaterLog {
     /// `end` is the last entry that the backup should contain.
     pub(super) async fn read(
         restored: &Catalogue,
-        history: &VerifiedHistory,
+        history: &mut VerifiedHistory,
         mut end: u64,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<LaterLog, Error> {
@@ -62,7 +62,7 @@ impl LaterLog {
                 // Earlier generations may be archived, so any of their errors is expected.
                 let is_earlier = reader.catalogue.generation.number < own.number;
                 let Some(object) = reader.read(log.position + 1).await else { continue };
-                match object.and_then(|object| log.add(&object)) {
+                match object.and_then(|object| log.add(&object, history)) {
                     Ok(()) => {
                         progress(log.position, end);
                         continue 'entries;
@@ -79,7 +79,7 @@ impl LaterLog {
         Ok(log)
     }
 
-    fn add(&mut self, object: &Object) -> Result<(), Error> {
+    fn add(&mut self, object: &Object, history: &mut VerifiedHistory) -> Result<(), Error> {
         let known = object.entries.partition_point(|entry| entry.index <= self.position);
         let (known, new) = object.entries.split_at(known);
         let continues = |last: &LogEntry| {
@@ -89,7 +89,7 @@ impl LaterLog {
             return Err(Error::new(ErrorCode::Corruption, "an object belongs to another history"));
         }
         for entry in new {
-            self.changes.add(entry)?;
+            self.changes.add(&history.filtered(entry)?)?;
             self.newest_ns = entry.draft.timestamp_ns;
             (self.position, self.last) = (entry.index, Some(entry.clone()));
         }

@@ -1,4 +1,5 @@
-//! Restores a database from a backup, or only verifies the backup.
+//! Restores a database from a backup, or only verifies the backup. A move restores one tenant from
+//! its running database.
 
 mod fetcher;
 mod history;
@@ -6,6 +7,7 @@ pub(crate) mod known_backups;
 mod later_log;
 mod removals;
 mod staging;
+mod tenant_move;
 mod writer;
 
 use std::path::Path;
@@ -21,9 +23,13 @@ use self::later_log::LaterLog;
 pub(crate) use self::removals::reapply;
 use self::removals::{LaterRemovals, verify_copies};
 pub use self::removals::{ReappliedRemoval, RestoreOutcome};
+pub use self::tenant_move::{
+    MoveOptions, MoveProgress, MoveStage, MoveState, cancel_move, describe_move, move_tenant,
+};
 use self::writer::RestoreWriter;
 use crate::blocking::blocking;
 use crate::encryption::Encryption;
+use crate::source::Source;
 use crate::store::Store;
 
 /// The settings of [`restore_with`].
@@ -36,6 +42,8 @@ pub struct RestoreOptions {
     pub skip_erasures_after: Option<u64>,
     /// The clock for the records that the restore adds; `None` for the system's.
     pub clock: Option<Arc<dyn Clock>>,
+    /// Restores only this tenant. TENANT_NOT_FOUND if it does not exist at the restore point.
+    pub tenant_id: Option<u64>,
 }
 
 /// Writes a single node's database into a new or empty folder. It has the backup's offsets, times,
@@ -72,8 +80,11 @@ pub async fn restore_with(
         chosen => chosen.keys(),
     };
     let mut objects = ObjectFetcher::open(store, point).await?;
-    let later = LaterRemovals::load(&objects.catalogue, point, options.skip_erasures_after).await?;
-    let mut writer = RestoreWriter::open(folder, keys, &objects.catalogue, point).await?;
+    let RestoreOptions { skip_erasures_after, tenant_id, .. } = *options;
+    let later =
+        LaterRemovals::load(&objects.catalogue, point, skip_erasures_after, tenant_id).await?;
+    let mut backup = Source::generation(objects.catalogue.clone());
+    let mut writer = RestoreWriter::open(folder, keys, &mut backup, point, tenant_id).await?;
     let end = objects.end;
     loop {
         let fetched = objects.next(&writer.history).await.inspect_err(|error| {
@@ -87,8 +98,9 @@ pub async fn restore_with(
     }
     let catalogue = objects.catalogue.clone();
     drop(objects);
-    let rest =
-        LaterLog::read(&catalogue, &writer.history, end.max(later.copied_end), progress).await?;
+    writer.fetch_names(&mut backup).await?;
+    let rest = LaterLog::read(&catalogue, &mut writer.history, end.max(later.copied_end), progress)
+        .await?;
     let clock = options.clock.clone();
     blocking(move || writer.finish(end, catalogue.generation.log_id, later, rest, clock)).await
 }
@@ -111,7 +123,7 @@ pub async fn verify(
         progress(history.position(), objects.end);
     }
     let copied_end = verify_copies(&objects.catalogue, history.chains.last_removal()).await?;
-    let later = LaterRemovals::load(&objects.catalogue, RestorePoint::Latest, None).await?;
+    let later = LaterRemovals::load(&objects.catalogue, RestorePoint::Latest, None, None).await?;
     later.check_recorded(&mut history.chains)?;
     Ok(history.report(objects.end.max(copied_end)))
 }

@@ -56,6 +56,8 @@ pub struct ReappliedRemoval {
 
 pub(super) struct LaterRemovals {
     point: RestorePoint,
+    /// Set if only this tenant is restored.
+    tenant_id: Option<u64>,
     backup_end: u64,
     skip_after: u64,
     /// All records up to this position have been seen.
@@ -76,6 +78,7 @@ impl LaterRemovals {
         restored: &Catalogue,
         point: RestorePoint,
         skip_after: Option<u64>,
+        tenant_id: Option<u64>,
     ) -> Result<LaterRemovals, Error> {
         let (backup_end, skip_after) = (restored.end(), skip_after.unwrap_or(u64::MAX));
         let seen = skip_after.min(match point {
@@ -86,6 +89,7 @@ impl LaterRemovals {
         let (records, skipped, skipped_unreadable) = Default::default();
         let mut later = LaterRemovals {
             point,
+            tenant_id,
             backup_end,
             skip_after,
             seen,
@@ -178,6 +182,7 @@ impl LaterRemovals {
         let is_restored = position <= self.backup_end && self.point.reaches(position, timestamp_ns);
         self.seen = position;
         match LedgerEntry::decode(&record.record)? {
+            _ if self.tenant_id.is_some_and(|restored| restored != tenant_id) => {}
             LedgerEntry::Erase(erase) if position > self.skip_after => {
                 if is_restored && !erase.is_closing() {
                     return Err(Error::invalid(format!(

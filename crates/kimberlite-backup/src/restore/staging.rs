@@ -9,7 +9,8 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::directory::DataDirectory;
 
-/// `NAME.restoring`, with a lock and the folder `database`.
+/// `NAME.restoring`, with a lock and the folder `database` or `tenant-NUMBER`. A log does not show
+/// which tenants it lacks, so only that name keeps one kind of restore from resuming another.
 pub(super) struct Staging {
     /// Whether to keep the directory for the next restore when this is dropped.
     pub is_resumable: bool,
@@ -20,7 +21,11 @@ pub(super) struct Staging {
 }
 
 impl Staging {
-    pub(super) fn create(target: &Path, keys: Option<KeyRing>) -> Result<Staging, Error> {
+    pub(super) fn create(
+        target: &Path,
+        keys: Option<KeyRing>,
+        tenant_id: Option<u64>,
+    ) -> Result<Staging, Error> {
         // A symbolic link is followed, not replaced.
         let resolved = target.canonicalize().or_else(|_| std::path::absolute(target));
         let target = resolved.map_err(|e| failed(target, &e))?;
@@ -31,7 +36,11 @@ impl Staging {
         name.push(".restoring");
         let folder = target.with_file_name(name);
         let names = FsDisk::new(&folder).list().unwrap_or_default();
-        if names.iter().any(|name| name != "lock" && name != "database") {
+        let is_log = |name: &str| {
+            let tenant = name.strip_prefix("tenant-");
+            name == "database" || tenant.is_some_and(|id| id.parse::<u64>().is_ok())
+        };
+        if names.iter().any(|name| name != "lock" && !is_log(name)) {
             let detail = format!("a restore needs the name {}; move it away", folder.display());
             return Err(Error::new(ErrorCode::OffsetMismatch, detail));
         }
@@ -41,7 +50,11 @@ impl Staging {
             }
             _ => failed(&target, &e),
         })?;
-        let database = DataDirectory { path: folder.join("database"), keys };
+        let own = tenant_id.map_or("database".to_string(), |id| format!("tenant-{id}"));
+        for other in names.iter().filter(|name| is_log(name) && **name != own) {
+            fs::remove_dir_all(folder.join(other)).map_err(|e| failed(&target, &e))?;
+        }
+        let database = DataDirectory { path: folder.join(own), keys };
         Ok(Staging { is_resumable: false, database, target, folder, lock: Some(lock) })
     }
 

@@ -16,4 +16,5 @@ mod repair;
 mod resume;
 mod round_trip;
 mod servers;
+mod tenants;
 mod truncation;

@@ -42,6 +42,7 @@ pub(crate) mod sign;
 pub(crate) mod streams;
 pub(crate) mod subject_request;
 pub(crate) mod tail;
+pub(crate) mod tenants;
 pub(crate) mod transact;
 pub(crate) mod verify;
 mod verify_signed;

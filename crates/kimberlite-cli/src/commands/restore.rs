@@ -32,6 +32,7 @@ use crate::time;
 #[command(after_help = "Examples:
   kimberlite restore /mnt/backups/clinic ./clinic
   kimberlite restore s3://backups/clinic ./clinic --at-time 2026-03-01T12:00:00Z
+  kimberlite restore s3://backups/clinic ./seven --tenant 7 --at-time 2026-03-01
   kimberlite restore s3://backups/clinic --verify")]
 pub(crate) struct Args {
     /// The backup: a directory, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH
@@ -44,6 +45,11 @@ pub(crate) struct Args {
     /// Reads and verifies the whole backup without restoring it
     #[arg(long, conflicts_with_all = ["folder", "at_position", "at_time"])]
     verify: bool,
+
+    /// Restores only this tenant, with its history, audit trail, rules and readers
+    #[arg(long, value_name = "NUMBER", conflicts_with = "verify",
+          value_parser = clap::value_parser!(u64).range(1..))]
+    tenant: Option<u64>,
 
     /// Restores the state at this position
     #[arg(long, value_name = "POSITION", conflicts_with = "at_time")]
@@ -93,7 +99,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let mut options = RestoreOptions::default();
     let data_keys = args.data_keys.load()?.or(keys).filter(|_| !args.plaintext);
     options.encryption = encryption(data_keys, args.plaintext);
-    options.skip_erasures_after = args.skip_erasures_after;
+    (options.skip_erasures_after, options.tenant_id) = (args.skip_erasures_after, args.tenant);
     if let Some(time) = args.at_time {
         note(&format!("restoring the state at {} (UTC)", time::rfc3339(time)));
     }

@@ -43,6 +43,8 @@ mod retention;
 mod rules;
 mod subject_request;
 mod tables;
+#[cfg(unix)]
+mod tenants;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod transact;

@@ -1,7 +1,7 @@
 //! Reads a tenant's ledger and streams for verification, one page at a time.
 
 use bytes::{Buf, Bytes};
-use kimberlite_proof::{Checkpoint, EventRange, HistoryInput, HistoryVerifier, LedgerEntry};
+use kimberlite_proof::{Checkpoint, EventRange, HistoryInput, HistoryVerifier, LedgerEntry, Move};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{
     DataClass, Error, ErrorCode, ErrorReason, ReadLedgerRequest, Request, Response,
@@ -74,7 +74,8 @@ pub(super) async fn was_restored(
         let page = LedgerPage::read(client, index, false, call).await?;
         for record in page.records()? {
             index += 1;
-            if let LedgerEntry::Restore(restore) = LedgerEntry::decode(record)?
+            if Move::decode(record)?.is_none()
+                && let LedgerEntry::Restore(restore) = LedgerEntry::decode(record)?
                 && checkpoint.survives(&restore, client.backend.tenant_id())
             {
                 return Ok(index <= size);

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use kimberlite_wire::{
     BackupState, CopyRemovalsRequest, DeleteStreamRequest, EraseRequest, Error, ExpireRequest,
-    ListStreamsRequest, MemberCompaction, OffsetRange, RemovalRecord, RemovalStatusRequest,
-    ReportBackupRequest, Request, Response, SettleErasureRequest, Tagged, tag,
+    ListStreamsRequest, MemberCompaction, MoveTenantRequest, MoveTenantResponse, OffsetRange,
+    RemovalRecord, RemovalStatusRequest, ReportBackupRequest, Request, Response,
+    SettleErasureRequest, Tagged, tag,
 };
 
 use super::generated_types::{
@@ -29,6 +30,18 @@ impl Client {
     ) -> Result<bool, Error> {
         match self.request(Request::ReportBackup(ReportBackupRequest { backup }), call).await? {
             Response::ReportBackup(body) => Ok(body.was_known),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Takes one step of a tenant's move to another database. Needs the admin role on all tenants.
+    pub async fn move_tenant(
+        &self,
+        request: MoveTenantRequest,
+        call: &CallOptions,
+    ) -> Result<MoveTenantResponse, Error> {
+        match self.request(Request::MoveTenant(request), call).await? {
+            Response::MoveTenant(body) => Ok(body),
             other => Err(unexpected_response(&other)),
         }
     }

@@ -315,6 +315,7 @@ pub(super) fn is_final(error: &Error) -> bool {
     matches!(
         error.code,
         ErrorCode::OffsetOutOfRange
+            | ErrorCode::TenantMoved
             | ReaderTaken
             | Closed
             | PermissionDenied

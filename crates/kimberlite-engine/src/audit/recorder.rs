@@ -522,7 +522,7 @@ fn log_record(tenant: u64, events: &EventBatch) {
 
 fn not_recorded(error: Error) -> Error {
     match error.code {
-        ErrorCode::Closed | ErrorCode::TenantNotFound => error,
+        ErrorCode::Closed | ErrorCode::TenantNotFound | ErrorCode::TenantMoved => error,
         _ => {
             let detail = format!(
                 "the audit record of this access could not be written, so no PHI was returned: {}",

@@ -91,7 +91,8 @@ impl FoundRemovals {
             let header = BlockHeader::decode(blocks)?;
             if self.ledgers.contains(&header.stream_id) && !header.is_compacted() {
                 for (index, encoded) in (header.first_offset..).zip(parse_block(blocks)?.events()) {
-                    for (stream_id, offsets) in removed_ranges(&decode_record(index, encoded)?) {
+                    let Some(record) = decode_record(index, encoded)? else { continue };
+                    for (stream_id, offsets) in removed_ranges(&record) {
                         self.by_stream.entry(stream_id).or_default().insert(offsets);
                     }
                 }

@@ -1,5 +1,6 @@
 //! Administrative commands: creating streams, creating and deleting tenants.
 
+use kimberlite_proof::MoveStep;
 use kimberlite_wire::{
     CreateStreamResponse, CreateTenantResponse, DataClass, DeleteTenantResponse, Error, ErrorCode,
     Response,
@@ -161,7 +162,11 @@ impl CommitGroup<'_> {
         if let Some(position) = deleted {
             return Ok(Response::DeleteTenant(DeleteTenantResponse { position }));
         }
-        self.check_deletable(tenant_id)?;
+        // A released tenant's holds and policies protect its events in the successor.
+        if self.catalogue.moves.step(tenant_id) != Some(MoveStep::Released) {
+            self.catalogue.check_not_frozen(tenant_id)?;
+            self.check_deletable(tenant_id)?;
+        }
         // Recorded first: nothing can be added to the audit stream of a deleted tenant.
         self.audit_command("tenant_deleted", caller, tenant_id, json!({}))?;
         tracing::warn!(

@@ -93,8 +93,14 @@ impl CommitGroup<'_> {
         }
     }
 
+    /// The outcome of a repeat. A frozen tenant accepts only those, because a client that took its
+    /// append for rejected would make it again on the successor.
     pub(super) fn repeated(&self, request: &EventsRequest) -> Result<Option<AppendOutcome>, Error> {
-        if request.producer_id == 0 { Ok(None) } else { self.earlier_outcome(request) }
+        let outcome = if request.producer_id == 0 { None } else { self.earlier_outcome(request)? };
+        if outcome.is_none() {
+            self.catalogue.check_not_frozen(request.caller.tenant_id())?;
+        }
+        Ok(outcome)
     }
 
     /// Adds the events of a request to one entry, unless there is no room for them or its outcome.

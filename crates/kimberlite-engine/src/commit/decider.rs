@@ -81,6 +81,14 @@ impl Decider {
                 job.reply.send(Err(deadline_passed()));
                 continue;
             }
+            if matches!(job.operation, WriteOperation::Move(_)) {
+                // Alone in its group, a step sees every earlier write, and every later one sees it.
+                group.is_ended = true;
+                if !decided.is_empty() {
+                    waiting.push_front(job);
+                    break;
+                }
+            }
             let result = match &mut limit {
                 Some(limit) => group.add_within(&job, limit),
                 None => group.add(&job.operation),

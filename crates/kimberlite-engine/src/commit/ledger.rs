@@ -19,7 +19,16 @@ impl CommitGroup<'_> {
             return self.open_ledger(tenant_id).map(drop);
         }
         let events = records.iter().map(to_event).collect::<Result<Vec<_>, _>>()?;
-        let batch = EventBatch::from_events(&events)?;
+        self.add_to_ledger(tenant_id, &events)
+    }
+
+    /// Like [`CommitGroup::ledger`], for encoded records.
+    pub(super) fn add_to_ledger(
+        &mut self,
+        tenant_id: u64,
+        events: &[NewEvent],
+    ) -> Result<(), Error> {
+        let batch = EventBatch::from_events(events)?;
         self.check_space()?;
         let stream_id = self.open_ledger(tenant_id)?;
         self.entry_index();

@@ -92,8 +92,10 @@ impl MemberCommitter {
             || catalogue.has_quotas
             || catalogue.gaps.has_confirmations()
             || catalogue.has_format_3_readers;
-        let has_format_4 =
-            catalogue.has_format_4_groups || catalogue.has_indexes || catalogue.has_append_rules;
+        let has_format_4 = catalogue.has_format_4_groups
+            || catalogue.has_indexes
+            || catalogue.has_append_rules
+            || catalogue.moves.is_used;
         match (has_format_4, has_format_3) {
             (true, _) => 4,
             (_, true) => 3,

@@ -21,6 +21,7 @@ mod group_settings;
 mod group_tests;
 mod ledger;
 pub(crate) mod member;
+mod moves;
 mod named_readers;
 mod owed_notices;
 mod partitions;
@@ -40,6 +41,7 @@ mod write_path;
 
 pub(crate) use self::committer::Committer;
 pub(crate) use self::decider::Decider;
+pub(crate) use self::moves::{released_ledger, streams_hash};
 pub(crate) use self::retention::change_retention;
 pub(crate) use self::views::name_taken;
 pub(crate) use self::write_path::WritePath;

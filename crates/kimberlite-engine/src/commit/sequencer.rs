@@ -16,7 +16,7 @@ use crate::queue::{AppendEvents, CommitJob, CommitResult, WriteOperation};
 use crate::state::{
     Catalogue, Command, EngineStateMachine, Producers, Retention, RetentionTime, tenant_not_found,
 };
-use crate::sync::RwLockReadGuard;
+use crate::sync::{Ordering, RwLockReadGuard};
 use crate::waiters::Waiters;
 
 /// A group that has reached this many bytes of blocks takes no more operations.
@@ -54,6 +54,7 @@ pub(super) struct CommitGroup<'a> {
     outdated_member: Option<&'a str>,
     pub(super) allows_format_3: bool,
     pub(super) allows_format_4: bool,
+    pub(super) is_recovering: bool,
     next_entry: NextEntry,
     drafts: Vec<EntryDraft>,
     /// The producers' appends in the current append entry.
@@ -91,6 +92,7 @@ impl<'a> CommitGroup<'a> {
             outdated_member: machine.outdated_member.as_deref(),
             allows_format_3: machine.allows_format_3,
             allows_format_4: machine.allows_format_4,
+            is_recovering: machine.applied.is_recovering.load(Ordering::Relaxed),
             next_entry,
             drafts: Vec::new(),
             rows: Vec::new(),
@@ -150,7 +152,9 @@ impl<'a> CommitGroup<'a> {
     /// Decides on an operation. The result holds once the group's entries are durable.
     pub(super) fn add(&mut self, operation: &WriteOperation) -> CommitResult {
         self.operations += 1;
+        self.check_not_frozen(operation)?;
         match operation {
+            WriteOperation::Move(step) => self.move_tenant(step).map(|()| None),
             WriteOperation::Append(append) => self.append(append).map(Some),
             WriteOperation::Transact(transaction) => self.transact(transaction).map(Some),
             WriteOperation::AppendIf(write, guards) => self.append_if(write, guards).map(Some),
@@ -264,7 +268,11 @@ impl<'a> CommitGroup<'a> {
         let stream_id = match self.staged.tenants.get(&tenant_id) {
             Some(StagedTenant::Created { audit_stream_id, .. }) => *audit_stream_id,
             Some(StagedTenant::Deleted { .. }) => return Err(tenant_not_found(tenant_id)),
-            None => self.catalogue.live(tenant_id)?.audit.identity.stream_id,
+            None => {
+                // Callers that write to every trail expect this error, also after a move.
+                let tenant = self.catalogue.tenant(tenant_id);
+                tenant.ok_or_else(|| tenant_not_found(tenant_id))?.audit.identity.stream_id
+            }
         };
         self.check_space()?;
         let events = self.with_clock(events)?;

@@ -223,6 +223,10 @@ impl Engine {
             Request::SignLedger(request) => {
                 Box::pin(ledger::sign(ledgers.clone(), caller.clone(), request, deadline))
             }
+            Request::MoveTenant(request) => {
+                let (ledgers, caller) = (ledgers.clone(), caller.clone());
+                Box::pin(ledger::move_tenant(ledgers, caller, request, *allows_deletions, deadline))
+            }
             Request::Prove(request) => {
                 Box::pin(ledger::prove(ledgers.clone(), caller.clone(), request, deadline))
             }

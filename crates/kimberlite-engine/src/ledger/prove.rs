@@ -177,7 +177,7 @@ impl Prover {
         let records = parse_block(&bytes)?;
         let encoded = records.event(index.wrapping_sub(records.header.first_offset) as usize);
         let record = decode_record(index, encoded.ok_or_else(|| altered(index))?)?;
-        Ok(Anchor { index, record, headers: Vec::new() })
+        Ok(Anchor { index, record: record.ok_or_else(|| altered(index))?, headers: Vec::new() })
     }
 
     fn broken_chain(&self) -> Error {

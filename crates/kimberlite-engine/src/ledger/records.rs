@@ -60,7 +60,7 @@ fn find_record<T>(
     BlockSearch::new(&filter, indexes.clone()).find(loader, &ledger.stream, |block, view| {
         let records = (block.first_offset..).zip(view.events());
         for (index, encoded) in records.filter(|(index, _)| indexes.contains(index)) {
-            let record = decode_record(index, encoded)?;
+            let Some(record) = decode_record(index, encoded)? else { continue };
             if RecordKey::of(&record) == Some(key)
                 && let Some(picked) = pick(index, record)
             {

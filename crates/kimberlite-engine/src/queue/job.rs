@@ -8,9 +8,9 @@ use kimberlite_proof::{Head, LedgerEntry};
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
     AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
-    GroupHeartbeatRequest, GroupState, Operation, PlaceHoldRequest, ReleaseHoldRequest,
-    ResolveParkedRequest, Response, RewindReaderRequest, SetPolicyRequest, StreamOffset,
-    WaitingEvent, WorkerReport,
+    GroupHeartbeatRequest, GroupState, MoveAction, MoveTenantRequest, Operation, PlaceHoldRequest,
+    ReleaseHoldRequest, ResolveParkedRequest, Response, RewindReaderRequest, SetPolicyRequest,
+    StreamOffset, WaitingEvent, WorkerReport,
 };
 use tokio::sync::watch;
 
@@ -107,6 +107,8 @@ pub(crate) enum WriteOperation {
         tenant_id: u64,
         previous_log_id: [u8; 16],
     },
+    /// A step of a tenant's move. It shares its group with no other operation.
+    Move(Box<MoveRequest>),
     Removal {
         tenant_id: u64,
         change: RemovalChange,
@@ -117,6 +119,17 @@ pub(crate) enum WriteOperation {
     },
     /// Forgets producers that were idle for too long.
     ExpireProducers,
+}
+
+/// A step of a tenant's move, with the identity of the database that takes it.
+#[derive(Debug)]
+pub(crate) struct MoveRequest {
+    pub(crate) caller: Arc<Caller>,
+    pub(crate) action: MoveAction,
+    pub(crate) request: MoveTenantRequest,
+    pub(crate) log_id: [u8; 16],
+    /// The database's public keys.
+    pub(crate) keys: Vec<String>,
 }
 
 /// A change to a tenant's holds or policies.
@@ -420,6 +433,7 @@ impl CommitJob {
                 // The audit record has two definitions, whose escapes may take six bytes each.
                 WriteOperation::SetView { .. } => 14 * kimberlite_wire::limit::VIEW_BYTES as usize,
                 WriteOperation::SetIndex { .. } | WriteOperation::SetAppendRule { .. } => 16 << 10,
+                WriteOperation::Move(_) => 64 << 10,
                 // The change and its audit record both contain its names.
                 WriteOperation::Retention { .. } | WriteOperation::Quota { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {
@@ -457,6 +471,7 @@ impl CommitJob {
                 | WriteOperation::Removal { .. }
                 | WriteOperation::LedgerHeads { is_for_receipt: true, .. }
                 | WriteOperation::DeleteTenant { .. }
+                | WriteOperation::Move(_)
                 | WriteOperation::ExpireProducers
         )
     }

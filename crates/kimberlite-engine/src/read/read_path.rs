@@ -35,6 +35,10 @@ impl ReadPath {
             self.applied.check_complete()?;
         }
         permissions::check(&self.applied.catalogue(), caller, operation)?;
+        // A frozen tenant's successor has its audit trail, and may have newer events.
+        if operation.needs_actor() {
+            self.applied.catalogue().check_not_frozen(caller.tenant_id())?;
+        }
         self.loader.later_removals.refresh()
     }
 

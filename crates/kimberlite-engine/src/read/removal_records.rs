@@ -40,7 +40,7 @@ pub(crate) fn visit_removals(
     search.find(loader, &ledger.stream, |block, view| {
         let (position, timestamp_ns) = (block.index, block.timestamp_ns);
         for (index, encoded) in (block.first_offset..).zip(view.events()) {
-            let record = decode_record(index, encoded)?;
+            let Some(record) = decode_record(index, encoded)? else { continue };
             let is_wanted = match &record {
                 LedgerEntry::Erase(erase) => reference.is_none_or(|r| r == erase.reference),
                 LedgerEntry::Expire(_) => reference.is_none(),

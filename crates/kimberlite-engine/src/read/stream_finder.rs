@@ -140,7 +140,7 @@ impl<'a> StreamFinder<'a> {
         BlockSearch::new(&filter, offsets).find(loader, &ledger, |block, view| {
             self.block = (block.index, Vec::new());
             for (index, encoded) in (block.first_offset..).zip(view.events()) {
-                if let LedgerEntry::Delete(deletion) = decode_record(index, encoded)? {
+                if let Some(LedgerEntry::Delete(deletion)) = decode_record(index, encoded)? {
                     self.block.1.push(deletion);
                 }
             }

@@ -11,9 +11,9 @@ use super::removal_path::RemovalPath;
 use super::task::Task;
 use crate::commit::change_retention;
 use crate::queue::RetentionChange;
-use crate::state::{Hold, PolicyScope, Retention};
+use crate::state::{Command, Hold, PolicyScope, Retention};
 
-/// A hold or policy from after a restore's target.
+/// A hold, policy or tenant's move from after a restore's target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LaterRule {
@@ -39,8 +39,28 @@ pub(crate) async fn carry_over(
     for ((tenant_id, scope), (position, policy)) in &later.policies {
         carrier.policy((*tenant_id, *position), scope, policy).await?;
     }
+    for (&tenant_id, step) in later.moves.iter().filter(|(_, step)| step.is_frozen()) {
+        let is_served = path.reads.applied.catalogue().moves.check(tenant_id).is_ok();
+        if is_served && carrier.retention(tenant_id).is_some() {
+            let obstacle = "this database serves the tenant, and its successor may too".to_string();
+            let description = format!("move to {}", step.addresses);
+            carrier.apply((tenant_id, step.position), "move", description, Err(obstacle)).await?;
+        }
+    }
+    name_writers(path, later).await?;
     carrier.rules.sort_by_key(|rule| rule.position);
     Ok(carrier.rules)
+}
+
+async fn name_writers(path: &Arc<RemovalPath>, later: &LaterChanges) -> Result<(), Error> {
+    // The names belong to no tenant.
+    let mut task = Task::local(path, 0);
+    for (&number, name) in later.writer_names.iter().filter(|(_, name)| !name.is_empty()) {
+        if path.reads.applied.catalogue().principals.name(number).is_some_and(|n| n.is_empty()) {
+            task.notes.push(Command::NamePrincipal { number, principal: name.clone() });
+        }
+    }
+    task.commit_notes().await
 }
 
 struct Carrier<'a> {

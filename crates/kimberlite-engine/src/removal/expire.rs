@@ -94,6 +94,7 @@ pub(super) async fn expire_due(path: Arc<RemovalPath>, step_ns: u64) -> Result<(
     let mut tenant_ids = applied.catalogue().tenant_ids();
     tenant_ids
         .retain(|id| applied.catalogue().tenant(*id).is_some_and(|t| t.retention.has_periods()));
+    tenant_ids.retain(|id| applied.catalogue().check_not_frozen(*id).is_ok());
     let Some(first) = tenant_ids.first() else { return Ok(()) };
     // Logging the time lets an idle database expire, and keeps idleness from looking like a gap.
     // On a member, it also establishes who leads.

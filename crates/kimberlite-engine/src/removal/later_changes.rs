@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use kimberlite_log::{Ancestor, EntryKind, LogEntry, SequencerPosition};
-use kimberlite_proof::{LedgerEntry, Policy};
+use kimberlite_proof::{LedgerEntry, Move, Policy};
 use kimberlite_wire::{BackupState, Error, RemovalRecord};
 
 use super::restore_notes::is_erasure_note;
@@ -31,6 +31,11 @@ pub struct LaterChanges {
     pub(super) holds: BTreeMap<(u64, String), LaterHold>,
     /// By tenant and scope: the newest policy, after its position.
     pub(super) policies: BTreeMap<(u64, PolicyScope), (u64, Policy)>,
+    /// By tenant: the newest step of a move.
+    pub(super) moves: BTreeMap<u64, Move>,
+    /// The names of writers that the restored log has left blank, by number.
+    #[doc(hidden)]
+    pub writer_names: BTreeMap<u32, String>,
 }
 
 #[derive(Debug)]
@@ -72,7 +77,10 @@ impl LaterChanges {
                 let block = parse_block(bytes)?;
                 block.verify_content()?;
                 for (offset, record) in (header.first_offset..).zip(block.events()) {
-                    self.add_record(entry, header.tenant_id, decode_record(offset, record)?);
+                    if let Some(decoded) = decode_record(offset, record)? {
+                        self.add_record(entry, header.tenant_id, decoded);
+                    }
+                    self.moves.extend(Move::decode(record)?.map(|step| (header.tenant_id, step)));
                 }
             } else if self.trails.contains(&header.stream_id) && !header.is_compacted() {
                 let block = parse_block(bytes)?;
@@ -118,6 +126,9 @@ impl LaterChanges {
                 if let Some(later) = self.holds.get_mut(&(tenant_id, name)) {
                     later.released_at = Some(position);
                 }
+            }
+            Command::NamePrincipal { number, principal } => {
+                _ = self.writer_names.insert(number, principal)
             }
             Command::SetBackup(report) => self.backup_reports.push(report),
             _ => {}

@@ -152,6 +152,12 @@ impl Reapplied {
     fn stream(&self, stream_id: u64, genesis: &Hash) -> Result<Option<Arc<Stream>>, Error> {
         let catalogue = self.task.path.reads.applied.catalogue();
         match catalogue.client_stream(self.task.tenant_id, stream_id) {
+            // The record removes a tenant that was deleted later, and so has no genesis hash.
+            Ok(stream)
+                if *genesis == [0; 32] && stream.emptied_below() <= stream.first_offset() =>
+            {
+                Ok(None)
+            }
             Ok(stream) if stream.identity.genesis() != *genesis => Err(foreign(stream)),
             found => Ok(found.ok().cloned()),
         }

@@ -51,6 +51,8 @@ pub(crate) struct AppliedState {
     pub(crate) may_lag: bool,
     /// A local setting, which governs only what this engine decides.
     pub(crate) removal_enabled: AtomicBool,
+    /// Set while a restore or repair adds its records, which frozen tenants need too.
+    pub(crate) is_recovering: AtomicBool,
 }
 
 impl AppliedState {
@@ -68,6 +70,7 @@ impl AppliedState {
             failure: OnceLock::new(),
             may_lag: false,
             removal_enabled: AtomicBool::new(false),
+            is_recovering: AtomicBool::new(false),
         }
     }
 

@@ -4,7 +4,7 @@ use kimberlite_proof::{Expire, LedgerEntry};
 use kimberlite_wire::Error;
 use kimberlite_wire::stored_block::StoredBlock;
 
-use super::ledger::AppliedRecord;
+use super::ledger::{AppliedRecord, Change};
 use super::machine::EngineStateMachine;
 use super::retention::{Policy, PolicyScope};
 use crate::sync::lock;
@@ -30,6 +30,13 @@ impl EngineStateMachine {
         let mut tails = lock(&self.applied.tails);
         let mut has_removal = false;
         for AppliedRecord { tenant_id, index, position, timestamp_ns, record } in records {
+            let record = match record {
+                Change::Entry(entry) => entry,
+                Change::Move(step, ledger) => {
+                    catalogue.moves.apply(tenant_id, *step, ledger);
+                    continue;
+                }
+            };
             let is_expiry = matches!(record, LedgerEntry::Expire(_));
             if is_expiry || matches!(record, LedgerEntry::Erase(_)) {
                 if catalogue.removals.last_of(tenant_id).any < position {
@@ -88,7 +95,10 @@ impl EngineStateMachine {
                     self.changed.push(stream);
                 }
                 LedgerEntry::Restore(_) => {
-                    catalogue.suspend_expiry(tenant_id);
+                    // The copy of a frozen tenant cannot have lost a hold.
+                    if catalogue.moves.check(tenant_id).is_ok() {
+                        catalogue.suspend_expiry(tenant_id);
+                    }
                     catalogue.removals.backups.end_at(position);
                 }
                 LedgerEntry::Erase(_) | LedgerEntry::Head(_) => {}

@@ -10,6 +10,7 @@ use super::field_index::FieldIndex;
 use super::former_streams::FormerStream;
 use super::group_changes::GroupChanges;
 use super::ledger::Ledger;
+use super::moves::Moves;
 use super::name_summary::NameSummary;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::offset_set::OffsetSet;
@@ -42,6 +43,7 @@ pub(crate) struct Catalogue {
     pub(super) stalls: TimeStalls,
     pub(crate) principals: Principals,
     pub(crate) removals: RemovalState,
+    pub(crate) moves: Moves,
     /// Whether the log has ever had a worker group, or a reader with removal notices.
     pub(crate) has_format_3_readers: bool,
     /// Whether the log has ever had a change of a worker group that needs member format 4.
@@ -153,9 +155,20 @@ impl Catalogue {
         }
     }
 
-    /// The tenant, or TENANT_NOT_FOUND.
+    /// The tenant, or TENANT_NOT_FOUND; TENANT_MOVED if it was deleted after a move.
     pub(crate) fn live(&self, tenant_id: u64) -> Result<&Tenant, Error> {
-        self.tenant(tenant_id).ok_or_else(|| tenant_not_found(tenant_id))
+        let Some(tenant) = self.tenant(tenant_id) else {
+            return self.moves.check(tenant_id).and(Err(tenant_not_found(tenant_id)));
+        };
+        Ok(tenant)
+    }
+
+    /// TENANT_MOVED if the tenant exists but is frozen. Once it is deleted, its audit trail can be
+    /// read and signed again.
+    pub(crate) fn check_not_frozen(&self, tenant_id: u64) -> Result<(), Error> {
+        self.moves
+            .check(tenant_id)
+            .or_else(|moved| self.tenant(tenant_id).map_or(Ok(()), |_| Err(moved)))
     }
 
     /// The audit stream of a tenant that exists or was deleted, or TENANT_NOT_FOUND.

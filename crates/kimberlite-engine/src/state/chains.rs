@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
 use kimberlite_log::{Ancestor, EntryKind, LogEntry, SequencerPosition};
-use kimberlite_proof::{Erase, LedgerEntry};
+use kimberlite_proof::{Erase, LedgerEntry, Move};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, Hash, content_hash, genesis};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{DataClass, Error, ErrorCode};
@@ -103,6 +103,9 @@ impl ChainCheck {
 
     /// Accounts for an encoded ledger record. Call this for records beyond the checked entries.
     pub fn add_record(&mut self, position: u64, record: &[u8]) -> Result<(), Error> {
+        if Move::decode(record)?.is_some() {
+            return Ok(());
+        }
         match LedgerEntry::decode(record)? {
             LedgerEntry::Erase(erase) => self.add_erasure(&erase),
             LedgerEntry::Expire(expire) => {

@@ -32,6 +32,11 @@ const SECTIONS: &[Section] = &[
     Section { tag: 17, encode: encode_indexes, decode: decode_indexes },
     Section { tag: 18, encode: deletions::encode_names, decode: deletions::decode_names },
     Section { tag: 19, encode: encode_append_rules, decode: decode_append_rules },
+    Section {
+        tag: 30,
+        encode: |catalogue, out| catalogue.moves.encode(out),
+        decode: |catalogue, reader| catalogue.moves.decode(reader),
+    },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {

@@ -43,6 +43,8 @@ pub(crate) enum Command {
     ExpireProducers { producer_ids: Vec<u64> },
     /// Gives a principal the next number, by which blocks name their writer.
     NumberPrincipal { principal: String },
+    /// Gives back a name that the restore of one tenant has blanked. It needs member format 4.
+    NamePrincipal { number: u32, principal: String },
     /// Creates or changes a named reader; without a record, deletes it.
     SetReader { tenant_id: u64, name: String, record: Option<ReaderRecord> },
     /// Creates or changes a worker group. It needs member format 3, or 4 with an extension.
@@ -115,6 +117,11 @@ impl Command {
             }
             Command::NumberPrincipal { principal } => {
                 6u8.put(out_ref);
+                principal.put(out_ref);
+            }
+            Command::NamePrincipal { number, principal } => {
+                30u8.put(out_ref);
+                number.put(out_ref);
                 principal.put(out_ref);
             }
             Command::SetReader { tenant_id, name, record } => {
@@ -191,6 +198,32 @@ impl Command {
         })
     }
 
+    /// The tenant to which it belongs; `None` if it concerns the whole database.
+    pub(super) fn tenant_id(&self) -> Option<u64> {
+        match self {
+            Command::CreateTenant { tenant_id, .. }
+            | Command::DeleteTenant { tenant_id }
+            | Command::SetHold { tenant_id, .. }
+            | Command::CreateStream { tenant_id, .. }
+            | Command::CreateLedger { tenant_id, .. }
+            | Command::ResumeExpiry { tenant_id }
+            | Command::ConfirmClock { tenant_id, .. }
+            | Command::OpenProducer { tenant_id, .. }
+            | Command::SetReader { tenant_id, .. }
+            | Command::SetGroup { tenant_id, .. }
+            | Command::AdvanceGroup(GroupAdvance { tenant_id, .. })
+            | Command::SetView { tenant_id, .. }
+            | Command::SetIndex { tenant_id, .. }
+            | Command::SetAppendRule { tenant_id, .. }
+            | Command::ChangeQuota { tenant_id, .. }
+            | Command::NoteErasure { tenant_id, .. } => Some(*tenant_id),
+            Command::ExpireProducers { .. }
+            | Command::NumberPrincipal { .. }
+            | Command::NamePrincipal { .. }
+            | Command::SetBackup(_) => None,
+        }
+    }
+
     /// Whether releases of format 1 reject this encoded command.
     pub(super) fn is_format_2(body: &[u8]) -> bool {
         body.get(1).is_some_and(|number| *number > LAST_NUMBER_OF_FORMAT_1)
@@ -222,6 +255,10 @@ impl Command {
             },
             5 => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
             6 => Command::NumberPrincipal { principal: String::take(reader)? },
+            30 => Command::NamePrincipal {
+                number: u32::take(reader)?,
+                principal: String::take(reader)?,
+            },
             7 | 8 | 17 => Command::SetReader {
                 tenant_id: u64::take(reader)?,
                 name: String::take(reader)?,
@@ -301,6 +338,7 @@ mod tests {
             Command::SetGroup { tenant_id: 7, name: "b".into(), record: record.clone(), changes },
             Command::SetGroup { tenant_id: 7, name: "b".into(), record, changes: extended },
             Command::AdvanceGroup(advance),
+            Command::NamePrincipal { number: 2, principal: "ann".to_string() },
             Command::SetIndex { tenant_id: 7, index: FieldIndex::default(), is_dropped: true },
             Command::SetAppendRule { tenant_id: 7, rule: AppendRule::default() },
             Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },

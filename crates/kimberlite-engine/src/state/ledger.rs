@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kimberlite_proof::{Hash, LedgerEntry, tree};
+use kimberlite_proof::tree::{self, Frontier};
+use kimberlite_proof::{Hash, LedgerEntry, Move};
 use kimberlite_wire::Error;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
@@ -79,7 +80,14 @@ pub(super) struct AppliedRecord {
     pub(super) index: u64,
     pub(super) position: u64,
     pub(super) timestamp_ns: u64,
-    pub(super) record: LedgerEntry,
+    pub(super) record: Change,
+}
+
+#[derive(Debug)]
+pub(super) enum Change {
+    Entry(LedgerEntry),
+    /// With the ledger up to this record.
+    Move(Box<Move>, Frontier),
 }
 
 impl Ledger {
@@ -106,27 +114,37 @@ impl Ledger {
         let (block, mut state, mut others) = (parse_block(bytes)?, self.state(), Vec::new());
         let (tenant_id, timestamp_ns) = (block.header.tenant_id, block.header.timestamp_ns);
         for (index, encoded) in (block.header.first_offset..).zip(block.events()) {
-            match decode_record(index, encoded)? {
-                LedgerEntry::Head(head) => {
+            let entry = decode_record(index, encoded)?;
+            state.tree.push(tree::leaf_hash(encoded));
+            let record = match entry {
+                Some(LedgerEntry::Head(head)) => {
                     state.covered.insert(head.stream_id, head.next_offset);
+                    continue;
                 }
-                record => {
-                    if let LedgerEntry::Restore(restore) = &record {
+                Some(entry) => {
+                    if let LedgerEntry::Restore(restore) = &entry {
                         state.restored_from = restore.previous_log_id;
                     }
-                    others.push(AppliedRecord { tenant_id, index, position, timestamp_ns, record });
+                    Change::Entry(entry)
                 }
-            }
-            state.tree.push(tree::leaf_hash(encoded));
+                None => {
+                    let Some(step) = Move::decode(encoded)? else { continue };
+                    Change::Move(Box::new(step), state.tree.frontier())
+                }
+            };
+            others.push(AppliedRecord { tenant_id, index, position, timestamp_ns, record });
         }
         Ok(others)
     }
 }
 
-/// Decodes a stored record. A malformed one is CORRUPTION, not an invalid proof.
-pub(crate) fn decode_record(index: u64, encoded: &[u8]) -> Result<LedgerEntry, Error> {
+/// Decodes a stored record; `None` for a [`Move`]. A malformed one is CORRUPTION, not an invalid
+/// proof.
+pub(crate) fn decode_record(index: u64, encoded: &[u8]) -> Result<Option<LedgerEntry>, Error> {
     use kimberlite_wire::ErrorCode::{Corruption, VersionMismatch};
-    LedgerEntry::decode(encoded).map_err(|error| match error.code {
+    let entry = || LedgerEntry::decode(encoded).map(Some);
+    let decoded = Move::decode(encoded).and_then(|step| step.map_or_else(entry, |_| Ok(None)));
+    decoded.map_err(|error| match error.code {
         VersionMismatch => error,
         _ => Error::new(Corruption, format!("record {index} of _ledger is malformed")),
     })

@@ -3,7 +3,7 @@
 //! A *tile* is 256 consecutive leaves. Only the root of a complete tile is kept, because its leaves
 //! can be recomputed from the log.
 
-use kimberlite_proof::tree::{node_hash, root_of};
+use kimberlite_proof::tree::{Frontier, node_hash, root_of};
 use kimberlite_wire::block::Hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
@@ -51,6 +51,16 @@ impl LedgerTree {
     pub(crate) fn subtree(&self, level: u32, index: u64) -> Option<Hash> {
         let level = self.levels.get(level.checked_sub(TILE_LEVEL)? as usize)?;
         level.get(usize::try_from(index).ok()?).copied()
+    }
+
+    /// The hashes from which the root follows, now and after any further leaves.
+    pub(super) fn frontier(&self) -> Frontier {
+        let unpaired = self.levels.iter().rev().filter(|level| level.len() % 2 == 1);
+        let subtrees = unpaired.filter_map(|level| level.last().copied()).collect();
+        let tiled = self.tiles().len() as u64 * TILE_LEAVES;
+        let mut frontier = Frontier::from_parts(tiled, subtrees).unwrap_or_default();
+        self.partial.iter().for_each(|leaf| frontier.push(*leaf));
+        frontier
     }
 
     /// The leaves of a tile, if it is the incomplete one.

@@ -281,6 +281,10 @@ impl EngineStateMachine {
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
+            Command::NamePrincipal { number, principal } => {
+                catalogue.principals.fill(number, &principal);
+                catalogue.moves.is_used = true;
+            }
             Command::SetGroup { tenant_id, name, record, changes } => {
                 self.has_changed_readers = true;
                 if !catalogue.set_group(tenant_id, name, record, changes) {

@@ -30,4 +30,13 @@ impl Principals {
         self.names.push(name.clone());
         self.numbers.insert(name, self.names.len() as u32);
     }
+
+    /// Gives a number its name, if the restore of one tenant has left that blank.
+    pub(super) fn fill(&mut self, number: u32, name: &str) {
+        let slot = number.checked_sub(1).and_then(|at| self.names.get_mut(at as usize));
+        if let Some(slot) = slot.filter(|slot| slot.is_empty()) {
+            *slot = name.into();
+            self.numbers.insert(slot.clone(), number);
+        }
+    }
 }

@@ -85,7 +85,8 @@ const OPERATIONS: [(Operation, Role); 53] = [
 ];
 
 /// The operations about the whole database.
-const FOR_OPERATORS: [Operation; 7] = [
+const FOR_OPERATORS: [Operation; 8] = [
+    Operation::MoveTenant,
     Operation::SetQuota,
     Operation::CopyRemovals,
     Operation::ReportBackup,
@@ -314,6 +315,7 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             backup: BackupState { location: name, ..Default::default() },
         }),
         Operation::CopyRemovals => Request::CopyRemovals(CopyRemovalsRequest::default()),
+        Operation::MoveTenant => Request::MoveTenant(MoveTenantRequest::default()),
         Operation::Hello => unreachable!("the server handles it"),
     }
 }
@@ -451,7 +453,7 @@ fn require_actor_covers_access_and_removal() {
     let follows = [Subscribe, Follow, FollowRetained, FollowWith];
     let claims = [ClaimReader, ClaimWith, GroupHeartbeat];
     let writes = [Append, AppendIf, Transact];
-    let removals = [Erase, SettleErasure, Expire, DeleteStream, DeleteTenant];
+    let removals = [Erase, SettleErasure, Expire, DeleteStream, DeleteTenant, MoveTenant];
     let rules = [SetPolicy, SetDeletingPolicy, ReleaseHold, ConfirmClock];
     let covered = [&reads[..], &follows, &claims, &writes, &removals, &rules].concat();
     for operation in OPERATIONS.map(|(operation, _)| operation).into_iter().chain(FOR_OPERATORS) {

@@ -43,6 +43,7 @@ impl LinkedDatabase {
         };
         let lease = Lease::acquire(address, data_keys.as_ref(), must_exist, deadline)?;
         let engine = lease.engine().clone();
+        engine.check_not_moved(tenant_id)?;
         if must_exist && !engine.tenant_exists(tenant_id) {
             let detail = format!("the database has no tenant {tenant_id}; check the tenant id");
             return Err(Error::new(ErrorCode::TenantNotFound, detail));

@@ -29,6 +29,7 @@ pub(super) const fn is_final_at_hello(code: ErrorCode) -> bool {
         ErrorCode::AuthFailed
             | ErrorCode::PermissionDenied
             | ErrorCode::TenantNotFound
+            | ErrorCode::TenantMoved
             | ErrorCode::VersionMismatch
     )
 }

@@ -279,6 +279,14 @@ class RemovedError final : public Error {
   explicit RemovedError(Error error) : Error(std::move(error)) {}
 };
 
+/// The tenant is moving, or has moved, to another database. Confirm the addresses in the error
+/// detail with your operator, and connect a new client to them.
+class TenantMovedError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit TenantMovedError(Error error) : Error(std::move(error)) {}
+};
+
 /// Throws an error as the class of its code; one that this version does not know as an Error.
 [[noreturn]] inline void raise(Error error) {
   switch (error.code()) {
@@ -317,6 +325,7 @@ class RemovedError final : public Error {
     case ErrorCode::ProofInvalid: throw ProofInvalidError(std::move(error));
     case ErrorCode::Retained: throw RetainedError(std::move(error));
     case ErrorCode::Removed: throw RemovedError(std::move(error));
+    case ErrorCode::TenantMoved: throw TenantMovedError(std::move(error));
   }
   throw error;
 }

@@ -284,6 +284,9 @@ enum class ErrorCode : std::uint32_t {
   /// The events have expired or were erased. Read from the first retained offset, given in the
   /// error detail, or set skip_expired. To verify a stream with removals, use verify_history.
   Removed = 35,
+  /// The tenant is moving, or has moved, to another database. Confirm the addresses in the error
+  /// detail with your operator, and connect a new client to them.
+  TenantMoved = 36,
 };
 
 /// The event types that Kimberlite itself writes.

@@ -558,6 +558,22 @@ namespace Kimberlite.Client
             "The events have expired or were erased.";
     }
 
+    /// <summary>The tenant is moving, or has moved, to another database. Confirm the addresses in
+    /// the error detail with your operator, and connect a new client to them.</summary>
+    public sealed class TenantMovedException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public TenantMovedException(string detail)
+            : this(Failure.Of(36, false, detail)) { }
+
+        internal TenantMovedException(Failure failure)
+            : base(failure, "TENANT_MOVED", Meaning) { }
+
+        private const string Meaning =
+            "The tenant is moving, or has moved, to another database.";
+    }
+
     /// <summary>The exceptions by their numbers.</summary>
     internal static class Failures
     {
@@ -599,6 +615,7 @@ namespace Kimberlite.Client
                 case 33: return new ProofInvalidException(failure);
                 case 34: return new RetainedException(failure);
                 case 35: return new RemovedException(failure);
+                case 36: return new TenantMovedException(failure);
                 default: return new UnknownException(failure);
             }
         }

@@ -684,6 +684,18 @@ class RemovedError(KimberliteError):
     retryable = False
 
 
+class TenantMovedError(KimberliteError):
+    """The tenant is moving, or has moved, to another database.
+
+    Confirm the addresses in the error detail with your operator, and connect a new client to them.
+    """
+
+    code = 36
+    name = "TENANT_MOVED"
+    message = "The tenant is moving, or has moved, to another database."
+    retryable = False
+
+
 ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     1: NullPointerError,
     2: InvalidUtf8Error,
@@ -720,6 +732,7 @@ ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     33: ProofInvalidError,
     34: RetainedError,
     35: RemovedError,
+    36: TenantMovedError,
 }
 
 
@@ -984,6 +997,7 @@ __all__ = [
     "StreamNotFoundError",
     "SubscriptionState",
     "SystemEventType",
+    "TenantMovedError",
     "TenantNotFoundError",
     "TimedOutError",
     "UnknownError",

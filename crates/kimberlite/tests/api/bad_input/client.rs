@@ -201,6 +201,14 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     refused!(t, f, clock_status(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     let zero = kimberlite_wire::CopyLogRequest::default();
     refused!(t, f, report_backup(Default::default(), &NO_TIME), "no time", InvalidArgument, ["0"]);
+    refused!(
+        t,
+        f,
+        move_tenant(Default::default(), &NONE),
+        "no action",
+        InvalidArgument,
+        ["action"]
+    );
     refused!(t, f, copy_removals(0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     let nobody = kimberlite_client::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody, &NO_TIME), "tenant 0", InvalidArgument, ["deleted_tenant"]);

@@ -120,6 +120,8 @@ fn messages(table: &mut Table) {
         SetIndexResponse: [1; 7], "position";
         SetAppendRuleRequest: [1; 7], "streams";
         SetAppendRuleResponse: [1; 7], "position";
+        MoveTenantRequest: [1; 7], "tenant_id";
+        MoveTenantResponse: [1; 7], "record";
         SetQuotaRequest: [1; 7], "tenant_id";
         SetQuotaResponse: [1; 7], "used_bytes";
         TenantUsageRequest: [1; 7], "tenant_id";
@@ -344,6 +346,7 @@ fn numbers(table: &mut Table) {
         ErrorReason: 255;
         SubscriptionState: 4;
         ClusterChange: 0;
+        MoveAction: 0;
         CompletionKind: 0;
         DataClass: 3;
         ErrorCode: 4_000_000_000;

@@ -41,6 +41,7 @@ final class Failures {
             case 33 -> new ProofInvalidException(failure);
             case 34 -> new RetainedException(failure);
             case 35 -> new RemovedException(failure);
+            case 36 -> new TenantMovedException(failure);
             default -> new UnknownException(failure);
         };
     }

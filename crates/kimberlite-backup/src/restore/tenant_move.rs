@@ -1,0 +1,290 @@
+//! Moves a tenant from a running database, the source, into a new directory.
+//!
+//! It keeps no progress of its own. The two ledgers say which steps have been taken, and taking one
+//! again changes nothing, so a repeated call continues wherever the last one ended.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kimberlite::{CallOptions, Client, ExpireOptions};
+use kimberlite_crypto::KeySource;
+use kimberlite_engine::{Engine, LOCAL_PRINCIPAL, SystemClock, has_database_files};
+use kimberlite_proof::{Move, MoveStep, Signer};
+use kimberlite_wire::{
+    Error, ErrorCode, MoveAction, MoveTenantRequest, MoveTenantResponse, Request, Response, Role,
+};
+
+use super::history::RestorePoint;
+use super::writer::RestoreWriter;
+use crate::blocking::blocking;
+use crate::directory::{DataDirectory, inspect};
+use crate::encryption::Encryption;
+use crate::source::Source;
+
+/// The settings of [`move_tenant`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MoveOptions {
+    /// The tenant. The client must be connected to another, whose trail records the removal.
+    pub tenant_id: u64,
+    /// The client addresses of the new database, separated by commas.
+    pub addresses: String,
+    /// The keys with which the new database signs checkpoints.
+    pub signing_keys: KeySource,
+    /// The encryption of the new database. It must be specified if the source is encrypted.
+    pub encryption: Encryption,
+    /// The stage after which to return.
+    pub stop_after: MoveStage,
+}
+
+impl MoveOptions {
+    /// The settings of a complete move.
+    pub fn new(tenant_id: u64, addresses: &str, signing_keys: KeySource) -> MoveOptions {
+        let (addresses, encryption) = (addresses.to_string(), Encryption::Unspecified);
+        MoveOptions {
+            tenant_id,
+            addresses,
+            signing_keys,
+            encryption,
+            stop_after: MoveStage::Removed,
+        }
+    }
+}
+
+/// The stages of a move, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MoveStage {
+    /// The copy has caught up with the source.
+    Copied,
+    /// The source rejects the tenant's reads and writes.
+    Frozen,
+    /// The directory has all of the tenant, and is frozen too.
+    Verified,
+    /// The source has given the tenant to the directory, so the move cannot be cancelled.
+    Released,
+    /// The directory is writable and closed, so its server can start.
+    Activated,
+    /// The source has deleted the tenant and its events, which compaction then takes from its files.
+    Removed,
+}
+
+/// What [`move_tenant`] reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveProgress {
+    /// The copy has reached this position, and the source that one.
+    Copying(u64, u64),
+    /// A stage is complete.
+    Reached(MoveStage),
+}
+
+/// What a database knows of a tenant's move.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MoveState {
+    /// The newest record; `None` if the tenant has never been frozen.
+    pub record: Option<Move>,
+    /// Whether the tenant was deleted.
+    pub is_deleted: bool,
+}
+
+impl MoveState {
+    /// The step of the newest record.
+    pub fn step(&self) -> Option<MoveStep> {
+        self.record.as_ref().map(|record| record.step)
+    }
+}
+
+/// The state of a tenant's move.
+pub async fn describe_move(client: &Client, tenant_id: u64) -> Result<MoveState, Error> {
+    ask(client, request(tenant_id, MoveAction::Describe)).await
+}
+
+/// Ends a tenant's freeze, if it has one. TENANT_MOVED if it has been released.
+pub async fn cancel_move(client: &Client, tenant_id: u64) -> Result<MoveState, Error> {
+    ask(client, request(tenant_id, MoveAction::Cancel)).await
+}
+
+/// Copies a tenant into a new directory while it is in use, freezes it for the remainder, makes the
+/// directory writable in its place, and removes it from the source. Returns the last stage. After
+/// an error or a cancellation, the tenant may be frozen: call this again, or [`cancel_move`].
+///
+/// The client must be an admin of all tenants with `allow_removal`, and the source must have a
+/// signing key. OFFSET_MISMATCH if the directory has anything but this move's copy.
+pub async fn move_tenant(
+    client: &Client,
+    folder: &Path,
+    options: &MoveOptions,
+    progress: &mut dyn FnMut(MoveProgress),
+) -> Result<MoveStage, Error> {
+    let (tenant_id, signers) =
+        (options.tenant_id, Signer::parse_list(&options.signing_keys.read()?)?);
+    let keys = Vec::from_iter(signers.iter().map(|signer| signer.public_key().to_string()));
+    let directory = DataDirectory { path: folder.into(), keys: options.encryption.keys().cloned() };
+    let mut mover = Mover { client, directory, options, successor_key: keys.join("\n"), progress };
+    let state = describe_move(client, tenant_id).await?;
+    let is_released = state.step() == Some(MoveStep::Released);
+    if !is_released {
+        ask(client, mover.freeze_request(MoveAction::Check)).await?;
+    }
+    let mut stage = match has_database_files(folder) {
+        true => mover.stage_of_copy(state).await?,
+        false if !is_released => mover.copy().await?,
+        // The active directory may be on its own server by now.
+        false if state.is_deleted => MoveStage::Activated,
+        false => {
+            let detail =
+                format!("tenant {tenant_id} was released to a copy, but {folder:?} has none");
+            return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+        }
+    };
+    if stage == MoveStage::Verified && stage < options.stop_after {
+        stage = mover.hand_over(signers).await?;
+    }
+    if stage < options.stop_after {
+        client.delete_tenant(tenant_id).await?;
+        client.expire(&ExpireOptions::default().deleted_tenant(tenant_id)).await?;
+        stage = mover.reach(MoveStage::Removed);
+    }
+    Ok(stage)
+}
+
+struct Mover<'a> {
+    client: &'a Client,
+    directory: DataDirectory,
+    options: &'a MoveOptions,
+    successor_key: String,
+    progress: &'a mut dyn FnMut(MoveProgress),
+}
+
+impl Mover<'_> {
+    fn reach(&mut self, stage: MoveStage) -> MoveStage {
+        (self.progress)(MoveProgress::Reached(stage));
+        stage
+    }
+
+    fn freeze_request(&self, action: MoveAction) -> MoveTenantRequest {
+        let (addresses, successor_key) =
+            (self.options.addresses.clone(), self.successor_key.clone());
+        MoveTenantRequest { addresses, successor_key, ..request(self.options.tenant_id, action) }
+    }
+
+    /// Examines the directory without locking it, because its server may be running.
+    async fn stage_of_copy(&mut self, source: MoveState) -> Result<MoveStage, Error> {
+        let (directory, tenant_id) = (self.directory.clone(), self.options.tenant_id);
+        let copy = blocking(move || Ok(inspect(directory.disk()?)?.last_move(tenant_id))).await?;
+        let freeze = source.record.filter(Move::is_frozen);
+        let copy = copy.filter(|copy| freeze.is_some_and(|freeze| copy.has_freeze_of(&freeze)));
+        match copy.map(|copy| copy.step) {
+            Some(MoveStep::Frozen) => Ok(self.reach(MoveStage::Verified)),
+            Some(MoveStep::Activated) => Ok(self.reach(MoveStage::Activated)),
+            _ => {
+                let detail = format!(
+                    "{:?} has another database, or the copy of a cancelled move; use a new directory",
+                    self.directory.path
+                );
+                Err(Error::new(ErrorCode::OffsetMismatch, detail))
+            }
+        }
+    }
+
+    /// The stages up to [`MoveStage::Verified`].
+    async fn copy(&mut self) -> Result<MoveStage, Error> {
+        let MoveOptions { tenant_id, stop_after, ref encryption, .. } = *self.options;
+        let source = &mut Source::server(self.client.clone()).await?;
+        if source.is_encrypted() && matches!(encryption, Encryption::Unspecified) {
+            let detail = "the database is encrypted; give the new one a key, or choose plaintext";
+            return Err(Error::invalid(detail));
+        }
+        let (DataDirectory { path, keys }, latest) = (&self.directory, RestorePoint::Latest);
+        let mut writer =
+            RestoreWriter::open(path, keys.as_ref(), source, latest, Some(tenant_id)).await?;
+        // Whatever grows with the tenant's size must end before the freeze.
+        writer = self.catch_up(writer, source).await?;
+        writer.fetch_names(source).await?;
+        writer = blocking(move || writer.settle().map(|()| writer)).await?;
+        writer = self.catch_up(writer, source).await?;
+        if self.reach(MoveStage::Copied) >= stop_after {
+            return Ok(MoveStage::Copied);
+        }
+        let freeze = ask(self.client, self.freeze_request(MoveAction::Freeze)).await?.record;
+        let freeze = freeze.filter(|record| record.step == MoveStep::Frozen).ok_or_else(|| {
+            Error::new(ErrorCode::OffsetMismatch, "another command has cancelled the move")
+        })?;
+        if self.reach(MoveStage::Frozen) >= stop_after {
+            return Ok(MoveStage::Frozen);
+        }
+        while writer.history.position() < freeze.position {
+            writer = self.catch_up(writer, source).await?;
+        }
+        // This copies the audit record of the previous read.
+        writer = self.catch_up(writer, source).await?;
+        writer.fetch_names(source).await?;
+        blocking(move || writer.finish_move(&freeze, tenant_id)).await?;
+        Ok(self.reach(MoveStage::Verified))
+    }
+
+    /// Copies until one read reaches the source's end. Each read overlaps the previous write.
+    async fn catch_up(
+        &mut self,
+        mut writer: RestoreWriter,
+        source: &mut Source,
+    ) -> Result<RestoreWriter, Error> {
+        let mut batch = source.read(writer.history.position() + 1).await?;
+        loop {
+            let (end, entries) = (batch.position, batch.entries);
+            let last = entries.last().map_or(end, |entry| entry.index);
+            let written = blocking(move || writer.write_unchecked(&entries).map(|()| writer));
+            let next = if last < end { Some(source.read(last + 1).await) } else { None };
+            writer = written.await?;
+            (self.progress)(MoveProgress::Copying(last, end));
+            let Some(next) = next else { return Ok(writer) };
+            batch = next?;
+        }
+    }
+
+    /// Exchanges the signed checkpoints that release the source and activate the directory.
+    async fn hand_over(&mut self, signers: Vec<Signer>) -> Result<MoveStage, Error> {
+        let (directory, tenant_id) = (self.directory.clone(), self.options.tenant_id);
+        let copy = blocking(move || directory.open_engine(Arc::new(SystemClock))).await?;
+        copy.set_signing_keys(signers);
+        let sign = request(tenant_id, MoveAction::Sign);
+        let successor_checkpoint = ask_copy(&copy, sign.clone()).await?.checkpoint;
+        let release =
+            MoveTenantRequest { successor_checkpoint, ..request(tenant_id, MoveAction::Release) };
+        // A repeated release keeps the first checkpoint, which other keys may have signed too.
+        let released = ask(self.client, release).await?.record.unwrap_or_default();
+        if self.reach(MoveStage::Released) >= self.options.stop_after {
+            return Ok(MoveStage::Released);
+        }
+        let signed = self.client.as_core().move_tenant(sign, &CallOptions::default()).await?;
+        let activate = MoveTenantRequest {
+            successor_checkpoint: released.successor_checkpoint,
+            source_checkpoint: signed.checkpoint,
+            ..request(tenant_id, MoveAction::Activate)
+        };
+        ask_copy(&copy, activate).await?;
+        blocking(move || {
+            copy.close();
+            copy.close_error().map_or(Ok(()), Err)
+        })
+        .await?;
+        Ok(self.reach(MoveStage::Activated))
+    }
+}
+
+fn request(tenant_id: u64, action: MoveAction) -> MoveTenantRequest {
+    MoveTenantRequest { tenant_id, action: action.number(), ..MoveTenantRequest::default() }
+}
+
+async fn ask(client: &Client, request: MoveTenantRequest) -> Result<MoveState, Error> {
+    let response = client.as_core().move_tenant(request, &CallOptions::default()).await?;
+    Ok(MoveState { record: Move::decode(&response.record)?, is_deleted: response.is_deleted })
+}
+
+async fn ask_copy(copy: &Engine, request: MoveTenantRequest) -> Result<MoveTenantResponse, Error> {
+    let caller = copy.caller(LOCAL_PRINCIPAL, request.tenant_id, Role::Admin, true);
+    match copy.handle(&caller, Request::MoveTenant(request), Default::default(), None).await?.body {
+        Response::MoveTenant(response) => Ok(response),
+        _ => Err(Error::new(ErrorCode::Internal, "move_tenant got another operation's response")),
+    }
+}

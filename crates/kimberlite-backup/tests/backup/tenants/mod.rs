@@ -1,0 +1,147 @@
+//! Moves and restores of one tenant, between real servers.
+
+mod evidence;
+mod model;
+mod moves;
+mod restores;
+
+use kimberlite::blocking::Client;
+use kimberlite::{
+    Config, DataClass, EraseSubjectOptions, Error, ErrorCode, NewEvent, Role, StreamId,
+};
+use kimberlite_backup::*;
+use kimberlite_crypto::KeySource;
+use kimberlite_proof::Signer;
+use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
+
+use crate::common::*;
+
+/// The tenant that moves. Tenant 1 stays.
+const MOVING: u64 = 7;
+const ADDRESSES: &str = "tls://db7.example:5432";
+/// Each is a token and its name.
+const WRITERS: [&str; 3] = ["operator", "shared-service", "stranger-writer"];
+
+/// The old database `db`, its signing key `db.key`, and the key `new.key` of the new one.
+struct Site {
+    server: Option<Server>,
+    place: Place,
+}
+
+fn key_file(name: &str) -> String {
+    Signer::key_file(name, &[name.len() as u8; 32]).unwrap()
+}
+
+fn public_key(name: &str) -> String {
+    Signer::parse_list(&key_file(name)).unwrap()[0].public_key().to_string()
+}
+
+impl Site {
+    fn new() -> Site {
+        let mut site = Site { server: None, place: Place::new() };
+        for name in ["db", "new"] {
+            std::fs::write(site.place.path(&format!("{name}.key")), key_file(name)).unwrap();
+        }
+        site.restart();
+        site
+    }
+
+    fn restart(&mut self) {
+        self.server = None;
+        self.server = Some(self.serve("db"));
+    }
+
+    fn settings(&self, folder: &str) -> ServerSettings {
+        let token = |name: &str| {
+            // A tenant's audit trail lists the tokens that can access it.
+            let tenants = Tenants::parse(if name.starts_with("stranger") { "1" } else { "*" });
+            TokenConfig::new(name, Role::Admin, tenants.unwrap(), name).unwrap()
+        };
+        let mut config = ServerConfig {
+            memory: false,
+            data_dir: self.place.path(folder),
+            tenants: if folder == "db" { vec![1, MOVING] } else { Vec::new() },
+            tokens: WRITERS.map(token).to_vec(),
+            ..ServerConfig::development("unused")
+        };
+        if folder != "db" {
+            config.tokens.pop();
+        }
+        let mut settings = ServerSettings::from(config);
+        (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+        settings.signing.key_file =
+            self.place.path(if folder == "db" { "db.key" } else { "new.key" });
+        settings
+    }
+
+    fn serve(&self, folder: &str) -> Server {
+        Server::start_with(self.settings(folder)).unwrap()
+    }
+
+    fn old(&self) -> &Server {
+        self.server.as_ref().unwrap()
+    }
+
+    fn client(&self, tenant_id: u64) -> Client {
+        connect(self.old(), tenant_id, "operator").unwrap()
+    }
+
+    fn options(&self, stop_after: MoveStage) -> MoveOptions {
+        let key = KeySource::File(self.place.path("new.key"));
+        let mut options = MoveOptions::new(MOVING, ADDRESSES, key);
+        options.stop_after = stop_after;
+        options
+    }
+
+    fn move_to(&self, folder: &str, stop_after: MoveStage) -> Result<MoveStage, Error> {
+        let (client, options) = (self.client(1).to_async(), self.options(stop_after));
+        block_on(move_tenant(&client, &self.place.path(folder), &options, &mut |_| {}))
+    }
+
+    fn cancel(&self) -> Result<MoveState, Error> {
+        block_on(cancel_move(&self.client(1).to_async(), MOVING))
+    }
+
+    fn restore(
+        &self,
+        folder: &str,
+        point: RestorePoint,
+        tenant_id: Option<u64>,
+    ) -> Result<RestoreOutcome, Error> {
+        let (mut options, folder) = (RestoreOptions::default(), self.place.path(folder));
+        options.tenant_id = tenant_id;
+        block_on(restore_with(&self.place.store(), &folder, point, &options, &mut |_, _| {}))
+    }
+}
+
+fn connect(server: &Server, tenant_id: u64, token: &str) -> Result<Client, Error> {
+    Client::connect(Config::new([server.local_addr().to_string()]).tenant(tenant_id).token(token))
+}
+
+fn visits(client: &Client) -> Result<StreamId, Error> {
+    client.create_stream("visits", DataClass::Phi)
+}
+
+/// Appends the event `secret-SUBJECT`, and returns its position.
+fn visit(client: &Client, subject: &str) -> Result<u64, Error> {
+    let event = NewEvent::new(format!("secret-{subject}")).subject(subject);
+    Ok(client.append(visits(client)?, [event])?.position)
+}
+
+fn erase(client: &Client, subject: &str) -> Result<(), Error> {
+    client
+        .erase_subject(&format!("r-{subject}"), subject, &EraseSubjectOptions::default())
+        .map(drop)
+}
+
+/// The subjects of `visits`, with `-` for an erased event.
+fn subjects(client: &Client) -> Vec<String> {
+    let rows: Vec<(String,)> =
+        client.query_as("SELECT coalesce(subject, '-') FROM visits", ()).unwrap();
+    rows.into_iter().map(|(subject,)| subject).collect()
+}
+
+#[track_caller]
+fn assert_moved<T>(result: Result<T, Error>) {
+    assert_refused(result, ErrorCode::TenantMoved, ADDRESSES);
+}
