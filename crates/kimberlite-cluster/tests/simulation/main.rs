@@ -16,6 +16,7 @@ mod faults;
 mod history;
 mod join_stories;
 mod machine;
+mod move_stories;
 mod network;
 mod operation_stories;
 mod processes;
@@ -90,6 +91,14 @@ fn joins_survive_faults() {
             )
         },
     );
+}
+
+/// A freeze, a cancellation and a release are durable once acknowledged, and exclude each other.
+#[test]
+fn moves_survive_faults() {
+    sweep(move_stories::MOVE, &["appends before a freeze", "calls of a frozen tenant"], |seed| {
+        format!("KIMBERLITE_TRACE=info KIMBERLITE_SEED={seed} cargo test --test simulation moves_s")
+    });
 }
 
 /// Runs the selected seeds, and prints the totals of what they have exercised.

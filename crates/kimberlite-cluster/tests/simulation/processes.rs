@@ -7,7 +7,7 @@ use std::process::{Command, exit};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::{encryption, random, removal, run, stories, trace};
+use crate::{encryption, move_stories, random, removal, run, stories, trace};
 
 const BATCH: &str = "KIMBERLITE_SIMULATED_SEEDS";
 const STORY: &str = "KIMBERLITE_SIMULATED_STORY";
@@ -82,6 +82,9 @@ fn run_and_exit(seed: u64) -> ! {
             Some((_, story)) => stories::tell(*story),
             None if env::var(STORY).as_deref() == Ok(removal::REMOVAL) => removal::simulate(false),
             None if env::var(STORY).as_deref() == Ok(removal::JOIN) => removal::simulate(true),
+            None if env::var(STORY).as_deref() == Ok(move_stories::MOVE) => {
+                stories::tell(move_stories::a_move_survives_faults);
+            }
             None => {
                 let is_named = env::var(STORY).as_deref() == Ok(encryption::ENCRYPTED);
                 if is_named || env::var_os("KIMBERLITE_ENCRYPT").is_some() {
