@@ -123,6 +123,13 @@ pub async fn move_tenant(
     let mut mover = Mover { client, directory, options, successor_key: keys.join("\n"), progress };
     let state = describe_move(client, tenant_id).await?;
     let is_released = state.step() == Some(MoveStep::Released);
+    let freeze = state.record.as_ref().filter(|record| record.step == MoveStep::Frozen);
+    if let Some(freeze) = freeze.filter(|freeze| freeze.addresses != options.addresses) {
+        return Err(Error::invalid(format!(
+            "tenant {tenant_id} is frozen for a move to {}; give those addresses, or cancel it",
+            freeze.addresses
+        )));
+    }
     if !is_released {
         ask(client, mover.freeze_request(MoveAction::Check)).await?;
     }
@@ -132,8 +139,11 @@ pub async fn move_tenant(
         // The active directory may be on its own server by now.
         false if state.is_deleted => MoveStage::Activated,
         false => {
-            let detail =
-                format!("tenant {tenant_id} was released to a copy, but {folder:?} has none");
+            let detail = format!(
+                "tenant {tenant_id} was released to a copy, but {folder:?} has none. If that \
+                 directory is lost, back up this database and {}",
+                restore_advice(tenant_id, &state)
+            );
             return Err(Error::new(ErrorCode::OffsetMismatch, detail));
         }
     };
@@ -172,9 +182,19 @@ impl Mover<'_> {
     async fn stage_of_copy(&mut self, source: MoveState) -> Result<MoveStage, Error> {
         let (directory, tenant_id) = (self.directory.clone(), self.options.tenant_id);
         let copy = blocking(move || Ok(inspect(directory.disk()?)?.last_move(tenant_id))).await?;
+        let advice = restore_advice(tenant_id, &source);
         let freeze = source.record.filter(Move::is_frozen);
         let copy = copy.filter(|copy| freeze.is_some_and(|freeze| copy.has_freeze_of(&freeze)));
         match copy.map(|copy| copy.step) {
+            // The deletion follows an activation, so this is a duplicate of the active directory.
+            Some(MoveStep::Frozen) if source.is_deleted => {
+                let detail = format!(
+                    "the move has finished with another copy of {:?}; delete this one. If the \
+                     other is lost and has no backup, back up this one and {advice}",
+                    self.directory.path
+                );
+                Err(Error::new(ErrorCode::OffsetMismatch, detail))
+            }
             Some(MoveStep::Frozen) => Ok(self.reach(MoveStage::Verified)),
             Some(MoveStep::Activated) => Ok(self.reach(MoveStage::Activated)),
             _ => {
@@ -270,6 +290,12 @@ impl Mover<'_> {
         .await?;
         Ok(self.reach(MoveStage::Activated))
     }
+}
+
+/// How to get a writable copy of the tenant as it was before its freeze.
+fn restore_advice(tenant_id: u64, state: &MoveState) -> String {
+    let position = state.record.as_ref().map_or(0, |record| record.position.saturating_sub(1));
+    format!("restore with --tenant {tenant_id} --at-position {position}")
 }
 
 fn request(tenant_id: u64, action: MoveAction) -> MoveTenantRequest {

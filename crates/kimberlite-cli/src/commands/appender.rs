@@ -119,7 +119,9 @@ impl<'a> Appender<'a> {
         }
         if violates_rule {
             let number = self.appended_before + self.appended + actual + 1;
-            return failure.hint(format!("counting from 1, that is event {number} of the input"));
+            return failure.hint(format!(
+                "counting from 1, that is event {number} of the input; correct it first"
+            ));
         }
         if mismatch {
             return failure.hint(format!(

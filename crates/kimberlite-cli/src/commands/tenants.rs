@@ -240,11 +240,12 @@ fn describe(tenant: u64, state: &MoveState) -> String {
              `kimberlite tenants move` again, or `kimberlite tenants cancel-move {tenant}`"
         ),
         (Some(MoveStep::Released), false) => format!(
-            "tenant {tenant} was released to {to}\nnext: run `kimberlite tenants move` again"
+            "tenant {tenant} was frozen at position {position}, and released to {to}\nnext: run \
+             `kimberlite tenants move` again, with the same directory"
         ),
         (Some(MoveStep::Released), true) => format!(
-            "tenant {tenant} has moved to {to}, and is deleted here\nif `kimberlite tenants move` \
-             did not finish, run it again"
+            "tenant {tenant} has moved to {to}, and is deleted here\nit was frozen at position \
+             {position}; if `kimberlite tenants move` did not finish, run it again"
         ),
         (_, true) => format!("tenant {tenant} is deleted"),
         (Some(MoveStep::Activated), _) => format!("tenant {tenant} has moved here, and is in use"),

@@ -40,6 +40,11 @@ impl Client {
         request: MoveTenantRequest,
         call: &CallOptions,
     ) -> Result<MoveTenantResponse, Error> {
+        // The ledger keeps the addresses for good.
+        for address in request.addresses.split_terminator(',') {
+            let named = |e: Error| Error::invalid(format!("the new addresses: {}", e.detail));
+            crate::address::parse_server(address).map_err(named)?;
+        }
         match self.request(Request::MoveTenant(request), call).await? {
             Response::MoveTenant(body) => Ok(body),
             other => Err(unexpected_response(&other)),

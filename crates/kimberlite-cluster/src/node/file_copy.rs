@@ -63,7 +63,7 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
                     return std::future::pending().await;
                 }
                 Err(error) if copy.has_started => {
-                    warn!(source, %error, "cannot copy files; replaying entries meanwhile");
+                    warn!(source, %error, "the copy of files is interrupted, and will resume");
                     unfinished = unfinished_copy(&node, &received).await;
                     break;
                 }

@@ -284,9 +284,10 @@ impl Catalogue {
     /// Deletes a tenant and its streams, and ends what waits for them. Its audit stream stays.
     pub(crate) fn delete_tenant(&mut self, tenant_id: u64, position: u64) {
         let Some(TenantState::Live(tenant)) = self.tenants.remove(&tenant_id) else { return };
+        let moved = self.moves.check(tenant_id).err().map(Arc::new);
         for stream in tenant.by_id.values() {
             self.streams.remove(&stream.identity.stream_id);
-            stream.mark_deleted();
+            stream.mark_deleted(moved.as_ref());
         }
         tenant.changes.subscribers.wake_all();
         self.tenants.insert(tenant_id, TenantState::Deleted { position, audit: tenant.audit });

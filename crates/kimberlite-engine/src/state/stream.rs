@@ -43,6 +43,8 @@ pub(crate) struct Stream {
     pub(crate) waiters: Waiters,
     /// Whether its tenant was deleted.
     deleted: AtomicBool,
+    /// TENANT_MOVED, if a move has deleted its tenant.
+    moved: OnceLock<Arc<Error>>,
     /// The position of its own deletion; 0 while it exists.
     ended_at: AtomicU64,
     /// Set by the first removal, so that reads of other streams take no lock.
@@ -100,6 +102,7 @@ impl Stream {
             blocks: RwLock::new(blocks),
             waiters: Waiters::default(),
             deleted: AtomicBool::new(false),
+            moved: OnceLock::new(),
             ended_at: AtomicU64::new(0),
             removed: OnceLock::new(),
         }
@@ -340,14 +343,20 @@ impl Stream {
     }
 
     /// Ends the stream, whose tenant was deleted.
-    pub(super) fn mark_deleted(&self) {
+    pub(super) fn mark_deleted(&self, moved: Option<&Arc<Error>>) {
+        if let Some(moved) = moved {
+            self.moved.get_or_init(|| moved.clone());
+        }
         self.deleted.store(true, Ordering::SeqCst);
         self.waiters.wake_all();
     }
 
-    /// TENANT_NOT_FOUND once its tenant was deleted.
+    /// TENANT_NOT_FOUND once its tenant was deleted, or TENANT_MOVED after a move.
     pub(crate) fn check_alive(&self) -> Result<(), Error> {
         if self.deleted.load(Ordering::SeqCst) {
+            if let Some(moved) = self.moved.get() {
+                return Err(Error::clone(moved));
+            }
             let detail = format!("tenant {} was deleted", self.identity.tenant_id);
             return Err(Error::new(ErrorCode::TenantNotFound, detail));
         }

@@ -7,7 +7,7 @@ use kimberlite::{
     SubscribeOptions, Transaction,
 };
 use kimberlite_proof::verify_proof;
-use kimberlite_testbed::wait_until;
+use kimberlite_testbed::wait_for;
 
 use super::*;
 
@@ -190,7 +190,8 @@ fn a_subscription_ends_with_the_move() {
     let subscription = client.subscribe(visits(&client).unwrap(), Offset(0)).unwrap();
     subscription.next(Some(kimberlite_testbed::TIMEOUT)).unwrap().unwrap();
     site.move_to("new", MoveStage::Removed).unwrap();
-    wait_until("its end", || subscription.try_next().is_err());
+    let end = wait_for("its end", || subscription.try_next().err());
+    assert!(end.code == ErrorCode::TenantMoved && end.detail.contains(ADDRESSES), "{end}");
     let server = site.serve("new");
     let trail = trail(&connect(&server, MOVING, "operator").unwrap());
     assert!(trail.iter().any(|(record,)| record.contains("access_started")));
@@ -218,4 +219,26 @@ fn obstacles_are_found_before_the_copy() {
     Database::open(&site.place.path("taken"));
     assert_refused(site.move_to("taken", MoveStage::Removed), ErrorCode::OffsetMismatch, "another");
     visit(&site.client(MOVING), "ann").unwrap();
+}
+
+/// A duplicate of the directory is not activated too, and a lost directory has a way out.
+#[test]
+fn a_duplicate_or_lost_directory_is_explained() {
+    let site = Site::new();
+    visit(&site.client(MOVING), "ann").unwrap();
+    let move_with = |addresses: &str| {
+        let (client, mut options) = (site.client(1).to_async(), site.options(MoveStage::Verified));
+        options.addresses = addresses.into();
+        block_on(move_tenant(&client, &site.place.path("new"), &options, &mut |_| {}))
+    };
+    assert_refused(move_with("http://not an address"), ErrorCode::InvalidArgument, "addresses");
+    site.move_to("new", MoveStage::Released).unwrap();
+    site.place.copy("new", "duplicate");
+    let (mismatch, advice) = (ErrorCode::OffsetMismatch, "--at-position");
+    assert_refused(site.move_to("lost", MoveStage::Removed), mismatch, advice);
+    site.move_to("new", MoveStage::Removed).unwrap();
+    assert_refused(site.move_to("duplicate", MoveStage::Removed), mismatch, advice);
+    let duplicate = site.serve("duplicate");
+    let visited = connect(&duplicate, MOVING, "operator").and_then(|it| visit(&it, "bob"));
+    assert_refused(visited, ErrorCode::TenantMoved, "frozen");
 }
