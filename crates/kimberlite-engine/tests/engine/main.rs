@@ -55,6 +55,7 @@ mod sql_groups;
 mod sql_index;
 mod sql_joins;
 mod sql_json;
+mod sql_local_times;
 mod sql_model;
 mod sql_numeric;
 mod sql_page;

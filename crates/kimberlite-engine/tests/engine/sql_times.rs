@@ -105,6 +105,8 @@ fn formatted_times_compare_with_other_forms() {
         ("date(timestamp) IN ('20261221', '2026-12-20')", "0,1,2,3"),
         ("date(timestamp) = '2026-12-21T17:12:51.264Z'", "0,1,2,3"),
         ("date(timestamp) <= '2026-12-21T03:00:00+02:00'", "0,1,2,3"),
+        ("date(timestamp) = '2026-12-21T00:00+09:00'", "0,1,2,3"),
+        ("date(timestamp) > '2026-12-21T00:00+09:00'", ""),
         ("date(timestamp) < '2026-12-22T00:00:00.000000Z'", "0,1,2,3"),
         ("date(timestamp) BETWEEN '2026-12' AND '2026-12-31'", "0,1,2,3"),
         ("date(timestamp) BETWEEN '2026-02-01' AND '2026-02-31'", ""),

@@ -96,7 +96,7 @@ fn queries_use_the_declared_types() {
         assert_eq!(run(&admin, sql, &[]).join(","), expected, "{sql}");
     }
     for condition in
-        ["paid = 'maybe'", "day = '2026-01-31T00:00+09:00'", "day >= '2026-01-31 8:00'"]
+        ["paid = 'maybe'", "day = '2026-01-31T09:00+09:00'", "day >= '2026-01-31 8:00'"]
     {
         let sql = format!("SELECT id FROM v WHERE {condition}");
         assert_eq!(code(admin.query(&sql)), ErrorCode::QuerySyntax, "{sql}");

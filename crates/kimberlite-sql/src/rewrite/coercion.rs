@@ -88,6 +88,12 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     let has_dash = string.is_some_and(|text| text.contains('-'));
     let unchanged = || direct(&typed.sql, &other.sql);
     let by_value = |right| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
+    if typed.kind == Kind::Any
+        && typed.value_type != ValueType::Declared(ColumnType::Text)
+        && let Some(pair) = to_local_time(typed, comparison, other)
+    {
+        return Ok(pair);
+    }
     Ok(match (typed.kind, other.kind) {
         (Kind::Null, _) => unchanged(),
         _ if typed.value_type == ValueType::Declared(ColumnType::Boolean) && string.is_some() => {
@@ -156,6 +162,23 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     })
 }
 
+/// Compares with a constant time outside UTC, in whose zone a date begins.
+///
+/// [`Scalar::compare`] cannot let a date equal its midnight in every zone, because equal values
+/// need one [`Scalar::key`]. A date is therefore converted to the midnight that it may equal.
+fn to_local_time(value: &Operand, comparison: Comparison, constant: &Operand) -> Option<Pair> {
+    let time = constant.time()?;
+    let text = time.local_text()?;
+    let mut left = value.sql.clone();
+    if comparison.is_equality() {
+        left = format!("kimberlite_certain({left})");
+        if time.local_nanos() % NANOS_PER_DAY == 0 {
+            left = format!("kimberlite_midnight({left}, '{}')", text.split_once(' ')?.1);
+        }
+    }
+    Some(Pair { left, right: format!("'{text}'"), method: Method::ByValue })
+}
+
 /// A constant time in the unit of a number that is computed from a time, if that is exact.
 fn in_unit_of(number: &Operand, constant: &Operand) -> Option<i128> {
     let (scale, nanos) = (number.scale?, constant.time()?.nanos);
@@ -177,6 +200,8 @@ pub enum StringForm {
     Plain,
     /// It is a time with a dash.
     Date,
+    /// It is a time with an offset other than 0, and needs a plan of its own.
+    LocalTime,
     /// Anything else, which is compared by value.
     Other,
 }
@@ -184,8 +209,10 @@ pub enum StringForm {
 impl StringForm {
     /// The form of a string.
     pub fn of(text: &str) -> StringForm {
+        let time = ParsedTime::parse(text.as_bytes());
         match is_plain(text) {
-            _ if text.contains('-') && ParsedTime::parse(text.as_bytes()).is_some() => Self::Date,
+            _ if time.is_some_and(|time| time.local_text().is_some()) => Self::LocalTime,
+            _ if text.contains('-') && time.is_some() => Self::Date,
             true => Self::Plain,
             false => Self::Other,
         }
@@ -275,11 +302,16 @@ fn to_formatted(
     comparison: Comparison,
     constant: &Operand,
 ) -> Result<String> {
+    // A day has no zone, so a comparison with one uses the constant's own clock.
+    let time = constant.time().map(|time| match function == "date" || time.is_date() {
+        true => ParsedTime { nanos: time.local_nanos(), offset_seconds: None, ..time },
+        false => time,
+    });
     let (example, seconds) = match function {
         "time" => ("08:00:00", constant.string.as_deref().and_then(time_of_day)),
-        _ => ("2026-01-31 12:00:00", constant.time().map(ParsedTime::seconds)),
+        _ => ("2026-01-31 12:00:00", time.map(ParsedTime::seconds)),
     };
-    if let Some(time) = constant.time() {
+    if let Some(time) = time {
         let is_strict = matches!(comparison, Comparison::Less | Comparison::Greater);
         if function == "datetime" && time.is_date() && comparison.is_equality() {
             return Err(whole_day(formatted, constant));
@@ -289,8 +321,8 @@ fn to_formatted(
         } else if formatted.value_type == ValueType::Declared(ColumnType::Date)
             && time.nanos % NANOS_PER_DAY != 0
         {
-            // East of Greenwich, a local midnight would select the previous day.
-            let (problem, advice) = ("has a time of day in UTC, unlike", "use a day: '2026-01-31'");
+            // A local midnight that was converted to UTC may be on the previous day.
+            let (problem, advice) = ("has a time of day, unlike", "use a day: '2026-01-31'");
             return Err(constant.rejected(problem, &formatted.label, advice));
         }
     }

@@ -10,7 +10,7 @@ const DATE: Kind = Kind::Formatted("date");
 /// The SQL for the first nanosecond of a day that is the same in every row.
 fn start_of(day: &Operand) -> Option<String> {
     if let Some(time) = day.time() {
-        return Some((time.nanos - time.nanos.rem_euclid(NANOS_PER_DAY)).to_string());
+        return Some((time.local_nanos().div_euclid(NANOS_PER_DAY) * NANOS_PER_DAY).to_string());
     }
     let is_fixed = day.has_constant_arguments || day.sql == "CURRENT_DATE";
     (day.kind == DATE && is_fixed).then(|| format!("kimberlite_time({}, 1)", day.sql))

@@ -233,7 +233,8 @@ impl<'a> Rewriter<'a> {
             Some(Scalar::Real(number)) => ValueType::constant(number),
             _ => ValueType::Unknown,
         };
-        Operand { is_constant: true, value_type, string, ..Operand::new(sql, kind) }
+        let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
+        Operand { is_constant: true, value_type, string, utc_offset, ..Operand::new(sql, kind) }
     }
 
     fn binary(

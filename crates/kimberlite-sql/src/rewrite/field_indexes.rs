@@ -35,7 +35,10 @@ impl Rewriter<'_> {
     pub(super) fn note_sought_string(&mut self, field: &Operand, value: &Operand) {
         let is_parameter = value.string.is_some() && value.sql.starts_with('?');
         let is_untyped = field.field.is_some() && field.kind == Kind::Any;
-        self.plan.interpreted_strings -= usize::from(is_parameter && is_untyped);
+        // The plan contains a local time as a literal, and a form does not show a stated offset.
+        let is_local = value.utc_offset.is_some()
+            || value.time().is_some_and(|time| time.local_text().is_some());
+        self.plan.interpreted_strings -= usize::from(is_parameter && is_untyped && !is_local);
     }
 
     /// Adds the column that leads to the index of a subquery's result to the list of each SELECT.

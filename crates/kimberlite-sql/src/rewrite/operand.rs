@@ -73,6 +73,8 @@ pub(super) struct Operand {
     pub(super) has_constant_arguments: bool,
     /// The value of a string constant.
     pub(super) string: Option<String>,
+    /// The seconds east of UTC that the statement gives a parameter, in case it is used as a time.
+    pub(super) utc_offset: Option<i32>,
     /// The collation from a COLLATE clause, and that of a column.
     pub(super) explicit_collation: Option<&'static str>,
     pub(super) column_collation: Option<&'static str>,
@@ -141,7 +143,8 @@ impl Operand {
 
     /// The time that a string constant spells.
     pub(super) fn time(&self) -> Option<ParsedTime> {
-        ParsedTime::parse(self.string.as_ref()?.as_bytes())
+        let time = ParsedTime::parse(self.string.as_ref()?.as_bytes())?;
+        Some(self.utc_offset.map_or(time, |offset| time.at_offset(offset)))
     }
 
     /// Whether evaluating it twice may give different values.

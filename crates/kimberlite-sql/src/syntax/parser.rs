@@ -13,7 +13,7 @@ use sqlite3_parser::lexer::sql::TokenType::*;
 use sqlite3_parser::lexer::sql::{self, Parser, ParserError};
 use sqlite3_parser::{Bump, FallibleIterator};
 
-use super::tokens::{Token, number_parameters, tokenize, unquote};
+use super::tokens::{Token, number_parameters, parameter_offsets, tokenize, unquote};
 use crate::errors::{Result, dialect_hint, is_one_of, not_allowed, syntax_error};
 use crate::time::ParsedTime;
 
@@ -52,6 +52,8 @@ enum Clause {
 pub(crate) struct Statement<'a> {
     pub(crate) tokens: Vec<Token<'a>>,
     pub(crate) parameters: usize,
+    /// The seconds east of UTC that the caller has stated for parameters, by their numbers.
+    pub(crate) utc_offsets: HashMap<u16, i32>,
     /// Whether `DESCRIBE` precedes the tokens.
     pub(crate) is_describe: bool,
     /// The first position of each word, in lower case.
@@ -84,6 +86,7 @@ impl<'a> Statement<'a> {
         let parameters = number_parameters(&mut tokens)?;
         tokens.push(Token { kind: TK_SEMI, text: ";", at: end, parameter: 0 });
         let mut statement = Statement { tokens, parameters, is_describe, ..Statement::default() };
+        statement.utc_offsets = parameter_offsets(sql, end)?;
         statement.reject_foreign_keywords()?;
         statement.write_outline(sql)?;
         Ok(statement)

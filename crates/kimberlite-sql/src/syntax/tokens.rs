@@ -9,6 +9,7 @@ use sqlite3_parser::lexer::sql::{self, Tokenizer};
 
 use crate::errors::{Result, dialect_hint, is_one_of, not_allowed, syntax_error};
 use crate::interface::Constant;
+use crate::time::parse_offset;
 
 const OTHER_STATEMENTS: &str = "ALTER ANALYZE ATTACH BEGIN COMMIT CREATE DELETE DETACH DROP END \
     INSERT PRAGMA REINDEX RELEASE REPLACE ROLLBACK SAVEPOINT TRUNCATE UPDATE VACUUM";
@@ -104,6 +105,19 @@ pub(super) fn number_parameters(tokens: &mut [Token<'_>]) -> Result<usize> {
         count = count.max(token.parameter);
     }
     Ok(count.into())
+}
+
+/// Reads the UTC offsets of parameters from the comment `-- utc_offsets: 1=-05:00 3=+09:00` after
+/// the statement's end. Unlike an offset in the value, this leaves the parameter's text unchanged,
+/// and earlier servers ignore it.
+pub(super) fn parameter_offsets(sql: &str, end: usize) -> Result<HashMap<u16, i32>> {
+    let list = sql[end..].split_once("-- utc_offsets:").and_then(|(_, rest)| rest.lines().next());
+    let entries = list.unwrap_or_default().split_ascii_whitespace().map(|entry| {
+        let (number, offset) = entry.split_once('=')?;
+        Some((number.parse().ok().filter(|number| *number > 0)?, parse_offset(offset.as_bytes())?))
+    });
+    let message = "utc_offsets lists parameter numbers with offsets, as in 1=-05:00 3=+09:00";
+    entries.collect::<Option<_>>().ok_or_else(|| syntax_error(message, Some(end)))
 }
 
 /// Whether two texts differ only in whitespace and comments.

@@ -75,7 +75,7 @@ impl ParsedTime {
     }
 }
 
-/// The seconds east of UTC of `Z`, `UTC`, `GMT`, `+01`, `+0100` or `+01:00`.
+/// The seconds east of UTC of `Z`, `UTC`, `GMT`, `+01`, `+0100`, `+01:00` or `+01:00:30`.
 pub fn parse_offset(text: &[u8]) -> Option<i32> {
     let mut rest = TimeParser(text);
     rest.offset().filter(|_| rest.0.is_empty())
@@ -335,8 +335,12 @@ impl<'a> TimeParser<'a> {
         }
         let sign = if self.take(b"+") { 1 } else { self.take(b"-").then_some(-1)? };
         let hours = self.digits(2).filter(|hours| *hours < 24)?;
-        let minutes = if self.take(b":") { self.digits(2)? } else { self.digits(2).unwrap_or(0) };
-        (minutes < 60).then_some(sign * (hours * 3_600 + minutes * 60).cast_signed())
+        let has_colon = self.take(b":");
+        let minutes = if has_colon { self.digits(2)? } else { self.digits(2).unwrap_or(0) };
+        // Some zones had offsets with seconds until 1972.
+        let seconds = if has_colon && self.take(b":") { self.digits(2)? } else { 0 };
+        let total = hours * 3_600 + minutes * 60 + seconds;
+        (minutes < 60 && seconds < 60).then_some(sign * total.cast_signed())
     }
 }
 

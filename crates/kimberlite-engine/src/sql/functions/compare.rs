@@ -1,6 +1,6 @@
 //! The functions that generated comparisons call. Users' statements cannot name them.
 
-use kimberlite_sql::{Scalar, TimeError, TimeForm, TimePrecision};
+use kimberlite_sql::{ColumnType, Converted, Scalar, TimeError, TimeForm, TimePrecision};
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
@@ -8,7 +8,7 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use crate::sql::field_keys::wanted_keys;
 use crate::sql::running::extend_key;
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 12] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 13] = [
     function(c"kimberlite_order", 2, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
     }),
@@ -17,6 +17,7 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 12] = [
         None => FunctionResult::Null,
     }),
     function(c"kimberlite_certain", 1, certain),
+    function(c"kimberlite_midnight", 2, midnight),
     function(c"kimberlite_is", 2, |call| match (scalar(call, 0), scalar(call, 1)) {
         (Some(a), Some(b)) => integer(Some(a.compare(b).is_eq())),
         (a, b) => integer(Some(a == b)),
@@ -147,6 +148,17 @@ fn certain(call: &FunctionCall<'_>) -> FunctionResult {
         Some(Err(error)) if error != TimeError::NotATime => no_time(error),
         _ => call.return_argument(0),
     }
+}
+
+/// `kimberlite_midnight(value, '00:00 +01:00')` adds that time to a date, and keeps other values.
+fn midnight(call: &FunctionCall<'_>) -> FunctionResult {
+    if let Some((value, clock)) = scalar(call, 0).zip(call.text(1))
+        && value.time().is_ok_and(|time| time.precision == TimePrecision::Day)
+        && let Converted::Date(day) = ColumnType::Date.convert(value, 0)
+    {
+        return call.return_text(&[day.as_bytes(), b" ", clock].concat());
+    }
+    call.return_argument(0)
 }
 
 /// `kimberlite_time(value, unit_ns)` converts to Unix time in that unit, or to NULL.
