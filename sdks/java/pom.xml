@@ -363,6 +363,18 @@
         </plugins>
       </build>
     </profile>
+    <!-- The driver that JdbcPostgresCheck compares ours with. -->
+    <profile>
+      <id>postgres</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.postgresql</groupId>
+          <artifactId>postgresql</artifactId>
+          <version>42.7.8</version>
+          <scope>test</scope>
+        </dependency>
+      </dependencies>
+    </profile>
     <profile>
       <id>cargo-target</id>
       <activation>

@@ -78,6 +78,11 @@ pub fn test(root: &Path) -> Result<(), String> {
     run(maven(root, PROFILE)?.args(words!("test -DargLine={options}")))
 }
 
+/// Compares the JDBC driver with PostgreSQL's on the same rows.
+pub fn postgres(root: &Path) -> Result<(), String> {
+    run(maven(root, PROFILE)?.args(["-Ppostgres", "test", "-Dtest=JdbcPostgresCheck"]))
+}
+
 /// Tests the SDK's jar and the dialect with Spark, which Maven downloads.
 pub fn spark(root: &Path) -> Result<(), String> {
     let programs = native::build_all(root)?;

@@ -177,6 +177,8 @@ pub static PARTS: &[Part] = {
             .needing(&[NODE, WASM, CONDA, CHROMIUM, OPENSSL]),
         part(Long, "java-versions", "oldest and newest installed Java", java::versions)
             .needing(&[JAVA]),
+        part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)
+            .needing(&[JAVA, POSTGRES]),
         part(Long, "csharp-versions", "oldest and newest .NET", csharp::versions)
             .needing(&[DOTNET, CONDA]),
         part(Manual, "spark", "Spark reads through JDBC and from Parquet", java::spark)

@@ -136,7 +136,7 @@ final class JdbcConnection extends JdbcObject<Connection> {
         throw new SQLClientInfoException(
                 "client info is not supported; set acting_for and as_of in the URL or with"
                         + " JdbcScope",
-                "0A000",
+                JdbcErrors.NOT_SUPPORTED,
                 Map.of());
     }
 
@@ -194,7 +194,9 @@ final class JdbcConnection extends JdbcObject<Connection> {
             case "getTypeMap" -> new HashMap<>();
             case "nativeSQL" -> arguments[0];
             case "isReadOnly" -> true;
-            case "setReadOnly", "getCatalog", "setCatalog", "getSchema", "setSchema" -> null;
+            case "getCatalog" -> JdbcDatabaseMetaData.CATALOG;
+            case "getSchema" -> JdbcDatabaseMetaData.SCHEMA;
+            case "setReadOnly", "setCatalog", "setSchema" -> null;
             default -> super.fallback(method, arguments);
         };
     }

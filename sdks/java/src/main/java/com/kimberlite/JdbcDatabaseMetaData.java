@@ -17,8 +17,14 @@ import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** Lists tables and views without reading events. There are no catalogs or schemas. */
+/** Lists tables and views without reading events. All are in one catalog and one schema. */
 final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
+    /** As in PostgreSQL, the catalog only names the database. Statements do not use it. */
+    static final String CATALOG = "kimberlite";
+
+    /** The qualifier that SQL accepts before any table or view. */
+    static final String SCHEMA = "main";
+
     /** The methods that return true. */
     static final Set<String> CAPABILITIES =
             Set.of(
@@ -33,6 +39,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
                     supportsSubqueriesInIns supportsTransactions supportsMultipleTransactions
                     supportsOpenCursorsAcrossCommit supportsOpenCursorsAcrossRollback
                     supportsOpenStatementsAcrossCommit supportsOpenStatementsAcrossRollback
+                    supportsSchemasInDataManipulation
                     """
                             .split("\\s"));
 
@@ -96,10 +103,39 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
         }
     }
 
+    /** The empty name matches too, because no table needs a qualifier. */
+    private static boolean includesTables(String catalog, String schema) {
+        return Stream.of(CATALOG, "").anyMatch(like(catalog))
+                && Stream.of(SCHEMA, "").anyMatch(like(schema));
+    }
+
+    /** Adds the columns that identify a relation to a row. */
+    private static Map<String, Object> rowOf(Relation relation, Map<String, ?> others) {
+        Map<String, Object> row = new HashMap<>(others);
+        row.put("TABLE_CAT", CATALOG);
+        row.put("TABLE_SCHEM", SCHEMA);
+        row.put("TABLE_NAME", relation.name());
+        return row;
+    }
+
+    public ResultSet getCatalogs() {
+        return JdbcListings.of("getCatalogs", Stream.of(Map.of("TABLE_CAT", CATALOG)));
+    }
+
+    public ResultSet getSchemas() {
+        return getSchemas(null, null);
+    }
+
+    public ResultSet getSchemas(String catalog, String schema) {
+        Map<String, String> row = Map.of("TABLE_SCHEM", SCHEMA, "TABLE_CATALOG", CATALOG);
+        return JdbcListings.of(
+                "getSchemas", includesTables(catalog, schema) ? Stream.of(row) : Stream.empty());
+    }
+
     /** The matching relations, ordered by name. */
     private List<Relation> relations(String catalog, String schema, String pattern) {
         List<Relation> all = new ArrayList<>();
-        if (like(catalog).test("") && like(schema).test("")) {
+        if (includesTables(catalog, schema)) {
             JdbcContract.SYSTEM_TABLES.forEach(
                     (name, table) -> all.add(new Relation("SYSTEM TABLE", name, table)));
             all.removeIf(relation -> !like(pattern).test(relation.name()));
@@ -123,13 +159,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
                                         types == null
                                                 || Arrays.asList(types).contains(found.type()))
                         .sorted(Comparator.comparing(Relation::type))
-                        .map(
-                                found ->
-                                        Map.of(
-                                                "TABLE_NAME",
-                                                found.name(),
-                                                "TABLE_TYPE",
-                                                found.type())));
+                        .map(found -> rowOf(found, Map.of("TABLE_TYPE", found.type()))));
     }
 
     public ResultSet getTableTypes() {
@@ -175,8 +205,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
             Relation relation, List<JdbcColumns.Entry> columns) {
         List<Map<String, Object>> rows = new ArrayList<>();
         for (JdbcColumns.Entry column : columns) {
-            Map<String, Object> row = typeRow(column.type());
-            row.put("TABLE_NAME", relation.name());
+            Map<String, Object> row = rowOf(relation, typeRow(column.type()));
             row.put("COLUMN_NAME", column.name());
             row.put("ORDINAL_POSITION", rows.size() + 1L);
             if (relation.table().key().contains(column.name())) {
@@ -226,8 +255,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
             List<String> key = found.table().key();
             for (String name : key.stream().sorted().toList()) {
                 long number = key.indexOf(name) + 1L;
-                rows.add(
-                        Map.of("TABLE_NAME", found.name(), "COLUMN_NAME", name, "KEY_SEQ", number));
+                rows.add(rowOf(found, Map.of("COLUMN_NAME", name, "KEY_SEQ", number)));
             }
         }
         return JdbcListings.of("getPrimaryKeys", rows.stream());
@@ -255,6 +283,8 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
             case "getJDBCMinorVersion" -> 3;
             case "getIdentifierQuoteString" -> "\"";
             case "getSearchStringEscape" -> "\\";
+            case "getCatalogTerm" -> "database";
+            case "getSchemaTerm" -> "schema";
             case "getCatalogSeparator" -> ".";
             case "getSQLKeywords" -> "EXPLAIN,GLOB,INDEX,ISNULL,LIMIT,MATERIALIZED,NOTNULL,OFFSET";
             case "getSQLStateType" -> DatabaseMetaData.sqlStateSQL;

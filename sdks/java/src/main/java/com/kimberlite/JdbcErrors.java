@@ -14,6 +14,9 @@ import java.sql.SQLTransientException;
 final class JdbcErrors {
     static final String INVALID_VALUE = "22023";
 
+    /** The call-level interface's state. HikariCP closes the connection after SQL's 0A000. */
+    static final String NOT_SUPPORTED = "HYC00";
+
     private JdbcErrors() {}
 
     static SQLException of(KimberliteException e) {
@@ -31,6 +34,7 @@ final class JdbcErrors {
                     new SQLTransientConnectionException(text, "08006", code, e);
             case "TENANT_NOT_FOUND" ->
                     new SQLNonTransientConnectionException(text, "08004", code, e);
+            case "PROTOCOL" -> new SQLException(text, "08P01", code, e);
             case "TIMEOUT" -> new SQLTimeoutException(text, "57014", code, e);
             case "CANCELLED" -> new SQLException(text, "57014", code, e);
             case "LIMIT_EXCEEDED" -> new SQLException(text, "54000", code, e);
@@ -43,7 +47,8 @@ final class JdbcErrors {
 
     static SQLException unsupported(String what) {
         return new SQLFeatureNotSupportedException(
-                what + " is not supported; the driver is read-only and forward-only", "0A000");
+                what + " is not supported; the driver is read-only and forward-only",
+                NOT_SUPPORTED);
     }
 
     /** Converts a column's or parameter's number to an index from 0. */

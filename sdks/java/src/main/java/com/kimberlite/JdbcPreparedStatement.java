@@ -6,8 +6,11 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
+import java.time.ZoneOffset;
 import java.util.Arrays;
 import java.util.BitSet;
+import java.util.Map;
+import java.util.TreeMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -23,6 +26,9 @@ final class JdbcPreparedStatement extends JdbcStatement {
     private final String sql;
     private final Object[] params;
     private final BitSet bound = new BitSet();
+
+    /** The offsets other than UTC, by the parameter's number. */
+    private final Map<Integer, ZoneOffset> offsets = new TreeMap<>();
 
     JdbcPreparedStatement(JdbcConnection connection, String sql) {
         super(PreparedStatement.class, connection);
@@ -42,7 +48,20 @@ final class JdbcPreparedStatement extends JdbcStatement {
         if (unbound < params.length) {
             throw new SQLException("parameter " + (unbound + 1) + " has no value", "07001");
         }
-        return run(sql, Arrays.asList(params));
+        return run(sqlWithOffsets(), Arrays.asList(params));
+    }
+
+    /**
+     * The offsets follow the statement, so that a time that it uses as a string keeps its text in
+     * UTC. The semicolon keeps the comment out of the last column's name.
+     */
+    private String sqlWithOffsets() {
+        if (offsets.isEmpty()) {
+            return sql;
+        }
+        StringBuilder text = new StringBuilder(sql).append("\n; -- utc_offsets:");
+        offsets.forEach((number, offset) -> text.append(' ').append(number + "=" + offset));
+        return text.toString();
     }
 
     @Override
@@ -56,11 +75,13 @@ final class JdbcPreparedStatement extends JdbcStatement {
 
     public void clearParameters() {
         bound.clear();
+        offsets.clear();
         Arrays.fill(params, null);
     }
 
     public ResultSetMetaData getMetaData() {
-        JdbcQuery query = new JdbcQuery(sql, Arrays.asList(params), connection.moment());
+        JdbcQuery query =
+                new JdbcQuery(sqlWithOffsets(), Arrays.asList(params), connection.moment());
         return new JdbcColumns(connection.call(timeoutSeconds, query::describe)).proxy;
     }
 
@@ -86,9 +107,11 @@ final class JdbcPreparedStatement extends JdbcStatement {
         }.proxy;
     }
 
-    private Object bind(int number, Object value) throws SQLException {
+    private Object bind(int number, JdbcParameters.Parameter parameter) throws SQLException {
         int index = JdbcErrors.index("parameter", number, params.length);
-        params[index] = value;
+        params[index] = parameter.value();
+        offsets.put(number, parameter.offset());
+        offsets.remove(number, ZoneOffset.UTC);
         bound.set(index);
         return null;
     }
@@ -96,7 +119,7 @@ final class JdbcPreparedStatement extends JdbcStatement {
     @Override
     Object fallback(Method method, Object[] arguments) throws Throwable {
         return switch (method.getName()) {
-            case "setNull" -> bind((int) arguments[0], null);
+            case "setNull" -> bind((int) arguments[0], new JdbcParameters.Parameter(null));
             case "setBoolean",
                     "setByte",
                     "setShort",

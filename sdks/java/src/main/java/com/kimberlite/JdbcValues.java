@@ -30,6 +30,7 @@ import java.util.TimeZone;
 import java.util.UUID;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import java.util.regex.Pattern;
 
 /** Converts cells to the classes that getters return. Integers are never rounded or truncated. */
 final class JdbcValues {
@@ -48,6 +49,9 @@ final class JdbcValues {
 
     /** Smaller integers, such as 1985 or 20260131, are more likely dates than Unix times. */
     private static final long MIN_UNTYPED_TIME = 100_000_000;
+
+    /** A clock, a Unix time, or a date without separators that a time of day follows. */
+    private static final Pattern HAS_TIME_OF_DAY = Pattern.compile(":|\\d{8}[Tt\\s]*\\d|^0$");
 
     static {
         add(long.class, 0L, JdbcValues::integer);
@@ -75,7 +79,7 @@ final class JdbcValues {
         add(LocalDate.class, JdbcValues::date);
         add(LocalTime.class, JdbcValues::time);
         add(Date.class, JdbcValues::sqlDate);
-        add(Time.class, cell -> new Time(epochMs(time(cell).atDate(LocalDate.EPOCH), cell)));
+        add(Time.class, JdbcValues::sqlTime);
     }
 
     private JdbcValues() {}
@@ -194,8 +198,12 @@ final class JdbcValues {
 
     /** A date becomes local midnight, because midnight in UTC can display as the day before. */
     private static Timestamp timestamp(Cell cell) {
-        return cell.type() == JdbcType.DATE
-                ? new Timestamp(epochMs(date(cell).atStartOfDay(), cell))
+        boolean isDate =
+                cell.type().javaClass != Timestamp.class
+                        && cell.value() instanceof String text
+                        && !HAS_TIME_OF_DAY.matcher(text).find();
+        return isDate
+                ? new Timestamp(epochMs(date(cell).atStartOfDay(), zone(cell.calendar())))
                 : Timestamp.from(instant(cell));
     }
 
@@ -203,13 +211,39 @@ final class JdbcValues {
         return LocalDate.ofInstant(instant(cell), UTC);
     }
 
+    /** The fields that the cell's Timestamp displays, from which a Date and a Time take theirs. */
+    private static Calendar fields(Cell cell) {
+        Calendar local = new GregorianCalendar(zone(cell.calendar()));
+        local.setTime(timestamp(cell));
+        return local;
+    }
+
     private static Date sqlDate(Cell cell) {
-        return new Date(epochMs(date(cell).atStartOfDay(), cell));
+        Calendar local = fields(cell);
+        local.set(Calendar.HOUR_OF_DAY, 0);
+        local.set(Calendar.MINUTE, 0);
+        local.set(Calendar.SECOND, 0);
+        local.set(Calendar.MILLISECOND, 0);
+        return new Date(local.getTimeInMillis());
+    }
+
+    private static Time sqlTime(Cell cell) {
+        if (isTimeOfDay(cell)) {
+            return new Time(epochMs(time(cell).atDate(LocalDate.EPOCH), zone(cell.calendar())));
+        }
+        Calendar local = fields(cell);
+        local.set(Calendar.ERA, GregorianCalendar.AD);
+        local.set(1970, Calendar.JANUARY, 1);
+        return new Time(local.getTimeInMillis());
+    }
+
+    private static boolean isTimeOfDay(Cell cell) {
+        return cell.value() instanceof String text && text.indexOf(':') == 2;
     }
 
     private static LocalTime time(Cell cell) {
-        return cell.value() instanceof String text && text.indexOf(':') == 2
-                ? LocalTime.parse(text)
+        return isTimeOfDay(cell)
+                ? LocalTime.parse((String) cell.value())
                 : LocalTime.ofInstant(instant(cell), UTC);
     }
 
@@ -218,8 +252,8 @@ final class JdbcValues {
     }
 
     /** Uses the calendar of java.sql; with that of java.time, old dates display as other days. */
-    private static long epochMs(LocalDateTime time, Cell cell) {
-        Calendar local = new GregorianCalendar(zone(cell.calendar()));
+    static long epochMs(LocalDateTime time, TimeZone zone) {
+        Calendar local = new GregorianCalendar(zone);
         local.clear();
         local.set(
                 time.getYear(),

@@ -346,6 +346,29 @@ class JdbcTest {
                 .forEach(name -> assertTrue(described.contains(name), name));
     }
 
+    /** A tool finds the tables by descending from the catalog, and can query what it found. */
+    @Test
+    void schemas() throws SQLException {
+        client.createView("ids", "SELECT id FROM visits");
+        DatabaseMetaData meta = db.getMetaData();
+        String catalog = values(meta.getCatalogs(), "TABLE_CAT");
+        String schema = values(meta.getSchemas(catalog, "m_i%"), "TABLE_SCHEM");
+        assertEquals(List.of(catalog, schema), List.of(db.getCatalog(), db.getSchema()));
+        assertEquals("kimberlite main", values(meta.getSchemas(), "TABLE_CATALOG", "TABLE_SCHEM"));
+        String[] name = {"TABLE_CAT", "TABLE_SCHEM", "TABLE_NAME"};
+        for (String table : List.of("visits", "ids", "_streams")) {
+            String expected = "kimberlite main " + table;
+            assertEquals(expected, values(meta.getTables(catalog, schema, table, null), name));
+            assertEquals(expected, values(meta.getTables("", "", table, null), name));
+            assertEquals(expected, values(meta.getColumns(null, "MA%", table, "id"), name));
+            first(String.format("SELECT \"%s\".\"%s\".id FROM \"%1$s\".\"%2$s\"", schema, table));
+        }
+        assertEquals("id", values(meta.getPrimaryKeys(catalog, schema, "visits"), "COLUMN_NAME"));
+        assertFalse(meta.getSchemas(null, "public").next());
+        assertFalse(meta.getSchemas("other", null).next());
+        assertFalse(meta.getColumns("other", schema, "visits", null).next());
+    }
+
     /** Views are listed with their declared types, which their values have. */
     @Test
     void views() throws SQLException {

@@ -13,6 +13,7 @@ import com.zaxxer.hikari.HikariDataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.jdbc.BadSqlGrammarException;
 import org.springframework.jdbc.core.DataClassRowMapper;
@@ -25,10 +26,13 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
+import java.sql.ResultSet;
 import java.sql.SQLClientInfoException;
 import java.sql.SQLException;
 import java.sql.SQLInvalidAuthorizationSpecException;
+import java.sql.Statement;
 import java.time.Instant;
+import java.util.Currency;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -168,6 +172,35 @@ class JdbcToolsTest {
             assertTrue(borrowed.isValid(0));
             server.close();
             assertFalse(borrowed.isValid(1));
+        }
+    }
+
+    /** The pool keeps a connection after a caller's mistake, and discards it once it is lost. */
+    @Test
+    void eviction() throws SQLException {
+        pool.setJdbcUrl(server.jdbcUrl() + "?connect_timeout_ms=200");
+        try (Connection borrowed = pool.getConnection()) {
+            Statement statement = borrowed.createStatement();
+            ResultSet row = borrowed.createStatement().executeQuery("SELECT 'USD'");
+            assertTrue(row.next());
+            for (Executable mistake :
+                    List.<Executable>of(
+                            () -> row.getObject(1, Currency.class),
+                            () -> row.getBlob(1),
+                            row::previous,
+                            borrowed::setSavepoint,
+                            () -> borrowed.setClientInfo("ApplicationName", "reports"),
+                            () -> borrowed.prepareCall("SELECT 1"),
+                            () -> statement.executeQuery("SELECT * FROM other"),
+                            () -> statement.executeUpdate("DELETE FROM visits"))) {
+                SQLException error = assertThrows(SQLException.class, mistake);
+                assertFalse(borrowed.isClosed(), error.toString());
+            }
+            assertEquals("USD", row.getString(1));
+            server.close();
+            var lost = assertThrows(SQLException.class, () -> statement.executeQuery("SELECT 1"));
+            assertEquals("08006", lost.getSQLState(), lost.toString());
+            assertTrue(borrowed.isClosed());
         }
     }
 
