@@ -4,7 +4,7 @@ use chrono::{Datelike, NaiveDate};
 
 use crate::errors::is_one_of;
 use crate::scalar::Scalar::{self, Bytes, Integer, Real, Text};
-use crate::time::{NANOS_PER_DAY, ParsedTime, TimeError};
+use crate::time::{NANOS_PER_DAY, ParsedTime, TimeError, TimeHints, TimeZone, is_certain_day};
 
 /// From here on, a real may be a rounded integer.
 const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
@@ -22,6 +22,61 @@ pub enum ColumnType {
     Date,
     Json,
     Blob,
+}
+
+/// How a column's values are written, as far as its declaration says.
+#[derive(Clone, Debug, Default)]
+pub struct Notation<'a> {
+    /// The nanoseconds of the unit of a numeric time, or 0 if that is unknown.
+    pub unit_ns: i64,
+    /// `dmy`, `mdy`, `ymd` or a strftime pattern.
+    pub format: Option<&'a str>,
+    /// The zone of times without an offset, and of a date column's days. The default is UTC.
+    pub zone: Option<TimeZone>,
+    /// Whether a string such as `0416` is a code, and therefore not a number.
+    pub is_strict: bool,
+}
+
+const AMBIGUOUS_NUMBER: &str = "a number is ambiguous as a time (declare its unit, as in \"date \
+    unit days\", with days, s, ms, us or ns, or declare \"format 'ymd'\")";
+const LEADING_ZERO: &str = "a value has a leading zero, which a number would lose (declare the \
+    column as text, or without \"strict\")";
+
+impl Notation<'_> {
+    /// Reads a value as a time.
+    pub fn read(&self, value: Scalar<'_>) -> Result<ParsedTime, TimeError> {
+        let unit_ns = Some(i128::from(self.unit_ns)).filter(|unit| *unit > 0);
+        let mut hints = TimeHints::default();
+        match self.format.filter(|_| unit_ns.is_none() || value.number().is_none()) {
+            None => {}
+            Some("ymd") => hints.digits_are_dates = true,
+            Some(order @ ("dmy" | "mdy")) => hints.day_first = Some(order == "dmy"),
+            Some(pattern) => {
+                let text = match value {
+                    Integer(digits) => digits.to_string(),
+                    Real(digits) => digits.to_string(),
+                    Text(text) | Bytes(text) => String::from_utf8_lossy(text).into_owned(),
+                };
+                return ParsedTime::with_pattern(text.trim(), pattern, None);
+            }
+        }
+        let time = value.time_in(unit_ns, hints)?;
+        // A count of days is a calendar date, which no zone shifts.
+        let is_day_count = unit_ns == Some(NANOS_PER_DAY) && value.number().is_some();
+        Ok(if is_day_count { ParsedTime { offset_seconds: None, ..time } } else { time })
+    }
+
+    /// Whether reading a value as the day of `time` depends on a guess about a number.
+    fn guesses_day(&self, value: Scalar<'_>, time: ParsedTime) -> bool {
+        let is_declared = self.unit_ns > 0 || self.format.is_some_and(|f| f != "dmy" && f != "mdy");
+        // FHIR writes a year as a string.
+        let is_calendar_string = matches!(value, Text(_)) && time.offset_seconds.is_none();
+        match value.number().filter(|_| !is_declared && !is_calendar_string) {
+            Some(Integer(number)) => !is_certain_day(number, time),
+            Some(Real(number)) => !is_certain_day(number as i64, time),
+            _ => false,
+        }
+    }
 }
 
 /// The result of [`ColumnType::convert`].
@@ -57,11 +112,16 @@ impl ColumnType {
         Self::ALL[self as usize].1
     }
 
-    /// Converts a value. `unit_ns` is the unit of a numeric time, or 0 if that is unknown.
+    /// Converts a value.
     #[inline]
-    pub fn convert(self, value: Scalar<'_>, unit_ns: i64) -> Converted {
+    pub fn convert(self, value: Scalar<'_>, notation: &Notation<'_>) -> Converted {
         let spelled = if let Bytes(bytes) = value { Text(bytes) } else { value };
         let converted = match (self, spelled) {
+            (Self::Integer | Self::Real, Text(text))
+                if notation.is_strict && has_leading_zero(text) =>
+            {
+                return Converted::Invalid(Some(LEADING_ZERO));
+            }
             (Self::Integer, _) => integer(spelled).map(Converted::Integer),
             (Self::Boolean, _) => boolean(spelled).map(|flag| Converted::Integer(flag.into())),
             (Self::Real, _) => match spelled.number() {
@@ -69,12 +129,13 @@ impl ColumnType {
                 Some(Real(number)) if number.is_finite() => Some(Converted::Real(number)),
                 _ => None,
             },
-            (Self::Timestamp | Self::TimestampNs | Self::Date, _) => {
-                match nanos(spelled, unit_ns.into()) {
-                    Ok(nanos) => self.time(nanos),
-                    Err(error) => return Converted::Invalid(error.advice()),
+            (Self::Timestamp | Self::TimestampNs | Self::Date, _) => match notation.read(spelled) {
+                Ok(time) if self != Self::Date || !notation.guesses_day(spelled, time) => {
+                    self.time(time, notation.zone.as_ref())
                 }
-            }
+                Ok(_) | Err(TimeError::Unit) => return Converted::Invalid(Some(AMBIGUOUS_NUMBER)),
+                Err(error) => return Converted::Invalid(error.advice()),
+            },
             (Self::Text, Text(text)) => str::from_utf8(text).ok().map(|_| Converted::Unchanged),
             (Self::Json, Text(text)) => str::from_utf8(text).ok().map(|_| Converted::IfJson),
             (Self::Text | Self::Json, _) | (Self::Blob, Text(_)) => Some(Converted::Unchanged),
@@ -83,7 +144,12 @@ impl ColumnType {
         converted.unwrap_or(Converted::Invalid(None))
     }
 
-    fn time(self, nanos: i128) -> Option<Converted> {
+    fn time(self, time: ParsedTime, zone: Option<&TimeZone>) -> Option<Converted> {
+        let nanos = match (zone, self == Self::Date, time.offset_seconds) {
+            (Some(zone), true, Some(_)) => zone.local_nanos(time)?,
+            (Some(zone), false, None) => zone.utc_nanos(time.nanos)?,
+            _ => time.nanos,
+        };
         let date = NaiveDate::from_epoch_days(nanos.div_euclid(NANOS_PER_DAY).try_into().ok()?)?;
         match self {
             // Drivers cannot represent other years, and such dates would not sort as strings.
@@ -112,10 +178,6 @@ pub(crate) fn boolean(value: Scalar<'_>) -> Option<bool> {
     }
 }
 
-fn nanos(value: Scalar<'_>, unit_ns: i128) -> Result<i128, TimeError> {
-    match value {
-        Integer(number) if unit_ns > 0 => Ok(i128::from(number) * unit_ns),
-        Real(number) if unit_ns > 0 => Ok(ParsedTime::from_real_in(number, unit_ns).nanos),
-        _ => value.time().map(|time| time.nanos),
-    }
+fn has_leading_zero(text: &[u8]) -> bool {
+    matches!(text.trim_ascii(), [b'0', b'0'..=b'9', ..] | [b'+' | b'-', b'0', b'0'..=b'9', ..])
 }

@@ -8,12 +8,11 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 const MAX_MESSAGE_CHARS: usize = 220;
 
 /// Words from other SQL dialects, and what to write instead.
-const DIALECT_HINTS: [(&str, &str); 14] = [
+const DIALECT_HINTS: [(&str, &str); 13] = [
     (":", "CAST(x AS INTEGER) or date(x)"),
     ("date timestamp", "a time as a plain string, such as '2026-01-31'"),
     ("interval dateadd date_add date_sub", "datetime(x, '-7 days')"),
     ("extract date_part datepart year month day", "CAST(strftime('%Y', x) AS INTEGER)"),
-    ("date_trunc", "date(x, 'start of month')"),
     ("datediff date_diff age", "julianday(a) - julianday(b)"),
     ("to_char date_format", "strftime('%Y-%m', x)"),
     ("now getdate", "datetime('now')"),

@@ -14,7 +14,7 @@ mod scalar;
 mod syntax;
 mod time;
 
-pub use column_type::{ColumnType, Converted};
+pub use column_type::{ColumnType, Converted, Notation};
 pub use errors::not_allowed;
 pub use interface::{
     ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, Lookup, Plan, ViewDefinition,
@@ -23,5 +23,6 @@ pub use rewrite::{StringForm, plan};
 pub use scalar::Scalar;
 pub use syntax::quote;
 pub use time::{
-    ParsedTime, TimeError, TimeForm, TimeHints, TimePrecision, TimeScale, parse_offset,
+    ParsedTime, Period, TimeError, TimeForm, TimeHints, TimePrecision, TimeScale, TimeZone,
+    is_time_pattern, parse_offset,
 };

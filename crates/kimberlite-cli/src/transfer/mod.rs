@@ -43,7 +43,6 @@ mod table_rows;
 mod table_sample;
 mod template;
 mod text;
-mod time_zone;
 mod times;
 pub(crate) mod transaction;
 

@@ -5,6 +5,7 @@ use std::fmt;
 use clap::builder::RangedU64ValueParser;
 use clap::{ArgGroup, ValueEnum};
 use kimberlite::NewEvent;
+use kimberlite_sql::TimeZone;
 
 use super::cells::{self, Decimal};
 use super::encoding::Encoding;
@@ -15,7 +16,6 @@ use super::table_footer::MAX_FOOTER_ROWS;
 use super::table_header::TableLayout;
 use super::table_rows::Quotes;
 use super::template::Template;
-use super::time_zone::TimeZone;
 use super::times::{self, DateOrder, TimeSettings};
 
 /// The options that take attributes from the data.
@@ -214,7 +214,7 @@ impl fmt::Display for FileOptions {
             ("skip-lines", self.skip_lines.map(|count| count.to_string())),
             ("skip-footer", self.skip_footer.map(|count| count.to_string())),
             ("columns", (!self.columns.is_empty()).then(|| self.columns.join(","))),
-            ("time-zone", self.time_zone.as_ref().map(|zone| zone.name.clone())),
+            ("time-zone", self.time_zone.as_ref().map(|zone| zone.name.to_string())),
             ("time-format", self.time_format.clone()),
             ("first-year", self.first_year.map(|year| year.to_string())),
             ("fhir-base", self.fhir_base.clone()),

@@ -1,12 +1,10 @@
 //! Reads the times in a file with SQL's parser, and adds what the user says about them. The order
 //! of day and month, the century and the time zone are never guessed.
 
-use chrono::format::{Parsed, StrftimeItems};
 use chrono::{DateTime, NaiveDateTime, Timelike};
 use clap::ValueEnum;
-use kimberlite_sql::{ParsedTime, TimeError, TimeHints, TimePrecision};
+use kimberlite_sql::{ParsedTime, TimeError, TimeHints, TimePrecision, TimeZone, is_time_pattern};
 
-use super::time_zone::TimeZone;
 use crate::time;
 
 const SECOND_NS: i128 = time::NS as i128;
@@ -39,8 +37,10 @@ const NOT_A_TIME: TimeProblem = (
     "use 2026-03-01T08:15:00Z or 01.03.2026 08:15, or describe it, as in --time-format '%d%m%Y'\n  \
      for Unix time, --time-format takes the unit: s, ms, us or ns",
 );
-const NOT_THE_FORMAT: TimeProblem =
-    ("does not contain a time in the --time-format", "the format must match a complete date");
+const NOT_THE_FORMAT: TimeProblem = (
+    "does not contain a time in the --time-format",
+    "the format must match a complete date, or a year and a month",
+);
 const NO_ORDER: TimeProblem = (
     "contains a date whose day and month are ambiguous",
     "use --date-order dmy or --date-order mdy",
@@ -138,7 +138,7 @@ impl TimeSettings {
         let (offset, has_certain_offset) = match (offset_seconds, &self.zone) {
             _ if time.offset_seconds.is_some() => (0, true),
             (Some(offset), _) if has_clock => (i64::from(offset), true),
-            (_, Some(zone)) => zone.offset_at(calendar_time(time.nanos)?).ok_or(OUT_OF_RANGE)?,
+            (_, Some(zone)) => zone.offset_at(time.nanos).ok_or(OUT_OF_RANGE)?,
             _ if has_clock => return Err(NO_ZONE),
             _ => (0, true),
         };
@@ -173,30 +173,8 @@ impl TimeSettings {
         if let Some((_, unit_ns)) = units.into_iter().find(|(name, _)| *name == format) {
             return ParsedTime::from_unix(text.as_bytes(), unit_ns).ok_or(NOT_THE_FORMAT);
         }
-        let (mut parsed, wrong) = (Parsed::new(), |_| NOT_THE_FORMAT);
-        chrono::format::parse(&mut parsed, text, StrftimeItems::new(format)).map_err(wrong)?;
-        if let (None, Some(year)) = (parsed.year_div_100(), parsed.year_mod_100()) {
-            let first = self.first_year.ok_or(NO_CENTURY)?;
-            parsed.set_year((first + (year - first).rem_euclid(100)).into()).map_err(wrong)?;
-        }
-        // The library's %Y also takes two digits.
-        if parsed.year().is_some_and(|year| year < 100) {
-            return Err(NOT_THE_FORMAT);
-        }
-        if parsed.hour_mod_12().is_some() && parsed.minute().is_none() {
-            parsed.set_minute(0).map_err(wrong)?;
-        }
-        let offset_seconds = parsed.offset().or(parsed.timestamp().map(|_| 0));
-        let (time, precision) = if offset_seconds.is_some() {
-            (parsed.to_datetime().map(|time| time.naive_utc()), TimePrecision::Second)
-        } else if parsed.minute().is_some() {
-            (parsed.to_naive_datetime_with_offset(0), TimePrecision::Second)
-        } else {
-            (parsed.to_naive_date().map(NaiveDateTime::from), TimePrecision::Day)
-        };
-        let time = time.map_err(wrong)?.and_utc();
-        let nanos = i128::from(time.timestamp()) * SECOND_NS + i128::from(time.nanosecond());
-        Ok(ParsedTime { nanos, precision, offset_seconds })
+        ParsedTime::with_pattern(text, format, self.first_year)
+            .map_err(|error| if error == TimeError::Century { NO_CENTURY } else { NOT_THE_FORMAT })
     }
 }
 
@@ -210,8 +188,7 @@ pub(super) fn is_time(text: &str) -> bool {
 
 /// Validates the value of `--time-format`.
 pub(super) fn check_format(format: &str) -> Result<String, String> {
-    // The library would ignore the zone's name.
-    match StrftimeItems::new(format).parse().is_ok() && !format.contains("%Z") {
+    match is_time_pattern(format) {
         true => Ok(format.to_string()),
         false => Err("use a strftime pattern without %Z, such as '%d.%m.%Y %H.%M'".to_string()),
     }

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 
 use kimberlite_log::{FieldSource, IndexedField};
-use kimberlite_sql::{ColumnType, Converted, Scalar, TimeError};
+use kimberlite_sql::{ColumnType, Converted, Notation, Scalar, TimeError};
 
 use super::json::path::{self, PathStep};
 use super::json::{JsonScalar, scan};
@@ -63,7 +63,7 @@ fn visit_value_keys(json: &[u8], take: &mut dyn FnMut(u64)) {
     if number.unwrap_or(value).time().is_err_and(|error| error != TimeError::NotATime) {
         take(AMBIGUOUS_TIME);
     }
-    if matches!(ColumnType::Integer.convert(value, 0), Converted::Invalid(_)) {
+    if matches!(ColumnType::Integer.convert(value, &Notation::default()), Converted::Invalid(_)) {
         take(NOT_AN_INTEGER);
     }
 }

@@ -144,7 +144,7 @@ fn date_modifiers_match() {
     let (snapshot, oracle) = databases();
     let modifiers = "-7 days,+1 day,1 hour,-1.5 months,+01:30,+01:30:15.5,-0001-01-01,\
         +0001-01-01 12:30,start of month,START OF YEAR,end of month,weekday 1,weekday -1,localtime,\
-        utc,subsec,floor,ceiling,10 seconds,-7 days ago,-1 dya,CET,Europe/Berlin,weekday 8,weekday,\
+        utc,subsec,floor,ceiling,10 seconds,-7 days ago,-1 dya,CET,Europe/Nowhere,weekday 8,weekday,\
         days,,7,+1 week,start of week,now,1 day 2 hours,-7days,1 day ";
     for modifier in modifiers.split(',') {
         let sql = format!("SELECT datetime('2026-01-05 10:00', '{modifier}')");
@@ -166,7 +166,6 @@ fn other_dialects_get_advice() {
         ("(timestamp - INTERVAL '7 days')", "'-7 days'"),
         ("(timestamp > DATE '2026-01-31')", "plain string"),
         ("EXTRACT(YEAR FROM timestamp)", "strftime"),
-        ("date_trunc('month', timestamp)", "start of month"),
         ("now()", "datetime('now')"),
         ("(text ILIKE 'a')", "write LIKE"),
         ("TIMESTAMP '2026-01-31'", "plain string"),

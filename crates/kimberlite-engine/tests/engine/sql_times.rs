@@ -166,7 +166,7 @@ fn uncertain_forms_are_refused() {
         ("data -> '$.name' = 'a'", "->>"),
         ("data -> 'name' IN ('a', 'b')", "->>"),
         ("timestamp > datetime('now', '-7 days ago')", "'-7 days'"),
-        ("date(timestamp, 'Europe/Berlin') = date('now')", "'localtime'"),
+        ("date(timestamp, 'CET') = date('now')", "'localtime'"),
         ("CAST(timestamp AS TEXT) > '2026-01-01'", "timestamp itself"),
     ] {
         let sql = format!("SELECT count(*) FROM t WHERE {condition}");

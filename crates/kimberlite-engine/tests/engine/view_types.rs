@@ -140,3 +140,182 @@ fn filtered_rows_cannot_fail() {
         }
     }
 }
+
+/// Defines the view `v` with one column, `a`, and a row for each value.
+fn declare(admin: &Client, values: &str, declaration: &str) {
+    let sql = format!("SELECT column1 AS a FROM (VALUES ({}))", values.replace('|', "), ("));
+    admin.set_view("v", &sql, &format!("a {declaration}")).unwrap();
+}
+
+/// The branches of an expression convert to the declared type, which the result then has.
+#[test]
+fn branches_have_one_type() {
+    let admin = root(&memory());
+    let sql = "SELECT column1 AS at, column1 AS day, column2 AS n, column2 AS r, column2 AS code, \
+        column2 > 0 AS flag, column3 AS raw \
+        FROM (VALUES ('2026-01-10', 7, '2026-01-20'), (NULL, NULL, '2026-01-05'))";
+    let columns = "at timestamp, day date, n integer, r real, code text, flag boolean";
+    admin.set_view("v", sql, columns).unwrap();
+    for (expression, described, expected) in [
+        ("max(at, '2026-01-01')", "timestamp", "1768003200,NULL"),
+        ("min(at, '2026-01-01')", "timestamp", "1767225600,NULL"),
+        ("min(at, raw)", "timestamp", "1768003200,NULL"),
+        ("max(coalesce(at, raw))", "timestamp", "1768003200"),
+        ("ifnull(at, date(raw))", "timestamp", "1768003200,1767571200"),
+        ("CASE WHEN n THEN at ELSE '2026-01-01' END", "timestamp", "1768003200,1767225600"),
+        ("nullif(at, '2026-01-10')", "timestamp", "NULL,NULL"),
+        ("lag(at, 1, '2026-01-01') OVER ()", "timestamp", "1767225600,1768003200"),
+        ("coalesce(at, 'never')", "-", "1768003200,'never'"),
+        ("max(day, '20260105')", "calendar_date", "'2026-01-10',NULL"),
+        ("coalesce(day, date(raw))", "calendar_date", "'2026-01-10','2026-01-05'"),
+        ("coalesce(n, 0)", "integer", "7,0"),
+        ("iif(n > 0, n, -1)", "integer", "7,-1"),
+        ("max(n, '5')", "integer", "7,NULL"),
+        ("nullif(n, 'n/a')", "integer", "7,NULL"),
+        ("coalesce(r, 0)", "real", "7.0,0.0"),
+        ("coalesce(code, '')", "text", "'7',''"),
+        ("coalesce(flag, false)", "boolean", "1,0"),
+    ] {
+        let sql = format!("SELECT {expression} AS x FROM v");
+        assert_eq!(
+            run(&admin, &format!("DESCRIBE {sql}"), &[]),
+            [format!("x {described}")],
+            "{sql}"
+        );
+        let values = run(&admin, &format!("SELECT quote(x) FROM ({sql})"), &[]);
+        assert_eq!(values.join(","), expected, "{sql}");
+    }
+    for (sql, expected) in [
+        ("SELECT max(at) FROM v UNION SELECT '2026-01-01' ORDER BY 1", "1767225600,1768003200"),
+        (
+            "SELECT max(at) FROM v UNION SELECT date(raw) AS d FROM v WHERE d < '2026-01-06'",
+            "1767571200,1768003200",
+        ),
+        ("DESCRIBE SELECT r FROM v UNION SELECT 0 AS z GROUP BY z", "r real"),
+        ("SELECT count(*) FROM (SELECT r FROM v UNION SELECT 9 AS z GROUP BY z)", "3"),
+        ("DESCRIBE SELECT n FROM v UNION ALL SELECT count(*) FROM v", "n integer"),
+        ("SELECT coalesce(at, raw) FROM v ORDER BY 1", "2026-01-05,1768003200"),
+        (
+            "SELECT max(at) FROM v UNION SELECT raw FROM v ORDER BY 1",
+            "2026-01-05,1768003200,2026-01-20",
+        ),
+        ("SELECT raw FROM v ORDER BY coalesce(at, raw)", "2026-01-05,2026-01-20"),
+    ] {
+        assert_eq!(run(&admin, sql, &[]).join(","), expected, "{sql}");
+    }
+    for (result, expected) in [
+        ("max(at, 'soon')", ErrorCode::QuerySyntax),
+        ("min(at, 1768003200000)", ErrorCode::QuerySyntax),
+        ("max(day, 5)", ErrorCode::QuerySyntax),
+        ("max(code, 5)", ErrorCode::QuerySyntax),
+        ("max(at, raw || 'x')", ErrorCode::QueryExecution),
+        ("max(n, raw)", ErrorCode::QueryExecution),
+    ] {
+        let sql = format!("SELECT {result} FROM v ORDER BY 1");
+        assert_eq!(code(admin.query(&sql)), expected, "{sql}");
+    }
+}
+
+/// Strings that would be equal as times are different codes.
+#[test]
+fn text_is_compared_as_text() {
+    let admin = root(&memory());
+    declare(&admin, "'2026-01-31'|'20260131'|'2026-01-31 00:00'|'1/2/2026'|'NA'", "text");
+    for (condition, count) in [
+        ("a = '2026-01-31'", 1),
+        ("'20260131' = coalesce(a, '')", 1),
+        ("a IN ('2026-01-31', 'x')", 1),
+        ("a IN (SELECT value FROM json_each('[\"2026-01-31\"]'))", 1),
+        ("a < '2026-02-01'", 3),
+        ("EXISTS (SELECT 1 FROM v b WHERE b.a || '' = v.a AND b.a = '2026-01-31')", 1),
+    ] {
+        assert_eq!(
+            admin.count(&format!("SELECT count(*) FROM v WHERE {condition}")),
+            count,
+            "{condition}"
+        );
+    }
+    assert_eq!(code(admin.query("SELECT a FROM v WHERE a > 100")), ErrorCode::QueryExecution);
+    declare(&admin, "'9.5'|'120'", "text");
+    assert_eq!(run(&admin, "SELECT a FROM v WHERE a > 100", &[]), ["120"]);
+}
+
+/// A declaration says what its values mean, and a date column rejects numbers that it would guess.
+#[test]
+fn declarations_give_the_notation() {
+    let admin = root(&memory());
+    for (declaration, values, expected) in [
+        (
+            "date",
+            "631152000000|1769731200|20260131|0",
+            "1990-01-01,2026-01-30,2026-01-31,1970-01-01",
+        ),
+        ("date or null", "5538|2191|5097600000|'5097600000'|864000000|45000.5", "-,-,-,-,-,-"),
+        ("date unit days zone '-05:00'", "5538|'2191'|-1", "1985-03-01,1976-01-01,1969-12-31"),
+        ("date unit ms", "5097600000|'2026-01-31'", "1970-03-01,2026-01-31"),
+        ("date format 'mdy'", "'01/02/2026'", "2026-01-02"),
+        ("date format '%d%m%Y' or null", "'01022026'|'2026-02-01'", "2026-02-01,-"),
+        ("date format '%Y%m'", "202602", "2026-02-01"),
+        ("date zone '+09:00'", "'2026-01-30T20:00Z'|'2026-01-30 20:00'", "2026-01-31,2026-01-30"),
+        ("timestamp unit ms zone '+01:00'", "2000|'1970-01-01 01:00:03'", "2,3"),
+        ("integer strict or null", "'416'|'0416'|'0'", "416,-,0"),
+    ] {
+        declare(&admin, values, declaration);
+        assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected, "{declaration}");
+    }
+    declare(&admin, "5538", "date");
+    assert!(admin.query("SELECT a FROM v").unwrap_err().detail.contains("unit days"));
+    for declaration in [
+        "date unit weeks",
+        "date unit s unit ms",
+        "date unit",
+        "date format 'DD.MM.YYYY'",
+        "date zone 'EST'",
+        "date zone 'Europe/Nowhere'",
+        "date or null zone 'UTC'",
+        "text zone 'UTC'",
+        "date strict",
+    ] {
+        let saved = admin.set_view("v", "SELECT 1 AS a", &format!("a {declaration}"));
+        assert_eq!(code(saved), ErrorCode::InvalidArgument, "{declaration}");
+    }
+}
+
+/// Days and months follow a zone's clock changes. Windows has no time zone database.
+#[cfg(unix)]
+#[test]
+fn times_are_truncated_in_a_zone() {
+    let admin = root(&memory());
+    declare(&admin, "'2026-03-29 12:00'|'2026-04-01 00:30'", "timestamp zone 'Europe/Berlin'");
+    for (expression, expected) in [
+        ("datetime(a)", "2026-03-29 10:00:00,2026-03-31 22:30:00"),
+        ("date(a, 'Europe/Berlin')", "2026-03-29,2026-04-01"),
+        ("date(a, 'Europe/Berlin', 'start of month')", "2026-03-01,2026-04-01"),
+        ("strftime('%H:%M', a, 'Asia/Kolkata')", "15:30,04:00"),
+        ("date(date(a), 'America/New_York')", "2026-03-29,2026-03-31"),
+        (
+            "datetime(date_trunc('day', a, 'Europe/Berlin'))",
+            "2026-03-28 23:00:00,2026-03-31 22:00:00",
+        ),
+        (
+            "datetime(date_trunc('quarter', a, 'Europe/Berlin'))",
+            "2025-12-31 23:00:00,2026-03-31 22:00:00",
+        ),
+        ("time(date_trunc('hour', a, 'Asia/Kolkata'))", "09:30:00,22:30:00"),
+        ("date(date_trunc('week', a))", "2026-03-23,2026-03-30"),
+        ("date(date_trunc('MONTH', a))", "2026-03-01,2026-03-01"),
+    ] {
+        let sql = format!("SELECT {expression} FROM v");
+        assert_eq!(run(&admin, &sql, &[]).join(","), expected, "{sql}");
+    }
+    assert_eq!(run(&admin, "DESCRIBE SELECT date_trunc('day', a) d FROM v", &[]), ["d timestamp"]);
+    for (call, expected) in [
+        ("date_trunc('days', a)", ErrorCode::QuerySyntax),
+        ("date_trunc(a)", ErrorCode::QuerySyntax),
+        ("date_trunc('day', a, 'CET')", ErrorCode::QuerySyntax),
+        ("date(a, 'Europe/Nowhere')", ErrorCode::QuerySyntax),
+        ("date_trunc('day', a, 'Europe/' || 'Nowhere')", ErrorCode::QueryExecution),
+    ] {
+        assert_eq!(code(admin.query(&format!("SELECT {call} FROM v"))), expected, "{call}");
+    }
+}

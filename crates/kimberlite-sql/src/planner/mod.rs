@@ -24,4 +24,4 @@ pub(crate) use graph::Graph;
 pub(crate) use index_hints::with_index_hints;
 pub(crate) use order::choose_order;
 pub(crate) use render::{Rendered, render};
-pub(crate) use text::{has_constant_part, mentions};
+pub(crate) use text::{has_constant_part, inline_alias, mentions};

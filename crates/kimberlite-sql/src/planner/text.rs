@@ -76,6 +76,11 @@ pub(super) fn replace(sql: &str, edit: &mut dyn FnMut(Mention<'_>) -> Option<Edi
     result + &sql[copied..]
 }
 
+/// Replaces the uses of a result column's alias with an expression.
+pub(crate) fn inline_alias(sql: &str, alias: &str, expression: &str) -> String {
+    replace(sql, &mut |used| (used.name == alias).then(|| (used.range, expression.to_string())))
+}
+
 /// Whether an expression has a subquery, or an operation that reads no column.
 pub(crate) fn has_constant_part(sql: &str) -> bool {
     // This counts the innermost open parentheses in which no column has appeared.

@@ -39,14 +39,15 @@ fn direct(left: impl ToString, right: impl ToString) -> Pair {
 /// Of two operands, the one with the higher precedence converts the other.
 fn precedence(operand: &Operand) -> u8 {
     match operand.kind {
-        Kind::Null => 8,
+        Kind::Null => 9,
         _ if operand.is_constant || operand.string.is_some() => 0,
-        Kind::Time { .. } => 7,
-        Kind::Integer => 6,
-        Kind::Bytes => 5,
-        Kind::Label => 4,
-        Kind::JulianDay | Kind::TimeDigits => 3,
-        Kind::Formatted(_) | Kind::Json => 2,
+        Kind::Time { .. } => 8,
+        Kind::Integer => 7,
+        Kind::Bytes => 6,
+        Kind::Label => 5,
+        Kind::JulianDay | Kind::TimeDigits => 4,
+        Kind::Formatted(_) | Kind::Json => 3,
+        Kind::Any if operand.is_declared_text() => 2,
         Kind::Any | Kind::Number(_) => 1,
     }
 }
@@ -111,6 +112,13 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         // A CAST to a number makes SQLite convert the attribute instead.
         (Kind::Label, Kind::Number(_)) if !other.declared_type.is_empty() => unchanged(),
         (Kind::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
+        (Kind::Any, Kind::Any) if typed.is_declared_text() => match string {
+            Some(_) => unchanged(),
+            None => direct(&typed.sql, cast(other, "TEXT")),
+        },
+        (Kind::Any, Kind::Number(_)) if typed.is_declared_text() && !comparison.is_equality() => {
+            Pair { left: format!("kimberlite_number({})", typed.sql), ..by_value(unrounded(other)) }
+        }
         (Kind::JulianDay | Kind::TimeDigits, _) if is_date => {
             let advice = "compare timestamp itself, or date(timestamp)";
             let problem = "is a time in a different format from";
@@ -154,11 +162,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         _ if typed.declared_type == "TEXT" && other.declared_type == "TEXT" => unchanged(),
         // This string is neither a number nor a time, so no rule applies to it.
         _ if string.is_some_and(is_plain) => unchanged(),
-        // SQLite would round an integer beyond 64 bits.
-        _ if other.sql.parse::<u128>().is_ok_and(|n| n > i64::MAX as u128) => {
-            by_value(format!("'{}'", other.sql))
-        }
-        _ => by_value(other.sql.clone()),
+        _ => by_value(unrounded(other)),
     })
 }
 
@@ -177,6 +181,14 @@ fn to_local_time(value: &Operand, comparison: Comparison, constant: &Operand) ->
         }
     }
     Some(Pair { left, right: format!("'{text}'"), method: Method::ByValue })
+}
+
+/// An operand for a comparison by value. SQLite would round an integer beyond 64 bits.
+fn unrounded(operand: &Operand) -> String {
+    match operand.sql.parse::<u128>() {
+        Ok(number) if number > i64::MAX as u128 => format!("'{number}'"),
+        _ => operand.sql.clone(),
+    }
 }
 
 /// A constant time in the unit of a number that is computed from a time, if that is exact.

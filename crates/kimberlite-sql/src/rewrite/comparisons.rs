@@ -6,6 +6,7 @@ use std::slice;
 
 use sqlite3_parser::ast::Expr;
 
+use super::branches::{Choice, unify};
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
@@ -160,19 +161,26 @@ impl<'a> Rewriter<'a> {
     ) -> Result<Operand> {
         let mut base = base.map(|base| self.expr(base)).transpose()?;
         let volatile = base.take_if(|base| base.is_volatile()).unwrap_or_default();
-        let (mut sql, mut results) = (format!("CASE {}", volatile.sql), Vec::new());
+        let (mut keywords, mut results) = (Vec::new(), Vec::new());
         for (when, then) in branches {
             let (when, then) = (self.expr(when)?, self.expr(then)?);
             let condition = match &base {
                 Some(base) => self.compare(base, Equal, &when)?,
                 None => when.sql,
             };
-            sql += &format!(" WHEN {condition} THEN {}", then.sql);
+            keywords.push(format!("WHEN {condition} THEN"));
             results.push(then);
         }
-        let otherwise = otherwise.map(|otherwise| self.expr(otherwise)).transpose()?;
-        sql.extend(otherwise.iter().map(|otherwise| format!(" ELSE {}", otherwise.sql)));
-        Ok(Operand::one_of(sql + " END", results.iter().chain(&otherwise)))
+        if let Some(otherwise) = otherwise {
+            keywords.push("ELSE".into());
+            results.push(self.expr(otherwise)?);
+        }
+        unify(&mut Vec::from_iter(&mut results), Choice::Conditional)?;
+        let mut sql = format!("CASE {}", volatile.sql);
+        for (keyword, result) in keywords.iter().zip(&results) {
+            sql += &format!(" {keyword} {}", result.sql);
+        }
+        Ok(Operand::one_of(sql + " END", results.iter()))
     }
 
     pub(super) fn in_list(&mut self, left: &'a Expr<'a>, items: &'a [Expr<'a>]) -> Result<String> {

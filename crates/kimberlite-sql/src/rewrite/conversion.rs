@@ -1,6 +1,8 @@
 //! Gives a view's column its declared type. The conversion is part of each expression that uses
 //! the column, so an invalid value cannot fail a query that does not need it.
 
+use std::rc::Rc;
+
 use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType;
 use crate::column_type::ColumnType;
@@ -12,6 +14,7 @@ pub(super) struct Conversion {
     to: ColumnType,
     /// The SQL for the column's name in errors, or NULL if invalid values become NULL.
     label: String,
+    declared: Rc<Declaration>,
 }
 
 impl Conversion {
@@ -20,7 +23,27 @@ impl Conversion {
         Conversion {
             to: column.column_type,
             label: if column.or_null { "NULL".into() } else { label },
+            declared: Rc::new(column.clone()),
         }
+    }
+
+    /// Converts a branch of an expression to the type of the others.
+    pub(super) fn of_branch(to: ColumnType) -> Conversion {
+        let declared = Rc::new(Declaration::new(String::new(), to));
+        Conversion { to, label: "''".into(), declared }
+    }
+
+    /// The call that converts a value. An expression's own unit overrides the declared one.
+    fn call(&self, value: &Operand) -> String {
+        let Declaration { unit_ns, format, zone, is_strict, .. } = &*self.declared;
+        let (number, unit_ns) = (self.to as u8, time_unit_ns(value).or(*unit_ns).unwrap_or(0));
+        let mut arguments = format!("{}, {number}, {unit_ns}, {}", value.sql, self.label);
+        if format.is_some() || zone.is_some() || *is_strict {
+            let [format, zone] =
+                [format, zone].map(|text| text.as_deref().map_or("NULL".into(), string_literal));
+            arguments += &format!(", {format}, {zone}, {}", u8::from(*is_strict));
+        }
+        format!("kimberlite_convert({arguments})")
     }
 
     pub(super) fn apply(&self, value: Operand) -> Operand {
@@ -45,9 +68,7 @@ impl Conversion {
         if has_type && value.declared_type == declared_type {
             return Operand { value_type, ..value };
         }
-        let (number, unit_ns) = (self.to as u8, time_unit_ns(&value));
-        let call =
-            format!("kimberlite_convert({}, {number}, {unit_ns}, {})", value.sql, self.label);
+        let call = self.call(&value);
         let (sql, column_collation) = match self.to {
             ColumnType::Text if value.kind != Kind::Bytes => {
                 (format!("CAST({} AS TEXT)", value.sql), value.column_collation)
@@ -57,8 +78,9 @@ impl Conversion {
             ColumnType::Json => (format!("json({call})"), None),
             _ => (format!("CAST({call} AS {declared_type})"), None),
         };
-        // A condition on the date of a time column becomes a range of that column.
-        let nanos_sql = value.nanos_sql.filter(|_| self.to == ColumnType::Date);
+        // A condition on the UTC date of a time column becomes a range of that column.
+        let nanos_sql =
+            value.nanos_sql.filter(|_| self.to == ColumnType::Date && self.declared.zone.is_none());
         let field = value.field.and_then(|field| match self.to {
             ColumnType::Text => Some(field),
             ColumnType::Integer => {
@@ -78,8 +100,8 @@ impl Conversion {
 }
 
 /// The unit of a number that is computed from a time, which its size does not reveal near 1970.
-fn time_unit_ns(value: &Operand) -> i64 {
+pub(super) fn time_unit_ns(value: &Operand) -> Option<i64> {
     let scale = Operand::default().scaled_like([value]).scale.filter(|_| value.kind.is_numeric());
     let per_second = scale.map(|scale| scale.0).filter(|rate| [1.0, 1e3, 1e6, 1e9].contains(rate));
-    per_second.map_or(0, |per_second| (1e9 / per_second) as i64)
+    per_second.map(|per_second| (1e9 / per_second) as i64)
 }

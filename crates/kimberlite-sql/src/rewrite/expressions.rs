@@ -229,8 +229,8 @@ impl<'a> Rewriter<'a> {
         let sql =
             if token.parameter > 0 { format!("?{}", token.parameter) } else { token.text.into() };
         let value_type = match Scalar::of(token.constant().value(self.params)) {
-            Some(Scalar::Integer(number)) => ValueType::constant(number as f64),
-            Some(Scalar::Real(number)) => ValueType::constant(number),
+            Some(Scalar::Integer(number)) => ValueType::constant(number as f64, true),
+            Some(Scalar::Real(number)) => ValueType::constant(number, false),
             _ => ValueType::Unknown,
         };
         let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
@@ -357,7 +357,7 @@ fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
             is_constant: inner.is_constant,
             value_type: match operator {
                 UnaryOperator::Negative => {
-                    ValueType::constant(-1.0).arithmetic('*', inner.value_type)
+                    ValueType::constant(-1.0, true).arithmetic('*', inner.value_type)
                 }
                 _ => ValueType::Unknown,
             },

@@ -5,12 +5,15 @@ use sqlite3_parser::ast::{
     WindowDef,
 };
 
+use super::branches::{Choice, sort_key, unify};
+use super::conversion::time_unit_ns;
 use super::expressions::{direction, keywords};
 use super::operand::{Kind, NUMBER, Operand, comma_separated};
 use super::state::{Reference, Rewriter};
 use super::types::ValueType;
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::syntax::quote;
+use crate::time::{Period, TimeZone};
 
 /// Listing a function here only makes its comparisons faster.
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
@@ -40,6 +43,10 @@ impl<'a> Rewriter<'a> {
         }
         self.first_at = Some(at);
         let mut values = self.exprs(arguments.unwrap_or_default())?;
+        unify_arguments(&name, &mut values)?;
+        if name == "date_trunc" {
+            complete_truncation(&mut values, at)?;
+        }
         let (kind, collation) = (result_kind(&name, &values), self.collation);
         let nanos_sql = nanos_of_date(&name, &values);
         let has_constant_arguments = values.iter().all(|value| value.is_constant);
@@ -75,7 +82,9 @@ impl<'a> Rewriter<'a> {
             None => {}
         }
         self.collation = collation;
-        values.retain(|_| !is_one_of(&name, DATE_FUNCTIONS) && !is_one_of(&name, "count sign"));
+        values.retain(|_| {
+            !is_one_of(&name, DATE_FUNCTIONS) && !is_one_of(&name, "count date_trunc sign")
+        });
         Ok(Operand {
             has_constant_arguments,
             nanos_sql,
@@ -87,7 +96,10 @@ impl<'a> Rewriter<'a> {
     }
 
     fn order_by(&mut self, terms: &'a [SortedColumn<'a>]) -> Result<String> {
-        let terms = terms.iter().map(|term| Ok(self.expr(&term.expr)?.sql + &direction(term)));
+        let terms = terms.iter().map(|term| {
+            let value = self.expr(&term.expr)?;
+            Ok(sort_key(&value).unwrap_or(value.sql) + &direction(term))
+        });
         Ok(format!(" ORDER BY {}", terms.collect::<Result<Vec<_>>>()?.join(", ")))
     }
 
@@ -128,8 +140,8 @@ impl<'a> Rewriter<'a> {
     }
 }
 
-/// The result of a function that returns one of its arguments.
-fn chosen_argument(name: &str, arguments: &[Operand]) -> Option<Operand> {
+/// Selects the arguments that a function may return, by their index and number.
+fn is_result(name: &str) -> Option<fn(usize, usize) -> bool> {
     let is_result: fn(usize, usize) -> bool = match name {
         "min" | "max" | "coalesce" | "ifnull" => |_, _| true,
         "nullif" | "first_value" | "last_value" | "nth_value" | "lag" | "lead" | "likely"
@@ -137,6 +149,25 @@ fn chosen_argument(name: &str, arguments: &[Operand]) -> Option<Operand> {
         "iif" | "if" => |index, count| index % 2 == 1 || index + 1 == count,
         _ => return None,
     };
+    Some(is_result)
+}
+
+/// Converts the arguments among which a function chooses to one type.
+fn unify_arguments(name: &str, arguments: &mut [Operand]) -> Result<()> {
+    let (Some(is_result), count) = (is_result(name), arguments.len()) else { return Ok(()) };
+    let choice = match name {
+        "min" | "max" => Choice::Ranked,
+        "nullif" => Choice::First,
+        _ => Choice::Conditional,
+    };
+    let all = arguments.iter_mut().enumerate();
+    let branches = all.filter(|(index, _)| choice == Choice::First || is_result(*index, count));
+    unify(&mut Vec::from_iter(branches.map(|(_, branch)| branch)), choice)
+}
+
+/// The result of a function that returns one of its arguments.
+fn chosen_argument(name: &str, arguments: &[Operand]) -> Option<Operand> {
+    let is_result = is_result(name)?;
     let results = (0..arguments.len()).filter(|index| is_result(*index, arguments.len()));
     Some(Operand::one_of(String::new(), results.map(|index| &arguments[index])))
 }
@@ -145,7 +176,7 @@ fn result_type(name: &str, kind: Kind, arguments: &[Operand]) -> ValueType {
     let first = arguments.first().map(|first| first.value_type).unwrap_or_default();
     match chosen_argument(name, arguments) {
         Some(chosen) => chosen.value_type,
-        None if is_one_of(name, "parse_time unixepoch") => kind.own_type(),
+        None if is_one_of(name, "date_trunc parse_time unixepoch") => kind.own_type(),
         None => ValueType::of_call(name, first),
     }
 }
@@ -157,7 +188,7 @@ fn result_kind(name: &str, arguments: &[Operand]) -> Kind {
         ("date", _) => Kind::Formatted("date"),
         ("time", _) => Kind::Formatted("time"),
         ("datetime", _) => Kind::Formatted("datetime"),
-        ("unixepoch", _) => Kind::Time { nanos: false },
+        ("unixepoch" | "date_trunc", _) => Kind::Time { nanos: false },
         ("julianday", _) => Kind::JulianDay,
         ("strftime", _) if has("%s") => Kind::TimeDigits,
         ("substr" | "substring", Some(Kind::Time { .. })) => Kind::TimeDigits,
@@ -194,10 +225,18 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
         arguments.iter_mut().for_each(to_moment);
     } else if is_one_of(name, DATE_FUNCTIONS) && time < arguments.len() {
         let mut modifiers = arguments.split_off(time + 1);
+        let is_zone = |first: &Operand| first.string.as_deref().is_some_and(TimeZone::is_region);
+        if modifiers.first().is_some_and(is_zone) {
+            let (zone, value) = (modifiers.remove(0), &arguments[time]);
+            check_zone(&zone, name)?;
+            let unit_ns = time_unit_ns(value).unwrap_or(0);
+            let sql = format!("kimberlite_local({}, {}, {unit_ns})", value.sql, zone.sql);
+            arguments[time] = Operand::new(sql, Kind::Any);
+        }
         // SQLite returns NULL for an unknown modifier, so a condition would match nothing.
         if let Some(unknown) = modifiers.iter().find(|m| m.string.iter().any(|m| !is_modifier(m))) {
-            let advice =
-                "use '-7 days', '+01:00', 'start of month' or 'localtime', the server's zone";
+            let advice = "use '-7 days', '+01:00', 'start of month', 'localtime', the server's \
+                zone, or a zone such as 'Europe/Berlin' as the first modifier";
             return Err(unknown.rejected("is not a valid modifier for", name, advice));
         }
         let is = |modifier: &Operand, words| modifier.string.iter().any(|m| is_one_of(m, words));
@@ -214,6 +253,33 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
         }
         arguments.extend(modifiers);
     }
+    Ok(())
+}
+
+fn check_zone(zone: &Operand, function: &str) -> Result<()> {
+    match zone.string.as_deref().map(TimeZone::parse) {
+        Some(Err(advice)) => Err(zone.rejected("is not a time zone for", function, advice)),
+        _ => Ok(()),
+    }
+}
+
+/// Validates the arguments of `date_trunc`, and adds the default zone and the time's unit.
+fn complete_truncation(arguments: &mut Vec<Operand>, at: usize) -> Result<()> {
+    if arguments.len() == 2 {
+        arguments.push(Operand::new("'UTC'".into(), Kind::Any));
+    }
+    let [period, time, zone] = &arguments[..] else {
+        return Err(syntax_error(
+            "date_trunc takes a unit, a time and optionally a zone",
+            Some(at),
+        ));
+    };
+    if period.string.iter().any(|name| Period::named(name.as_bytes()).is_none()) {
+        return Err(period.rejected("is not a unit of", "date_trunc", Period::ADVICE));
+    }
+    check_zone(zone, "date_trunc")?;
+    let unit_ns = time_unit_ns(time).unwrap_or(0);
+    arguments.push(Operand::new(unit_ns.to_string(), NUMBER));
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use sqlite3_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, SelectTable,
 };
 
+use super::branches::{Choice, unify};
 use super::names::candidates;
 use super::operand::{Operand, comma_separated};
 use super::planning::source_columns;
@@ -167,12 +168,13 @@ impl<'a> Rewriter<'a> {
             let message = format!("cannot join using column {name}: it is not in both tables");
             return Err(syntax_error(&message, Some(at)));
         };
-        let (a, b) = (left[l].operand(at)?, right[r].operand(at)?);
+        let (mut a, mut b) = (left[l].operand(at)?, right[r].operand(at)?);
         let condition = self.compare(&a, Comparison::Equal, &b)?;
         let is_attribute = left[l].rank.max(right[r].rank) != Rank::Ordinary;
         self.references.push(Reference { name: name.into(), is_attribute, ..Reference::default() });
         let value = match join {
             Join::Full => {
+                unify(&mut [&mut a, &mut b], Choice::Conditional)?;
                 Operand::one_of(format!("coalesce({}, {})", a.sql, b.sql), [&a, &b].into_iter())
             }
             Join::Right => b,

@@ -1,11 +1,12 @@
 //! Resolves names and generates SQL in one walk of the syntax tree.
 //!
 //! `select`, `tables` and `joins` build scopes, which `names` searches. `expressions` and
-//! `functions` infer each operand's kind. `comparisons` reduces BETWEEN, IN, CASE and row values to
-//! pairs of operands, and `coercion` decides how each pair is compared. `planning` passes each
-//! SELECT to the join planner.
+//! `functions` infer each operand's kind, and `branches` unifies the types of alternatives.
+//! `comparisons` reduces BETWEEN, IN, CASE and row values to pairs of operands, and `coercion`
+//! decides how each pair is compared. `planning` passes each SELECT to the join planner.
 
 mod arithmetic;
+mod branches;
 mod coercion;
 mod comparisons;
 mod conversion;

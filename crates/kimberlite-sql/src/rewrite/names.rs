@@ -10,6 +10,7 @@ use sqlite3_parser::ast::Expr;
 
 use super::operand::{Kind, NUMBER, Operand};
 use super::state::{Column, Rank, Reference, Rewriter, Scope};
+use super::types::ValueType;
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::syntax::quote;
 
@@ -74,7 +75,11 @@ impl<'a> Rewriter<'a> {
             return Ok((Operand { label, at, ..value }, Some(name)));
         }
         if is_one_of(&label, "true false") {
-            return Ok((Operand { is_constant: true, ..Operand::new(name, NUMBER) }, None));
+            let value_type = ValueType::Truth;
+            return Ok((
+                Operand { is_constant: true, value_type, ..Operand::new(name, NUMBER) },
+                None,
+            ));
         }
         let hint = if label.starts_with('"') { "; strings take single quotes" } else { "" };
         Err(syntax_error(&format!("no such column: {label}{hint}"), Some(at)))

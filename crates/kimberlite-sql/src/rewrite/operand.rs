@@ -5,6 +5,7 @@ use std::rc::Rc;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::types::ValueType;
+use crate::column_type::ColumnType;
 use crate::planner::IndexedField;
 use crate::syntax::is_volatile;
 use crate::time::{ParsedTime, TimeForm, TimeScale};
@@ -111,9 +112,24 @@ impl Operand {
             Kind::Integer | Kind::Number(_) => NUMBER,
             kind => kind,
         };
-        let types = all.clone().filter(|choice| choice.kind != Kind::Null).map(|c| c.value_type);
+        let types = all.clone().filter(|choice| choice.kind != Kind::Null).map(|choice| {
+            match (choice.value_type, choice.declared_type) {
+                (ValueType::Unknown, "INTEGER") => ValueType::Integer,
+                (known, _) => known,
+            }
+        });
         let value_type = types.reduce(ValueType::or).unwrap_or_default();
         Operand { value_type, ..Operand::new(sql, kind).scaled_like(all) }
+    }
+
+    /// Whether a view has declared it as text.
+    pub(super) fn is_declared_text(&self) -> bool {
+        self.value_type == ValueType::Declared(ColumnType::Text)
+    }
+
+    /// Whether it is a column or a CAST whose values are strings.
+    pub(super) fn is_text(&self) -> bool {
+        self.is_declared_text() || self.kind == Kind::Label || self.declared_type == "TEXT"
     }
 
     /// Notes that conditions on it cannot reach a table's index on a field.

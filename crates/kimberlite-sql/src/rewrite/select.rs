@@ -5,13 +5,15 @@ use sqlite3_parser::ast::{
     ResultColumn, Select, SortedColumn,
 };
 
+use super::branches::{Choice, sort_key, unify};
 use super::expressions::{direction, keywords, unparenthesized};
 use super::field_indexes::exported_data;
 use super::operand::{Kind, Operand, comma_separated};
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
+use super::types::ValueType;
 use crate::errors::{Result, syntax_error, unknown_table};
 use crate::interface::Index;
-use crate::planner::{ColumnFacts, Estimate, Evaluation};
+use crate::planner::{ColumnFacts, Estimate, Evaluation, inline_alias};
 use crate::syntax::{LIMIT_COMMA, is_same_sql, is_volatile, quote};
 
 /// The name of every aggregate function starts with one of these.
@@ -111,8 +113,8 @@ impl<'a> Rewriter<'a> {
             arms.push(Arm { head: format!(" {word} {}", arm.head), ..arm });
         }
         let terms = select.order_by.unwrap_or_default().iter();
-        let mut order =
-            terms.map(|term| self.order_term(term, &mut arms)).collect::<Result<Vec<_>>>()?;
+        let (mut order, positions): (Vec<_>, Vec<_>) =
+            terms.map(|term| self.order_term(term, &mut arms)).collect::<Result<_>>()?;
         let keeps_duplicates = others.iter().all(|o| o.operator == CompoundOperator::UnionAll);
         if let ([arm], Usage::Membership { is_negated }, None, None) =
             (&mut arms[..], usage, select.order_by, select.limit)
@@ -138,11 +140,56 @@ impl<'a> Rewriter<'a> {
             self.analyze(select, &arms[0].columns);
             self.scopes.pop();
         }
+        self.unify_arms(&mut arms)?;
         let mut query = self.combine(arms, usage, keeps_duplicates)?;
+        let terms = select.order_by.unwrap_or_default().iter().zip(positions);
+        let mut has_keys = false;
+        for (sql, (term, position)) in order.iter_mut().zip(terms).filter(|_| !others.is_empty()) {
+            if let Some(key) = position.and_then(|index| sort_key(&query.columns[index].value)) {
+                *sql = format!("{key}{}, {sql}", direction(term));
+                has_keys = true;
+            }
+        }
+        if has_keys {
+            // A compound query cannot sort by an expression, and a recursive one cannot be nested.
+            if matches!(usage, Usage::Table(Some(_))) {
+                let message = "ORDER BY would rank times below strings; convert the other SELECTs \
+                    with unixepoch(x), or sort outside the WITH clause";
+                return Err(syntax_error(message, None));
+            }
+            query.sql = format!("SELECT * FROM ({})", query.sql);
+        }
         if !order.is_empty() {
             query.sql += &format!(" ORDER BY {}", order.join(", "));
         }
         Ok(Relation { sql: query.sql, columns: query.columns, ..planned })
+    }
+
+    /// Converts the corresponding columns of planned SELECTs to one type.
+    fn unify_arms(&mut self, arms: &mut [Arm]) -> Result<()> {
+        let width = if arms.len() > 1 { arms[0].columns.len() } else { 0 };
+        for index in 0..width {
+            let mut values =
+                Vec::from_iter(arms.iter().map(|arm| arm.columns[index].value.clone()));
+            unify(&mut Vec::from_iter(&mut values), Choice::Conditional)?;
+            for (arm, value) in arms.iter_mut().zip(values) {
+                let column = &mut arm.columns[index];
+                if value.sql != column.value.sql {
+                    // In the SELECT's own clauses, the alias still means the original value. GROUP
+                    // BY would take a bare integer for a position.
+                    let original = match column.value.is_constant {
+                        true => format!("ifnull({}, NULL)", column.value.sql),
+                        false => column.value.sql.clone(),
+                    };
+                    let uses = arm.tail.len() / column.alias.len().max(1);
+                    self.charge(uses.saturating_mul(original.len()))?;
+                    arm.tail = inline_alias(&arm.tail, &column.alias, &original);
+                    column.facts = ColumnFacts::default();
+                }
+                column.value = value;
+            }
+        }
+        Ok(())
     }
 
     /// Plans the joins of a SELECT once all uses of its tables are known.
@@ -338,9 +385,13 @@ impl<'a> Rewriter<'a> {
         &mut self,
         rows: impl Iterator<Item = &'a [Expr<'a>]>,
     ) -> Result<Relation> {
-        let rows = rows.map(|row| self.exprs(row)).collect::<Result<Vec<_>>>()?;
+        let mut rows = rows.map(|row| self.exprs(row)).collect::<Result<Vec<_>>>()?;
         if rows.iter().any(|row| row.len() != rows[0].len()) {
             return Err(syntax_error("all VALUES must have the same number of terms", None));
+        }
+        for index in 0..rows[0].len() {
+            let mut branches = Vec::from_iter(rows.iter_mut().map(|row| &mut row[index]));
+            unify(&mut branches, Choice::Conditional)?;
         }
         let column = |index: usize| {
             let name = format!("column{}", index + 1);
@@ -440,7 +491,12 @@ impl<'a> Rewriter<'a> {
     }
 
     /// In ORDER BY, result columns come first. A compound query can sort by nothing else.
-    fn order_term(&mut self, term: &'a SortedColumn<'a>, arms: &mut [Arm]) -> Result<String> {
+    /// Also returns the index of the result column that the term names.
+    fn order_term(
+        &mut self,
+        term: &'a SortedColumn<'a>,
+        arms: &mut [Arm],
+    ) -> Result<(String, Option<usize>)> {
         let (expr, collation) = match unparenthesized(&term.expr) {
             Expr::Collate(inner, name) => {
                 (unparenthesized(inner), format!(" COLLATE {}", self.collation_name(name)?))
@@ -449,6 +505,11 @@ impl<'a> Rewriter<'a> {
         };
         let suffix = collation + &direction(term);
         let is_direct = arms.len() == 1 || matches!(expr, Expr::Literal(Literal::Numeric(_)));
+        let is_compound = arms.len() > 1;
+        let by_column = |arm: &Arm, index: usize| {
+            let key = sort_key(&arm.columns[index].value).filter(|_| !is_compound);
+            (key.unwrap_or_else(|| (index + 1).to_string()) + &suffix, Some(index))
+        };
         for arm in arms {
             self.charge(arm.columns.iter().map(|column| column.value.sql.len()).sum())?;
             if let Expr::Id(name) = expr {
@@ -459,7 +520,7 @@ impl<'a> Rewriter<'a> {
                     None => column.name.eq_ignore_ascii_case(&name),
                 };
                 if let Some(index) = arm.columns.iter().position(is_named) {
-                    return Ok(format!("{}{suffix}", index + 1));
+                    return Ok(by_column(arm, index));
                 }
             }
             let (depth, ctes) = (self.scopes.len(), self.ctes.len());
@@ -468,14 +529,27 @@ impl<'a> Rewriter<'a> {
             arm.scope = self.scopes.drain(depth..).next().unwrap_or_default();
             self.ctes.truncate(ctes);
             if is_direct {
-                return Ok(value?.sql + &suffix);
+                let value = value?;
+                let position = match (expr, value.value_type) {
+                    (
+                        Expr::Literal(_),
+                        ValueType::Constant { value: number, is_integer: true, .. },
+                    ) if !value.sql.starts_with('?') => {
+                        (number as usize).checked_sub(1).filter(|index| *index < arm.columns.len())
+                    }
+                    _ => None,
+                };
+                return Ok(match position {
+                    Some(index) => by_column(arm, index),
+                    None => (sort_key(&value).unwrap_or(value.sql) + &suffix, None),
+                });
             }
             let Ok(value) = value else { continue };
             self.charge(value.sql.len() * arm.columns.len())?;
             if let Some(index) =
                 arm.columns.iter().position(|c| is_same_sql(&c.value.sql, &value.sql))
             {
-                return Ok(format!("{}{suffix}", index + 1));
+                return Ok(by_column(arm, index));
             }
         }
         Err(syntax_error("an ORDER BY term does not match any column in the result set", None))

@@ -20,6 +20,13 @@ pub(super) enum ValueType {
     Constant {
         value: f64,
         has_time: bool,
+        is_integer: bool,
+    },
+    /// The literal `true` or `false`.
+    Truth,
+    /// A time in some rows, and a value such as a JSON field in others.
+    TimeOrUntyped {
+        nanos: bool,
     },
     Time {
         nanos: bool,
@@ -38,8 +45,8 @@ pub(super) enum ValueType {
 use ValueType::*;
 
 impl ValueType {
-    pub(super) fn constant(value: f64) -> ValueType {
-        Constant { value, has_time: TimeForm::of(value).unit_ns().is_some() }
+    pub(super) fn constant(value: f64, is_integer: bool) -> ValueType {
+        Constant { value, has_time: TimeForm::of(value).unit_ns().is_some(), is_integer }
     }
 
     /// The type as an operand of arithmetic.
@@ -47,7 +54,7 @@ impl ValueType {
         match self {
             Declared(ColumnType::Timestamp) => Time { nanos: false },
             Declared(ColumnType::TimestampNs) => Time { nanos: true },
-            Declared(ColumnType::Integer | ColumnType::Boolean) => Integer,
+            Declared(ColumnType::Integer | ColumnType::Boolean) | Truth => Integer,
             Declared(ColumnType::Real) => Number,
             Declared(_) => Unknown,
             other => other,
@@ -56,17 +63,31 @@ impl ValueType {
 
     /// The type of a value that comes from either of two expressions.
     pub(super) fn or(self, other: ValueType) -> ValueType {
-        match self == other {
-            true => self,
-            false if self.plain() == other.plain() => self.plain(),
-            false => Unknown,
+        let is_integer =
+            |of: ValueType| matches!(of.plain(), Integer | Constant { is_integer: true, .. });
+        let absorbs = |kept: ValueType, other: ValueType| match kept {
+            Declared(ColumnType::Integer) => is_integer(other),
+            Declared(ColumnType::Boolean) => other == Truth,
+            TimeOrUntyped { nanos } => other.plain() == Time { nanos },
+            _ => false,
+        };
+        match () {
+            () if self == other || absorbs(self, other) => self,
+            () if absorbs(other, self) => other,
+            () if self.plain() == other.plain() => self.plain(),
+            () if is_integer(self) && is_integer(other) => Integer,
+            () => Unknown,
         }
     }
 
     /// The type of `self + other`, or with another of the operators `-`, `*`, `/` and `%`.
     pub(super) fn arithmetic(self, operator: char, other: ValueType) -> ValueType {
         match (self.plain(), operator, other.plain()) {
-            (Constant { value: a, has_time: x }, _, Constant { value: b, has_time: y }) => {
+            (
+                Constant { value: a, has_time: x, is_integer: i },
+                _,
+                Constant { value: b, has_time: y, is_integer: j },
+            ) => {
                 let value = match operator {
                     '+' => a + b,
                     '-' => a - b,
@@ -74,11 +95,12 @@ impl ValueType {
                     '/' => a / b,
                     _ => return Number,
                 };
-                Constant { value, has_time: x || y }
+                // SQLite continues with a real where an integer would overflow.
+                Constant { value, has_time: x || y, is_integer: i && j && value.abs() < 9e18 }
             }
             (Time { nanos: a }, '-', Time { nanos: b }) if a == b => Duration,
             // A count of nanoseconds, such as 60 * 1000000000, may look like Unix seconds.
-            (Time { nanos }, '-', Constant { value, has_time: true })
+            (Time { nanos }, '-', Constant { value, has_time: true, .. })
                 if !nanos || TimeForm::of(value) == TimeForm::Nanoseconds =>
             {
                 Duration
@@ -100,7 +122,11 @@ impl ValueType {
 
     /// The type of a CAST to a number, which may round as in `CAST(time / 60.0 AS INTEGER) * 60`.
     pub(super) fn cast(self) -> ValueType {
-        if matches!(self, Periods { .. } | Constant { .. }) { self } else { Unknown }
+        match self {
+            Periods { .. } => self,
+            Constant { value, has_time, .. } => Constant { value, has_time, is_integer: false },
+            _ => Unknown,
+        }
     }
 
     /// The type of a function's result, given that of its first argument.

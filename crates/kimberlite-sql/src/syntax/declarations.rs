@@ -1,17 +1,80 @@
-//! Parses a view's column declarations: `amount real, "born on" date or null`.
+//! Parses a view's column declarations: `amount real, "born on" date unit days or null`.
 
 use kimberlite_wire::Error;
 
-use super::tokens::{tokenize, unquote};
+use super::tokens::{Token, tokenize, unquote};
 use crate::column_type::ColumnType;
 use crate::errors::{Result, is_one_of};
+use crate::time::{NANOS_PER_DAY, TimeZone, is_time_pattern};
 
-#[derive(Debug)]
+const UNITS: [(&str, i64); 5] = [
+    ("days", NANOS_PER_DAY as i64),
+    ("s", 1_000_000_000),
+    ("ms", 1_000_000),
+    ("us", 1_000),
+    ("ns", 1),
+];
+
+#[derive(Clone, Debug)]
 pub(crate) struct Declaration {
     pub(crate) name: String,
     pub(crate) column_type: ColumnType,
     /// Whether a value that does not convert is NULL instead of an error.
     pub(crate) or_null: bool,
+    /// The fields of its [`Notation`](crate::Notation).
+    pub(crate) unit_ns: Option<i64>,
+    pub(crate) format: Option<String>,
+    pub(crate) zone: Option<String>,
+    pub(crate) is_strict: bool,
+}
+
+impl Declaration {
+    pub(crate) fn new(name: String, column_type: ColumnType) -> Declaration {
+        let (unit_ns, format, zone) = (None, None, None);
+        Declaration { name, column_type, or_null: false, unit_ns, format, zone, is_strict: false }
+    }
+
+    /// Applies the option at the start of `words`, and returns the remaining words. An error says
+    /// what to write instead.
+    fn take_option<'w, 't>(
+        &mut self,
+        words: &'w [Token<'t>],
+    ) -> std::result::Result<&'w [Token<'t>], &'static str> {
+        use ColumnType::{Date, Integer, Real, Timestamp, TimestampNs};
+        let is_time = matches!(self.column_type, Date | Timestamp | TimestampNs);
+        let argument = words.get(1).map(|word| unquote(word.text));
+        match (&*words[0].text.to_ascii_lowercase(), argument) {
+            ("strict", _) if matches!(self.column_type, Integer | Real) => {
+                self.is_strict = true;
+                return Ok(&words[1..]);
+            }
+            ("or", Some(_)) if words.len() == 2 && is_one_of(words[1].text, "null") => {
+                self.or_null = true;
+            }
+            ("unit", Some(name)) if is_time && self.unit_ns.is_none() => {
+                let unit = UNITS.iter().find(|(unit, _)| is_one_of(&name, unit));
+                self.unit_ns = Some(unit.ok_or("the units are days, s, ms, us and ns")?.1);
+            }
+            ("format", Some(format)) if is_time && self.format.is_none() => {
+                let is_pattern = format.contains('%') && is_time_pattern(&format);
+                if !is_pattern && !matches!(&*format, "dmy" | "mdy" | "ymd") {
+                    return Err("a format is 'dmy', 'mdy', 'ymd' or a strftime pattern without %Z");
+                }
+                self.format = Some(format);
+            }
+            ("zone", Some(zone)) if is_time && self.zone.is_none() => {
+                TimeZone::parse(&zone)?;
+                self.zone = Some(zone);
+            }
+            _ => {
+                return Err(
+                    "a time can have a unit, a format and a zone, a number can be strict, \
+                    and \"or null\" comes last",
+                );
+            }
+        }
+        Ok(&words[2..])
+    }
 }
 
 pub(crate) fn parse_declarations(text: &str) -> Result<Vec<Declaration>> {
@@ -30,12 +93,13 @@ pub(crate) fn parse_declarations(text: &str) -> Result<Vec<Declaration>> {
         };
         let known = ColumnType::ALL.iter().find(|(_, name)| is_one_of(type_name.text, name));
         let &(column_type, _) = known.ok_or_else(|| invalid(type_name.at))?;
-        let or_null = match rest {
-            [] => false,
-            [or, null] if is_one_of(or.text, "or") && is_one_of(null.text, "null") => true,
-            [other, ..] => return Err(invalid(other.at)),
-        };
-        declarations.push(Declaration { name: unquote(name.text), column_type, or_null });
+        let (mut declaration, mut rest) = (Declaration::new(unquote(name.text), column_type), rest);
+        while let Some(option) = rest.first() {
+            rest = declaration.take_option(rest).map_err(|advice| {
+                Error::invalid(format!("columns is invalid at byte {}; {advice}", option.at))
+            })?;
+        }
+        declarations.push(declaration);
     }
     Ok(declarations)
 }

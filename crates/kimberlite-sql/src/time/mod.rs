@@ -3,11 +3,15 @@
 mod form;
 mod numbers;
 mod parsed;
+mod pattern;
 mod text;
+mod zone;
 
 pub use form::{TimeForm, TimeScale};
-pub(crate) use numbers::date_digits;
+pub(crate) use numbers::{date_digits, is_certain_day};
 pub(crate) use parsed::NANOS_PER_DAY;
 pub use parsed::{ParsedTime, TimeError, TimeHints, TimePrecision};
+pub use pattern::is_time_pattern;
 pub use text::parse_offset;
 pub(crate) use text::time_of_day;
+pub use zone::{Period, TimeZone};

@@ -1,6 +1,6 @@
 //! Reads numbers as times: the digits of a date, or Unix time in the unit that its size implies.
 
-use super::parsed::{NANOS_PER_SECOND, ParsedTime, TimeError, TimePrecision};
+use super::parsed::{NANOS_PER_DAY, NANOS_PER_SECOND, ParsedTime, TimeError, TimePrecision};
 
 /// Unix seconds that programs write for "never": 0001-01-01, and both ends of 9999-12-31.
 const PLACEHOLDERS: [i64; 3] = [YEAR_1, 253_402_214_400, 253_402_300_799];
@@ -25,6 +25,27 @@ pub(super) fn unit_of(number: i64) -> Result<i128, TimeError> {
         }
     }
     Ok(1)
+}
+
+/// Whether a number without a declared unit can mean only the day of `time`, its usual reading.
+pub(crate) fn is_certain_day(number: i64, time: ParsedTime) -> bool {
+    /// The years 1900 to 2099.
+    const LIKELY_SECONDS: std::ops::Range<i64> = -2_208_988_800..4_102_444_800;
+    // The digits of a year or a month could also be a count of days.
+    if time.offset_seconds.is_none() {
+        return time.precision >= TimePrecision::Day;
+    }
+    let (Ok(unit_ns), Ok(seconds)) = (unit_of(number), i64::try_from(time.seconds())) else {
+        return false;
+    };
+    // In the next smaller unit, such a number is a midnight near the start of 1970.
+    let is_other_midnight =
+        unit_ns > 1 && i128::from(number) * unit_ns / 1_000 % NANOS_PER_DAY == 0;
+    number == 0
+        || PLACEHOLDERS.contains(&seconds)
+        || number.unsigned_abs() >= 100_000_000
+            && !is_other_midnight
+            && (unit_ns < NANOS_PER_SECOND || LIKELY_SECONDS.contains(&seconds))
 }
 
 /// Reads `YYYY[MM[DD[HH[MM[SS]]]]]`. Unlikely years suggest a number that is not a date.

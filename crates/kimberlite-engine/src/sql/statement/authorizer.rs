@@ -36,6 +36,7 @@ const FUNCTIONS: &[&str] = &[
     "current_time",
     "current_timestamp",
     "date",
+    "date_trunc",
     "datetime",
     "degrees",
     "dense_rank",
