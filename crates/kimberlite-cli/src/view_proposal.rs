@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use kimberlite::{Attributes, Client, CreateViewOptions, limit};
-use kimberlite_sql::{ParsedTime, TimeHints, TimePrecision};
+use kimberlite_sql::{ParsedTime, TimeError, TimeHints, TimePrecision};
 use serde_json::value::RawValue;
 
 use crate::failure::{CliResult, Failure};
@@ -16,7 +16,9 @@ use crate::transfer::options::shell_word;
 const MAX_FIELDS: [usize; 3] = [250, 24, 24];
 const MAX_NAME_BYTES: usize = 128;
 /// A column with more kinds of null markers is text.
-const MAX_MARKERS: usize = 4;
+const MAX_MARKERS: usize = 16;
+/// How much of a value a note quotes.
+const MAX_QUOTED_CHARS: usize = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum FieldType {
@@ -38,7 +40,7 @@ impl FieldType {
         match text.parse::<i64>() {
             Ok(number) if number.unsigned_abs() > 1 << 53 => FieldType::LargeInteger,
             Ok(_) => FieldType::Integer,
-            Err(_) if text.contains(['.', 'e', 'E']) => FieldType::Real,
+            Err(_) if is_exact_real(text) => FieldType::Real,
             Err(_) => FieldType::Json,
         }
     }
@@ -58,11 +60,31 @@ impl FieldType {
     }
 }
 
+/// Whether a number has a fraction or an exponent, and a real keeps all its digits. That includes
+/// the 17 or more digits with which programs print a real.
+fn is_exact_real(text: &str) -> bool {
+    let digits = |number: &str| {
+        let mantissa = number.split(['e', 'E']).next().unwrap_or(number);
+        mantissa.replace(['-', '.'], "").trim_matches('0').to_string()
+    };
+    let (written, real) = (digits(text), text.parse::<f64>().unwrap_or(f64::NAN));
+    let decimals = written.len().saturating_sub(1).min(40);
+    text.contains(['.', 'e', 'E'])
+        && real.is_finite()
+        && (written == digits(&format!("{real:e}"))
+            || written == digits(&format!("{real:.decimals$e}")))
+}
+
 /// What the values of one field have been.
 #[derive(Debug, Default)]
 struct FieldShape {
     field_type: Option<FieldType>,
-    /// Strings such as `n/a`, which are NULL unless the column is text.
+    /// The first value, as JSON, that fits no type together with those before it.
+    cause: Option<String>,
+    /// Whether any value looks like a number, a time or a boolean.
+    looks_typed: bool,
+    has_numeric_strings: bool,
+    /// Strings such as `n/a`, which are NULL unless the column has only words or codes.
     markers: Vec<String>,
     /// Strings that the user has declared as NULL, in any type of column.
     nulls: Vec<String>,
@@ -102,23 +124,33 @@ impl FieldShape {
             },
             _ => FieldType::of_number(json),
         };
-        self.field_type = Some(self.field_type.map_or(found, |known| known.with(found)));
+        let merged = self.field_type.map_or(found, |known| known.with(found));
+        let is_structure = json.starts_with(['{', '[']);
+        self.looks_typed |= found != FieldType::Text && !is_structure;
+        if matches!(merged, FieldType::Text | FieldType::Json) && self.field_type != Some(merged) {
+            self.cause = (!is_structure).then(|| excerpt(json));
+        }
+        self.field_type = Some(merged);
     }
 
     fn add_string(&mut self, text: &str, settings: &CellSettings) -> FieldType {
         if text.parse::<f64>().is_ok() {
             // Keys such as 007 and 12e4 are not quantities.
             let is_hex = text.contains(['e', 'E']) && !text.contains(['.', '+', '-']);
-            let is_quantity = is_plain_number(text) && !is_hex && !self.is_code;
+            let is_long_real =
+                || serde_json::from_str::<serde_json::Number>(text).is_ok() && is_exact_real(text);
+            let is_quantity = (is_plain_number(text) || is_long_real()) && !is_hex && !self.is_code;
+            self.has_numeric_strings = true;
+            self.looks_typed |= !self.is_code && text.contains(|c: char| c.is_ascii_digit());
             return if is_quantity { FieldType::of_number(text) } else { FieldType::Text };
         }
         if ["true", "false"].iter().any(|word| text.eq_ignore_ascii_case(word)) {
             return FieldType::Boolean;
         }
         let hints = settings.times.hints();
-        let Ok(time) = ParsedTime::read(text.as_bytes(), hints) else {
-            return FieldType::Text;
-        };
+        let read = ParsedTime::read(text.as_bytes(), hints);
+        self.looks_typed |= read != Err(TimeError::NotATime);
+        let Ok(time) = read else { return FieldType::Text };
         if settings.times.contradicts(text, time) {
             self.has_foreign_times = true;
             return FieldType::Text;
@@ -132,7 +164,11 @@ impl FieldShape {
         self.has_local_times |=
             time.precision > TimePrecision::Day && time.offset_seconds.is_none();
         self.has_distant_times |= i64::try_from(time.nanos).is_err();
+        let needs_nanos = time.has_fraction() || self.field_type == Some(FieldType::TimestampNs);
         match time.precision {
+            // Seconds would lose the fractions.
+            _ if needs_nanos && self.has_distant_times => FieldType::Text,
+            TimePrecision::Fraction(10..) => FieldType::Text,
             // As a date, it would get a day that nobody recorded.
             TimePrecision::Year | TimePrecision::Month => FieldType::Text,
             TimePrecision::Day => FieldType::Date,
@@ -198,6 +234,9 @@ impl FieldShape {
             format!("nullif({value}, '{}')", null.replace('\'', "''"))
         };
         let value = self.nulls.iter().fold(format!("data ->> '{path}'"), unless);
+        // Declaring `or null` instead would also hide invalid values that arrive later. Among
+        // words, `NA` may be a country and `none` an answer.
+        let value = self.markers.iter().filter(|_| self.looks_typed).fold(value, unless);
         let type_name = match self.field_type {
             Some(FieldType::Object | FieldType::Json) => {
                 return (format!("data -> '{path}'"), "json");
@@ -208,15 +247,18 @@ impl FieldShape {
                 return (format!("CASE data -> '{path}' {words} ELSE {value} END"), "text");
             }
             Some(FieldType::Text) | None => return (value, "text"),
+            // A later file may reveal that the digits are a code, such as 0416.
+            Some(FieldType::Integer | FieldType::LargeInteger) if self.has_numeric_strings => {
+                "integer strict"
+            }
+            Some(FieldType::Real) if self.has_numeric_strings => "real strict",
             Some(FieldType::Integer | FieldType::LargeInteger) => "integer",
             Some(FieldType::Real) => "real",
             Some(FieldType::Date) => "date",
-            Some(FieldType::TimestampNs) if !self.has_distant_times => "timestamp_ns",
-            Some(FieldType::Timestamp | FieldType::TimestampNs) => "timestamp",
+            Some(FieldType::TimestampNs) => "timestamp_ns",
+            Some(FieldType::Timestamp) => "timestamp",
             Some(FieldType::Boolean) => "boolean",
         };
-        // Declaring `or null` instead would also hide invalid values that arrive later.
-        let value = self.markers.iter().fold(value, unless);
         let Some(hints) = self.hints else { return (value, type_name) };
         let order = hints.day_first.map_or("", |day_first| if day_first { "dmy" } else { "mdy" });
         let year = hints.first_year.map_or(String::new(), |year| format!(", {year}"));
@@ -226,7 +268,11 @@ impl FieldShape {
     /// What a user may not expect of the column.
     fn note(&self, name: &str, type_name: &str) -> Option<String> {
         let what = if self.has_foreign_times {
-            "stays text, because SQL cannot apply --time-zone or --time-format; event_time does"
+            "stays text, because it needs --time-zone or --time-format; event_time applies them"
+        } else if self.is_code && self.has_numeric_strings && type_name == "text" {
+            "stays text, because its name suggests a code"
+        } else if let Some(cause) = self.cause.as_ref().filter(|_| self.looks_typed) {
+            return Some(format!("{name} stays {type_name}, because of the value {cause}"));
         } else if self.has_local_times && type_name.starts_with("timestamp") {
             "has times without a zone, which the view reads as UTC"
         } else if self.nulls.iter().any(|null| is_plain_number(null)) {
@@ -238,6 +284,14 @@ impl FieldShape {
     }
 }
 
+/// The start of a value, safe for a terminal.
+fn excerpt(json: &str) -> String {
+    match json.char_indices().nth(MAX_QUOTED_CHARS) {
+        Some((end, _)) => escape::text(&json[..end]) + "…",
+        None => escape::text(json),
+    }
+}
+
 /// Whether a field is named like a code. As numbers, the diagnoses 250.1 and 250.10 would be equal.
 fn is_code(name: &str) -> bool {
     let name = name.to_lowercase();
@@ -245,6 +299,7 @@ fn is_code(name: &str) -> bool {
     let last_word = name.rsplit(|c: char| !c.is_alphabetic()).next().unwrap_or(name);
     name.ends_with("code")
         || ["dx", "diag", "diagnosis"].contains(&name)
+        || ["cd", "dgns", "drg", "hcpcs", "loinc", "snomed"].contains(&last_word)
         || ["cpt", "icd", "mrn", "ndc", "npi", "phone", "ssn", "zip"].contains(&last_word)
 }
 
@@ -261,12 +316,14 @@ pub(crate) struct EventShapes {
     has_subject: bool,
     has_time: bool,
     has_other_data: bool,
+    /// Whether the events come from an import, which does not print the declarations.
+    is_import: bool,
 }
 
 impl EventShapes {
     /// Interprets values with the options of an import.
     pub(crate) fn new(settings: CellSettings) -> EventShapes {
-        EventShapes { settings, ..EventShapes::default() }
+        EventShapes { settings, is_import: true, ..EventShapes::default() }
     }
 
     pub(crate) fn add(&mut self, data: &[u8], attributes: &Attributes<'_>) {
@@ -299,6 +356,7 @@ impl EventShapes {
             quoted(&names.find(|name| taken.insert(name.to_lowercase())).unwrap_or_default())
         };
         let (mut selected, mut declared) = (Vec::new(), Vec::new());
+        let mut words = Vec::new();
         // This is more than the rest of the statement needs.
         let mut bytes = 1_024;
         for (name, path, field) in &fields {
@@ -308,12 +366,20 @@ impl EventShapes {
             if bytes as u64 > limit::VIEW_BYTES {
                 break;
             }
-            notes.extend(field.note(&name, type_name));
+            match field.note(&name, type_name) {
+                Some(note) => notes.push(note),
+                // Their values may be personal data, and would explain nothing.
+                None if type_name == "text" => words.push(name),
+                None => {}
+            }
             selected.push(select);
             declared.push(declare);
         }
         if self.data.omits_fields || selected.len() < fields.len() {
             notes.push("the view omits fields that exceed its limits or have unusual names".into());
+        }
+        if self.is_import && !words.is_empty() {
+            notes.push(format!("text, without any number, time or boolean: {}", words.join(", ")));
         }
         selected.push(format!("id AS {}", unique("event_offset")));
         for (column, is_set) in
@@ -389,8 +455,15 @@ mod tests {
     #[test]
     fn types_lose_nothing() {
         for (values, expected) in [
-            (r#"1 "2" null "n/a""#, "integer"),
-            (r#"1 "2.50" "1E+03""#, "real"),
+            (r#"1 "2" null "n/a""#, "integer strict"),
+            ("1 2", "integer"),
+            (r#""0.30000000000000004" "0.10000000000000001" "NA""#, "real strict"),
+            (r#""12345678901234567.89""#, "text"),
+            ("0.5 12345678901234567.89", "json"),
+            ("1e999", "json"),
+            (r#""9999-12-31" "2026-03-01T08:00:00.5Z""#, "text"),
+            (r#""2026-03-01T08:00:00.5Z" "9999-12-31""#, "text"),
+            (r#"1 "2.50" "1E+03""#, "real strict"),
             (r#""12e4""#, "text"),
             ("9007199254740993 0.5", "text"),
             ("123456789012345678901", "json"),

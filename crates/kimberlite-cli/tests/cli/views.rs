@@ -37,7 +37,10 @@ fn an_import_saves_a_view() {
         text,
         "--view v --subject-from id --time-from born --time-from =1970-01-02 --skip-footer 0",
     );
-    assert_eq!((ran.code, ran.err.as_str()), (0, ""));
+    assert_eq!(
+        (ran.code, ran.err.as_str()),
+        (0, "\"id\" stays text, because of the value \"007\"\n")
+    );
     let print = |format| home.ok(&["query", "SELECT * FROM v", "-f", format]);
     let expected = "id,Cost,paid,born,seen,event_offset,event_subject,event_time\r\n\
                     007,100,true,1985-03-01,1969-12-31T22:00:00Z,0,007,1985-03-01T00:00:00Z\r\n\
@@ -88,6 +91,10 @@ fn a_view_agrees_with_its_import() {
         ("a", json!(["NA", "\\N"]), "--null \\N", json!(["NA", null])),
         ("a", json!([true, "maybe"]), "", json!(["true", "maybe"])),
         ("ICD9", json!(["250.1", "250.10"]), "", json!(["250.1", "250.10"])),
+        ("ICD9_DGNS_CD_1", json!(["416"]), "", json!(["416"])),
+        ("a", json!(["0.30000000000000004", "NA"]), "", json!([0.300_000_000_000_000_04, null])),
+        ("a", json!(["9.5", "<5", "NA"]), "", json!(["9.5", "<5", null])),
+        ("a", json!(["DE", "NA"]), "", json!(["DE", "NA"])),
         ("age_at_diagnosis", json!(["41"]), "", json!([41])),
     ] {
         let lines = values.as_array().expect("an array").iter();
@@ -97,5 +104,32 @@ fn a_view_agrees_with_its_import() {
         let rows = json_lines(&home.ok(&["query", "SELECT * FROM v", "-f", "ndjson"]));
         let found: Vec<_> = rows.iter().map(|row| &row[name]).collect();
         assert_eq!(json!(found), expected, "{options}");
+    }
+}
+
+/// An import names the columns that stay text, and a later code is not read as another number.
+#[test]
+fn a_proposal_loses_nothing_silently() {
+    let (home, ran) = import("f.csv", "kind,result,who\n416,9.5,Ann\n4280,<5,Bob\n", "--view v");
+    assert_eq!(ran.code, 0, "{ran:?}");
+    assert!(ran.err.contains("\"result\" stays text, because of the value \"<5\""), "{ran:?}");
+    assert!(ran.err.contains("boolean: \"who\"") && !ran.err.contains("Ann"), "{ran:?}");
+    let query = ["query", "SELECT sum(kind) n FROM v", "-f", "ndjson"];
+    assert_eq!(home.ok(&query), "{\"n\":4696}\n");
+    home.write("g.csv", "kind,result,who\n0416,1,Eve\n");
+    assert_eq!(run(&home, "import s g.csv").code, 0);
+    let ran = home.run(&query);
+    assert!(ran.code != 0 && ran.err.contains("leading zero"), "{ran:?}");
+}
+
+/// A year and a month mean the start of that month.
+#[test]
+fn a_month_is_a_time() {
+    for (month, format) in [("202602", "%Y%m"), ("02/2026", "%m/%Y")] {
+        let options = format!("--time-from month --time-format {format}");
+        let (home, ran) = import("f", &json!({"month": month}).to_string(), &options);
+        assert_eq!(ran.code, 0, "{ran:?}");
+        let day = home.ok(&["query", "SELECT date(time) d FROM s", "-f", "ndjson"]);
+        assert_eq!(day, "{\"d\":\"2026-02-01\"}\n");
     }
 }
