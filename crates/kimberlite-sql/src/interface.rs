@@ -3,6 +3,7 @@
 use kimberlite_wire::{Column, Error, Value};
 
 use crate::errors::{dialect_hint, syntax_error};
+use crate::scalar::Scalar;
 
 /// Marks a schema's columns that were added after its table's first release. Statements omit the
 /// prefix, and their own aliases and columns take precedence.
@@ -56,17 +57,49 @@ pub enum Index {
 }
 
 /// A temporary index for a join, which the statement fills once and then reads as a table.
-/// A probe returns the rows whose key equals it by [`Scalar::compare`](crate::Scalar::compare).
+/// A probe returns the rows whose key equals it by [`Scalar::compare`].
 #[derive(Debug)]
 pub struct Lookup {
     /// The table's name.
     pub name: String,
     /// The definitions of its fields, each after a comma.
     pub columns: String,
-    /// Whether rows with the same key are sorted by the first field, an integer or NULL.
-    pub is_sorted: bool,
+    /// The type of the first field, if rows with the same key are sorted by it.
+    pub sorted_by: Option<SortType>,
     /// Whether its keys are integer hashes, which SQLite may also compare itself.
     pub is_hashed: bool,
+}
+
+/// The type that all values of a lookup's sorted field have, unless they are NULL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum SortType {
+    Integer,
+    Real,
+    /// Strings such as `2026-01-31`.
+    Date,
+}
+
+impl SortType {
+    /// An integer that sorts as the value does among those of this type, if there is one. A number
+    /// of the other type is rounded, so a bound must include its position.
+    #[inline]
+    pub fn position(self, value: Scalar<'_>) -> Option<i64> {
+        match (self, value) {
+            (Self::Integer, Scalar::Integer(number)) => Some(number),
+            (Self::Integer, Scalar::Real(number)) => Some(number.floor() as i64),
+            (Self::Real, Scalar::Integer(number)) => self.position(Scalar::Real(number as f64)),
+            (Self::Real, Scalar::Real(number)) => {
+                let size = number.abs().to_bits().cast_signed();
+                Some(if number < 0.0 { -size } else { size })
+            }
+            (Self::Date, Scalar::Text(&[a, b, c, d, b'-', e, f, b'-', g, h])) => {
+                let digits = [a, b, c, d, e, f, g, h];
+                digits.iter().all(u8::is_ascii_digit).then_some(i64::from_be_bytes(digits))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// A rewritten statement. It is valid for other parameters of the same types,
@@ -84,6 +117,8 @@ pub struct Plan {
     pub view_reads: Vec<String>,
     /// Its lookups, which it identifies by their positions here.
     pub lookups: Vec<Lookup>,
+    /// For `EXPLAIN QUERY PLAN`, rows to add after SQLite's own.
+    pub warnings: Vec<String>,
     /// Whether it only describes a query, and reads none of the tables that it names.
     pub is_describe: bool,
     /// The statement's whole filter, if it reads one table once and each term compares a column

@@ -17,7 +17,8 @@ mod time;
 pub use column_type::{ColumnType, Converted, Notation};
 pub use errors::not_allowed;
 pub use interface::{
-    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, Lookup, Plan, ViewDefinition,
+    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, Lookup, Plan, SortType,
+    ViewDefinition,
 };
 pub use rewrite::{StringForm, plan};
 pub use scalar::Scalar;

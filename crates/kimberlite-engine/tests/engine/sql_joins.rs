@@ -228,3 +228,48 @@ fn large_lookups_use_a_temporary_file() {
         assert_eq!(error.code, ErrorCode::LimitExceeded, "{select}");
     }
 }
+
+/// An additional equality on two values does not pair the tables that it compares.
+#[test]
+fn a_supplementary_key_does_not_multiply_rows() {
+    let on = "FROM a JOIN m ON m.a = a.k JOIN b ON";
+    for sizes in [[60, 50, 40], [50, 60, 40], [40, 50, 60], [60, 50, 20]] {
+        let table = |at: usize| {
+            let fields = |n| format!("'k':{n},'cur':{}", n % 2);
+            stream(["sa", "sb", "sm"][at], sizes[at], fields)
+        };
+        for join in [
+            format!("{on} b.k = m.a AND b.cur = a.cur WHERE"),
+            format!("{on} b.cur = a.cur AND b.k = m.a WHERE"),
+            format!("{on} b.k = m.a WHERE b.cur = a.cur AND"),
+        ] {
+            let meter = stream("meter", 2, |_| "'one':1".into());
+            let snapshot = FakeSnapshot::of(vec![table(0), table(1), table(2), meter]);
+            let sql = format!(
+                "WITH a AS (SELECT data ->> 'k' AS k, data ->> 'cur' AS cur FROM sa), \
+                 b AS (SELECT data ->> 'k' AS k, data ->> 'cur' AS cur FROM sb), \
+                 m AS (SELECT data ->> 'k' AS a FROM sm) SELECT count(*) {join} \
+                 (SELECT min(data ->> 'one') FROM meter WHERE typeof(a.k || b.k) <> text)"
+            );
+            let pairs = sizes.into_iter().min().unwrap();
+            assert_eq!(integers(&snapshot, &sql), [pairs as i64], "{sql}");
+            assert_eq!(snapshot.tables[3].loaded_blocks() / 2, pairs, "{sizes:?} {join}");
+        }
+    }
+}
+
+/// A plan says when it compares all pairs of two large tables.
+#[test]
+fn quadratic_plans_are_explained() {
+    for (from, is_quadratic) in [
+        ("o JOIN i ON i.k > o.k", true),
+        ("o WHERE EXISTS (SELECT 1 FROM i WHERE i.k + o.k = 7)", true),
+        ("o JOIN i ON i.k = o.k AND i.n < o.k", false),
+        ("o, meter", false),
+        ("o, (SELECT avg(k) FROM i)", false),
+    ] {
+        let plan =
+            rows(&shop(), &format!("EXPLAIN QUERY PLAN {TABLES} SELECT count(*) FROM {from}"));
+        assert_eq!(format!("{plan:?}").contains("QUADRATIC"), is_quadratic, "{from}: {plan:?}");
+    }
+}

@@ -319,3 +319,50 @@ fn times_are_truncated_in_a_zone() {
         assert_eq!(code(admin.query(&format!("SELECT {call} FROM v"))), expected, "{call}");
     }
 }
+
+/// A key with a range on a typed column seeks in a sorted lookup, and finds the same rows.
+#[test]
+fn ranges_of_typed_columns_are_sought() {
+    let admin = root(&memory());
+    let events = Vec::from_iter((0..60).map(|n| match n % 13 {
+        0 => format!(r#"{{"k": {}}}"#, n % 3),
+        _ => format!(
+            r#"{{"k": {}, "at": "2026-01-{:02}", "n": "{}"}}"#,
+            n % 3,
+            n * 7 % 31 + 1,
+            n * 7 % 31 - 15
+        ),
+    }));
+    let events = Vec::from_iter(events.iter().map(String::as_bytes));
+    admin.append(admin.stream("s"), &events).unwrap();
+    for (field, declared) in [("at", "timestamp"), ("at", "date"), ("n", "integer"), ("n", "real")]
+    {
+        let sql = format!("SELECT id, data ->> 'k' AS k, data ->> '{field}' AS x FROM s");
+        admin.set_view("v", &sql, &format!("k text, x {declared}")).unwrap();
+        admin.set_view("w", "SELECT * FROM v", "").unwrap();
+        for shape in [
+            "SELECT (SELECT quote(b.x) FROM $ b WHERE @ ORDER BY b.x DESC LIMIT 1) FROM v a",
+            "SELECT (SELECT quote(b.x) FROM $ b WHERE @ ORDER BY b.x LIMIT 1) FROM v a",
+            "SELECT a.id, b.id, quote(b.x) FROM v a LEFT JOIN $ b ON @ ORDER BY 1, 2",
+        ] {
+            for (table, range, operands) in
+                [("v", "b.x <= a.x", 11), ("v", "a.x < b.x", 7), ("w", "b.x < a.x", 11)]
+            {
+                let (shape, condition) =
+                    (shape.replace('$', table), format!("b.k = a.k AND {range}"));
+                let sql = shape.replace('@', &condition);
+                // The planner does not look inside CASE.
+                let all_pairs = shape.replace('@', &format!("CASE WHEN {condition} THEN 1 END"));
+                assert_eq!(
+                    run(&admin, &sql, &[]),
+                    run(&admin, &all_pairs, &[]),
+                    "{declared}: {sql}"
+                );
+                let plan = run(&admin, &format!("EXPLAIN QUERY PLAN {sql}"), &[]).concat();
+                let operands = if shape.contains("DESC") { operands + 16 } else { operands };
+                assert!(plan.contains(&format!("INDEX {operands}:")), "{declared}: {sql}: {plan}");
+                assert!(shape.contains("JOIN") || !plan.contains("B-TREE"), "{sql}: {plan}");
+            }
+        }
+    }
+}

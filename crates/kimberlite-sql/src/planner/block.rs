@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::text::Mention;
-use crate::interface::{Comparison, Index};
+use crate::interface::{Comparison, Index, SortType};
 use crate::syntax::balanced;
 
 /// The start of a condition that passes the keys of a field to its table.
@@ -124,6 +124,15 @@ pub(crate) struct Compared {
     pub(crate) is_direct: bool,
     /// Whether it agrees with [`Scalar::compare`](crate::Scalar::compare).
     pub(crate) is_by_value: bool,
+    pub(crate) sortable: [Option<Sortable>; 2],
+}
+
+/// An operand whose type lets a lookup sort by it.
+#[derive(Clone, Copy)]
+pub(crate) struct Sortable {
+    pub(crate) sort_type: SortType,
+    /// Whether it is one column of a view, converted to its declared type.
+    pub(crate) is_converted: bool,
 }
 
 /// A generated IN, which holds only if the operands of one of its pairs are equal.

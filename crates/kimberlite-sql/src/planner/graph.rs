@@ -1,9 +1,9 @@
 //! Finds which tables each condition reads, and the keys by which each table can be probed.
 
-use super::block::{Block, Compared, Context, Estimate, Evaluation, HINT, Join, Source};
+use super::block::{Block, Compared, Context, Estimate, Evaluation, HINT, Join, Sortable, Source};
 use super::text::{Conjunct, conjuncts, mentions, replace};
 use crate::interface::Comparison::{Equal, Is};
-use crate::interface::Index;
+use crate::interface::{Index, SortType};
 use crate::syntax::{is_same_sql, is_volatile};
 
 /// A set of a block's tables, with a bit for each of at most 64.
@@ -16,7 +16,7 @@ const IMMOVABLE: Tables = 1 << 65;
 /// Further comparisons of one table are checked, but not used to find rows.
 const MAX_LINKS: usize = 64;
 /// A cached plan outlives some growth, so differences between smaller tables mean nothing.
-const MIN_ROWS: f64 = 16.0;
+pub(super) const MIN_ROWS: f64 = 16.0;
 
 pub(super) struct Term {
     pub(super) sql: String,
@@ -37,6 +37,18 @@ pub(super) struct Link {
     pub(super) index: Index,
     /// Whether it has a correlated subquery.
     pub(super) is_costly: bool,
+    /// The table in whose ON clause it was written.
+    pub(super) clause: Option<usize>,
+}
+
+/// An inequality between one column of a node and other tables.
+pub(super) struct Bound {
+    /// The column, perhaps converted to a view's declared type.
+    pub(super) own: String,
+    pub(super) needs: Tables,
+    pub(super) sort_type: SortType,
+    /// Whether reading it involves no computation that could fail.
+    pub(super) is_stored: bool,
 }
 
 /// Keys of which a joined row matches at least one.
@@ -67,8 +79,7 @@ pub(super) struct Node {
     pub(super) estimate: Estimate,
     pub(super) keys: Vec<Link>,
     pub(super) alternatives: Vec<Alternatives>,
-    /// Inequalities of integer columns.
-    pub(super) bounds: Vec<Link>,
+    pub(super) bounds: Vec<Bound>,
 }
 
 pub(crate) struct Graph<'a> {
@@ -78,12 +89,21 @@ pub(crate) struct Graph<'a> {
     pub(super) terms: Vec<Term>,
     /// Whether the block runs for each row of another query.
     pub(super) is_repeated: bool,
+    /// For each table, the tables that the equalities of its ON clause connect.
+    pub(super) joined: Vec<Tables>,
 }
 
 impl<'a> Graph<'a> {
     pub(crate) fn new(block: &'a Block, context: &'a Context<'a>) -> Graph<'a> {
         let (nodes, terms) = (Vec::new(), Vec::new());
-        let mut graph = Graph { context, block, nodes, terms, is_repeated: false };
+        let mut graph = Graph {
+            context,
+            block,
+            nodes,
+            terms,
+            is_repeated: false,
+            joined: vec![0; block.sources.len()],
+        };
         // Neither tables nor conditions can move across a RIGHT or FULL JOIN.
         let fixed = block.sources.iter().rposition(|s| s.join > Join::Left).map_or(0, |at| at + 1);
         let matched = graph.required_tables();
@@ -94,9 +114,9 @@ impl<'a> Graph<'a> {
         for at in 0..block.sources.len() {
             graph.add_source(at, owner(at), fixed);
         }
-        graph.add_conditions(&block.filter, None);
+        graph.add_conditions(&block.filter, None, None);
         for (at, source) in block.sources.iter().enumerate() {
-            graph.add_conditions(&source.on, owner(at));
+            graph.add_conditions(&source.on, owner(at), Some(at));
         }
         graph
     }
@@ -191,7 +211,12 @@ impl<'a> Graph<'a> {
         });
     }
 
-    fn add_conditions(&mut self, conditions: &[String], owner: Option<usize>) {
+    fn add_conditions(
+        &mut self,
+        conditions: &[String],
+        owner: Option<usize>,
+        clause: Option<usize>,
+    ) {
         // A RIGHT or FULL JOIN would return the unmatched copies of a row.
         let allows_copies = self.block.sources.iter().all(|source| source.join <= Join::Left);
         for condition in conditions {
@@ -199,12 +224,12 @@ impl<'a> Graph<'a> {
                 self.add_term(conjunct.sql, owner);
                 let implied = self.implied(&conjunct);
                 if let Some(compared) = self.null_safe_equality(&conjunct) {
-                    self.add_links(&compared, owner, false);
+                    self.add_links(&compared, owner, clause, false);
                 } else if implied.is_empty() && allows_copies {
                     self.add_alternatives(&conjunct, owner);
                 }
                 for compared in implied {
-                    self.add_links(compared, owner, conjunct.branches.is_empty());
+                    self.add_links(compared, owner, clause, conjunct.branches.is_empty());
                 }
             }
         }
@@ -266,15 +291,22 @@ impl<'a> Graph<'a> {
     }
 
     /// Tables see a comparison only if it `is_term` by itself.
-    fn add_links(&mut self, compared: &Compared, owner: Option<usize>, is_term: bool) {
-        let Compared { sides: [left, right], comparison, is_direct, is_by_value } = compared;
+    fn add_links(
+        &mut self,
+        compared: &Compared,
+        owner: Option<usize>,
+        clause: Option<usize>,
+        is_term: bool,
+    ) {
+        let Compared { sides: [left, right], comparison, is_direct, is_by_value, sortable } =
+            compared;
         // In a RIGHT or FULL JOIN, SQLite checks some conditions again with its own operator.
         let is_exact = is_term
             && *is_by_value
             && *comparison == Equal
             && self.block.sources.iter().all(|source| source.join <= Join::Left);
         let replaces = is_exact.then_some(self.terms.len() - 1);
-        for (own, probe) in [(left, right), (right, left)] {
+        for (own, probe, sortable) in [(left, right, sortable[0]), (right, left, sortable[1])] {
             let (own, probe) = (self.without_aliases(own), self.without_aliases(probe));
             let (reads, (needs, is_costly)) = (self.reads(&own), self.reads(&probe));
             let Some(node) = self.node_of(reads.0, owner) else { continue };
@@ -282,21 +314,35 @@ impl<'a> Graph<'a> {
                 mentions(&own).pop().filter(|only| only.text == own && *is_direct && is_term);
             let column = column.map(|mention| self.block.column(&mention));
             let index = column.filter(|_| *comparison == Equal).map(|column| column.facts.index);
-            let is_integer = column.is_some_and(|column| {
-                column.declared_type == "INTEGER" && column.facts.evaluation == Evaluation::Stored
-            });
+            let is_stored = column.is_some_and(|it| it.facts.evaluation == Evaluation::Stored);
+            let sortable =
+                sortable.filter(|it| column.is_some() || it.is_converted && *is_direct && is_term);
             let (node, index) = (&mut self.nodes[node], index.unwrap_or_default());
             let is_table = node.tables.is_power_of_two() && owner.is_none();
             node.is_single |= needs == 0 && index == Index::Unique && is_table;
-            let links = match comparison {
-                _ if needs == 0 || needs & node.tables != 0 => continue,
-                Equal | Is => &mut node.keys,
-                _ if is_integer && !comparison.is_equality() => &mut node.bounds,
-                _ => continue,
-            };
-            let (matches_null, is_costly) = (*comparison == Is, is_costly || reads.1);
-            if links.len() < MAX_LINKS {
-                links.push(Link { own, probe, needs, matches_null, replaces, index, is_costly });
+            if needs == 0 || needs & node.tables != 0 {
+                continue;
+            }
+            if matches!(comparison, Equal | Is) && node.keys.len() < MAX_LINKS {
+                let (matches_null, is_costly) = (*comparison == Is, is_costly || reads.1);
+                if let Some(at) = clause {
+                    self.joined[at] |= (needs | node.tables) & (OUTER - 1);
+                }
+                node.keys.push(Link {
+                    own,
+                    probe,
+                    needs,
+                    matches_null,
+                    replaces,
+                    index,
+                    is_costly,
+                    clause,
+                });
+            } else if let Some(Sortable { sort_type, .. }) = sortable
+                && !comparison.is_equality()
+                && node.bounds.len() < MAX_LINKS
+            {
+                node.bounds.push(Bound { own, needs, sort_type, is_stored });
             }
         }
     }

@@ -18,7 +18,7 @@ mod text;
 pub(crate) use alternatives::MAX_ALTERNATIVES;
 pub(crate) use block::{
     Block, ColumnFacts, Compared, Context, Estimate, Evaluation, IndexedField, Join, Membership,
-    Seek, Sought, Source, SourceColumn,
+    Seek, Sortable, Sought, Source, SourceColumn,
 };
 pub(crate) use graph::Graph;
 pub(crate) use index_hints::with_index_hints;

@@ -4,11 +4,13 @@
 //! Scanning the largest table and probing the smaller ones needs the least memory, and usually
 //! follows foreign keys in the direction in which rows do not multiply.
 
-use super::graph::{Alternatives, Graph, Link, Node, OUTER, Tables};
+use super::graph::{Alternatives, Graph, Link, MIN_ROWS, Node, OUTER, Tables};
 use crate::interface::Index;
 
 /// The cost of copying a row into a lookup, relative to scanning it.
 const COPY_COST: f64 = 3.0;
+/// How much more work an order may need, if it avoids a key that probably matches many rows.
+const PARTIAL_KEY_COST: f64 = 2.0;
 /// How often a correlated subquery is assumed to run.
 const REPETITIONS: f64 = 1_000.0;
 /// A larger join starts only at its first table or at much larger ones, to bound planning.
@@ -23,6 +25,8 @@ pub(crate) struct Step<'a> {
     pub(super) alternatives: Option<&'a Alternatives>,
     /// Whether it reads only the rows that belong to the enclosing loops' row.
     is_connected: bool,
+    /// Whether its keys only supplement others that cannot be used yet.
+    has_partial_keys: bool,
     /// The estimated number of rows for each such row.
     fanout: f64,
 }
@@ -44,6 +48,8 @@ pub(crate) struct Order<'a> {
     pub(crate) steps: Vec<Step<'a>>,
     /// The tables at which the join can start. An enclosing query can use only their indexes.
     pub(crate) starts: Vec<&'a str>,
+    /// The tables whose rows are all read for each row of another large table.
+    pub(crate) quadratic: Vec<&'a str>,
 }
 
 pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
@@ -71,12 +77,36 @@ pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
         }
     }
     let steps = best.map_or_else(Vec::new, |(_, steps)| steps);
+    let quadratic =
+        Vec::from_iter(steps.iter().filter(|step| is_quadratic(graph, step)).map(alias));
     let is_ordered = graph.estimate().is_ordered;
     match steps.iter().any(|step| step.is_connected && (step.is_lookup || is_ordered)) {
-        true if steps[0].is_lookup => Order { starts: Vec::new(), steps },
-        true => Order { starts: vec![alias(&steps[0])], steps },
-        false => Order { starts, steps: Vec::new() },
+        true if steps[0].is_lookup => Order { starts: Vec::new(), steps, quadratic },
+        true => Order { starts: vec![alias(&steps[0])], steps, quadratic },
+        false => Order { starts, steps: Vec::new(), quadratic },
     }
+}
+
+fn is_quadratic(graph: &Graph<'_>, step: &Step<'_>) -> bool {
+    let is_large = |node: &Node| {
+        node.estimate.read > MIN_ROWS && !node.is_single && !node.estimate.is_materialized
+    };
+    let node = &graph.nodes[step.node];
+    let repeats = graph.is_repeated
+        || graph.nodes.iter().any(|outer| outer.tables & step.placed != 0 && is_large(outer));
+    repeats && is_large(node) && !step.is_connected && step.keys.is_empty() && !node.may_use_index
+}
+
+/// Whether the statement suggests that a key is not meant to join tables by itself, like the
+/// currency in `JOIN p ON p.no = m.payment AND p.currency = i.currency`. Such a key closes a cycle,
+/// and shares its ON clause with a key to a third table, or is added in WHERE.
+fn is_partial(graph: &Graph<'_>, key: &Link, own: Tables, placed: Tables) -> bool {
+    let all_joined = graph.joined.iter().fold(0, |all, tables| all | tables);
+    key.index < Index::Selective
+        && match key.clause {
+            Some(at) => graph.joined[at] & !(own | placed) != 0,
+            None => (key.needs | own) & !all_joined == 0,
+        }
 }
 
 fn order_from<'a>(graph: &'a Graph<'_>, mut first: Option<usize>) -> Option<(Cost, Vec<Step<'a>>)> {
@@ -103,6 +133,9 @@ fn order_from<'a>(graph: &'a Graph<'_>, mut first: Option<usize>) -> Option<(Cos
         runs_once &= node.is_single;
         (placed, first) = (placed | node.tables, None);
         steps.push(step);
+    }
+    if steps.iter().any(|step| step.has_partial_keys) {
+        cost.1 *= PARTIAL_KEY_COST;
     }
     Some((cost, steps))
 }
@@ -132,7 +165,9 @@ fn step<'a>(graph: &'a Graph<'_>, at: usize, placed: Tables, runs_once: bool) ->
     let fanout = node.estimate.kept / node.estimate.read.min(distinct);
     let fanout = if node.owner.is_some() { fanout.max(1.0) } else { fanout };
     let is_connected = has_index || node.is_lateral || is_lookup && has_key;
-    Step { node: at, placed, is_lookup, keys, alternatives, is_connected, fanout }
+    let has_partial_keys =
+        !keys.is_empty() && keys.iter().all(|key| is_partial(graph, key, node.tables, placed));
+    Step { node: at, placed, is_lookup, keys, alternatives, is_connected, has_partial_keys, fanout }
 }
 
 /// Prefers the table that leaves the fewest rows.
@@ -152,7 +187,7 @@ fn best_candidate(graph: &Graph<'_>, candidates: &[Step<'_>]) -> Option<usize> {
                 fanout *= (1.0 + next.estimate.kept / next.estimate.read) / 2.0;
             }
         }
-        (!step.is_connected && step.keys.is_empty(), waits, fanout)
+        (!step.is_connected && step.keys.is_empty(), step.has_partial_keys, waits, fanout)
     };
     let ranked = candidates.iter().map(rank).enumerate();
     ranked.reduce(|best, next| if next.1 < best.1 { next } else { best }).map(|(at, _)| at)

@@ -11,10 +11,10 @@
 //! The argument is not correlated, so SQLite evaluates it once, at the first probe.
 
 use super::block::{Block, ColumnFacts, Evaluation, Join, Source, SourceColumn};
-use super::graph::{Alternatives, Graph, Link, OUTER};
+use super::graph::{Alternatives, Bound, Graph, Link, OUTER};
 use super::order::Step;
-use super::text::replace;
-use crate::interface::Lookup;
+use super::text::{mentions, replace};
+use crate::interface::{Lookup, SortType};
 
 /// A function takes at most 127 arguments.
 const FIELDS_PER_CALL: usize = 120;
@@ -39,6 +39,8 @@ struct Renderer<'a> {
     steps: &'a [Step<'a>],
     /// The fields of each step.
     fields: Vec<Vec<Field>>,
+    /// For each step whose first field converts a column, where that column starts in its SQL.
+    converted_at: Vec<Option<usize>>,
 }
 
 /// Also redirects `uses`, the SELECT's other expressions, to the lookups that it adds.
@@ -49,11 +51,10 @@ pub(crate) fn render(
     lookups: &mut Vec<Lookup>,
 ) -> Rendered {
     let fields = steps.iter().map(|_| Vec::new()).collect();
-    let mut renderer = Renderer { graph, steps, fields };
-    // The first use of a column determines its position.
-    for step in steps {
+    let mut renderer = Renderer { graph, steps, fields, converted_at: vec![None; steps.len()] };
+    for (at, step) in steps.iter().enumerate() {
         if let Some(bound) = sorting_bound(graph, step) {
-            renderer.redirect(&bound.own);
+            renderer.store_first(at, bound);
         }
     }
     let mut block = Block { sources: Vec::new(), filter: renderer.conditions(None) };
@@ -106,8 +107,10 @@ fn sources_of(graph: &Graph<'_>, step: &Step<'_>) -> Vec<Source> {
 }
 
 /// The inequality by whose column a lookup sorts the rows of each key.
-fn sorting_bound<'a>(graph: &'a Graph<'_>, step: &Step<'_>) -> Option<&'a Link> {
-    graph.nodes[step.node].bounds.iter().find(|bound| bound.needs & !step.placed == 0)
+fn sorting_bound<'a>(graph: &'a Graph<'_>, step: &Step<'_>) -> Option<&'a Bound> {
+    let has_key = !step.keys.is_empty() || step.alternatives.is_some();
+    let bounds = graph.nodes[step.node].bounds.iter().filter(|_| step.is_lookup && has_key);
+    bounds.filter(|bound| bound.needs & !step.placed == 0).min_by_key(|bound| !bound.is_stored)
 }
 
 fn key(step: &Step<'_>, side: fn(&Link) -> &String) -> String {
@@ -134,6 +137,24 @@ fn hashed_key(
 }
 
 impl Renderer<'_> {
+    /// Makes a bound's column the first field of a step's lookup, which sorts by that field.
+    fn store_first(&mut self, at: usize, bound: &Bound) {
+        let used = mentions(&bound.own);
+        debug_assert_eq!(used.len(), 1, "a bound reads one column");
+        let mut column = self.graph.block.column(&used[0]);
+        if used[0].text != bound.own {
+            self.converted_at[at] = Some(used[0].range.start);
+            column.declared_type = match bound.sort_type {
+                SortType::Integer => "INTEGER",
+                SortType::Real => "REAL",
+                SortType::Date => "",
+            };
+        }
+        // A range would skip a row that stored an error instead of its value.
+        column.facts.evaluation = Evaluation::Stored;
+        self.fields[at].push(Field { sql: bound.own.clone(), column });
+    }
+
     /// The condition that finds the rows of a step's lookup.
     fn probe(&mut self, at: usize, alias: &str) -> String {
         let steps = self.steps;
@@ -181,6 +202,14 @@ impl Renderer<'_> {
             let table = self.graph.table_named(mention.name);
             let has_it = |step: &Step<'_>| step.is_lookup && nodes[step.node].tables & table != 0;
             let at = self.steps.iter().position(has_it)?;
+            let alias = &block.sources[nodes[self.steps[at].node].first].alias;
+            if let Some(start) =
+                self.converted_at[at].and_then(|by| mention.range.start.checked_sub(by))
+                && let range = (start..start + self.fields[at][0].sql.len())
+                && sql.get(range.clone()) == Some(&*self.fields[at][0].sql)
+            {
+                return Some((range, format!("{alias}.c0")));
+            }
             let mut column = block.column(&mention);
             // Storing a value takes less space than storing its event.
             let extraction = mention.extraction.filter(|_| column.declared_type == "BLOB");
@@ -192,8 +221,7 @@ impl Renderer<'_> {
                 fields.push(Field { sql: sql.to_string(), column });
                 fields.len() - 1
             });
-            let field =
-                format!("{}.c{number}", block.sources[nodes[self.steps[at].node].first].alias);
+            let field = format!("{alias}.c{number}");
             // Unlike a column, the result of a function has no affinity or collation.
             Some((range, if is_extracted { format!("ifnull({field}, NULL)") } else { field }))
         })
@@ -248,7 +276,7 @@ impl Renderer<'_> {
         lookups.push(Lookup {
             name,
             columns,
-            is_sorted: sorting_bound(graph, step).is_some(),
+            sorted_by: sorting_bound(graph, step).map(|bound| bound.sort_type),
             is_hashed: step.replaces().is_none(),
         });
         sql

@@ -14,7 +14,7 @@ use super::operand::{Kind, Operand};
 use super::state::{Relation, Rewriter, Usage};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison::{self, *};
-use crate::planner::{Compared, MAX_ALTERNATIVES, Membership, Sought};
+use crate::planner::{Compared, MAX_ALTERNATIVES, Membership, Sortable, Sought};
 use crate::syntax::balanced;
 
 fn render(Pair { left, right, method }: &Pair, comparison: Comparison) -> String {
@@ -79,11 +79,17 @@ impl<'a> Rewriter<'a> {
                 self.note_seek(&sql, left, &pair.left, Sought::Values(vec![pair.right.clone()]));
                 self.note_seek(&sql, right, &pair.right, Sought::Values(vec![pair.left.clone()]));
             }
+            let sortable = [(left, &pair.left), (right, &pair.right)].map(|(operand, sql)| {
+                let sort_type = operand.sort_type().filter(|_| operand.sql == *sql)?;
+                Some(Sortable { sort_type, is_converted: operand.is_converted })
+            });
             let (sides, is_direct) = ([pair.left, pair.right], pair.method == Method::Direct);
             let is_by_value = !is_direct || left.kind.is_numeric() && right.kind.is_numeric();
             self.charge(sql.len())?;
-            self.comparisons
-                .insert(sql.clone(), Compared { sides, comparison, is_direct, is_by_value });
+            self.comparisons.insert(
+                sql.clone(),
+                Compared { sides, comparison, is_direct, is_by_value, sortable },
+            );
         }
         Ok(sql)
     }

@@ -98,5 +98,5 @@ fn rewrite(
         name: column.name,
         declared_type: describe::declared_type(&column.value),
     });
-    Ok(Plan { sql: query.sql, columns: columns.collect(), ..rewriter.plan })
+    Ok(Plan { sql: query.sql, columns: columns.collect(), warnings: Vec::new(), ..rewriter.plan })
 }

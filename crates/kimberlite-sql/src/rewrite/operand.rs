@@ -6,6 +6,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::types::ValueType;
 use crate::column_type::ColumnType;
+use crate::interface::SortType;
 use crate::planner::IndexedField;
 use crate::syntax::is_volatile;
 use crate::time::{ParsedTime, TimeForm, TimeScale};
@@ -92,6 +93,8 @@ pub(super) struct Operand {
     /// Set if it is computed from a time.
     pub(super) scale: Option<TimeScale>,
     pub(super) value_type: ValueType,
+    /// Whether it converts one column of a view, and is therefore NULL if that column is.
+    pub(super) is_converted: bool,
     /// Whether it is a result column of a subquery.
     pub(super) is_exported: bool,
     /// The fields of a row value.
@@ -130,6 +133,17 @@ impl Operand {
     /// Whether it is a column or a CAST whose values are strings.
     pub(super) fn is_text(&self) -> bool {
         self.is_declared_text() || self.kind == Kind::Label || self.declared_type == "TEXT"
+    }
+
+    /// The type by which a lookup can sort it.
+    pub(super) fn sort_type(&self) -> Option<SortType> {
+        match (self.declared_type, self.value_type) {
+            _ if self.explicit_collation.is_some() => None,
+            ("INTEGER", _) => Some(SortType::Integer),
+            ("REAL", _) => Some(SortType::Real),
+            (_, ValueType::Declared(ColumnType::Date)) => Some(SortType::Date),
+            _ => None,
+        }
     }
 
     /// Notes that conditions on it cannot reach a table's index on a field.

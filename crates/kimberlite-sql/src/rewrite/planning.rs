@@ -89,6 +89,9 @@ impl Rewriter<'_> {
             [] => Rendered { sql, ..Rendered::default() },
             steps => render(&graph, steps, &mut uses, &mut self.plan.lookups),
         };
+        self.plan.warnings.extend(order.quadratic.iter().map(|alias| {
+            format!("QUADRATIC: no equality finds the rows of {alias}, so each outer row reads all")
+        }));
         let starts: Vec<String> = order.starts.iter().map(|alias| format!("{alias}.")).collect();
         let (new_clauses, values) = uses.split_at_mut(clauses.len());
         clauses.swap_with_slice(new_clauses);

@@ -58,6 +58,7 @@ impl Column {
     pub(super) fn convert(&mut self) {
         if let Some(conversion) = self.conversion.take() {
             self.value = conversion.apply(std::mem::take(&mut self.value));
+            self.value.is_converted = true;
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use kimberlite_sql::Scalar;
+use kimberlite_sql::{Scalar, SortType};
 use kimberlite_wire::Error;
 
 use super::fields::{Field, values};
@@ -110,10 +110,13 @@ impl RowIndex {
     #[inline(never)]
     fn sort_key_at(&self, offset: u32) -> i128 {
         let (hash, fields) = self.row(offset);
-        match self.is_sorted.then(|| values(fields).nth(1)).flatten().flatten() {
-            Some(Scalar::Integer(first)) => sort_key(hash, first),
-            _ => sort_key(hash, i64::MIN),
-        }
+        let first = self.is_sorted.then(|| values(fields).nth(1)).flatten().flatten();
+        let position = first.and_then(|first| match first {
+            Scalar::Integer(number) => Some(number),
+            Scalar::Real(_) => SortType::Real.position(first),
+            _ => SortType::Date.position(first),
+        });
+        sort_key(hash, position.unwrap_or(i64::MIN))
     }
 
     fn sort(&self, offsets: &mut [u32]) {

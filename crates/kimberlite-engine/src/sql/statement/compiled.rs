@@ -39,6 +39,8 @@ pub(super) struct CompiledStatement {
     /// Whether it is valid only for the values that its string parameters had.
     depends_on_strings: bool,
     pub(super) columns: Vec<Column>,
+    /// See [`kimberlite_sql::Plan::warnings`].
+    pub(super) warnings: Vec<String>,
     /// Every stream that it reads, each once.
     pub(super) tables: Vec<TableRead>,
     /// The definitions that it was compiled with.
@@ -91,6 +93,7 @@ impl CompiledStatement {
             param_types: params.iter().map(type_of).collect(),
             depends_on_strings: plan.interpreted_strings > 0,
             columns: plan.columns,
+            warnings: plan.warnings,
             tables: if plan.is_describe { Vec::new() } else { tables_of(&streams) },
             views: views.collect::<Result<_, _>>()?,
             view_reads: plan.view_reads,

@@ -126,7 +126,7 @@ impl SqliteConnection {
             return Ok(());
         }
         for (number, lookup) in lookups.into_iter().enumerate() {
-            self.state.lookups().declare(lookup.is_sorted);
+            self.state.lookups().declare(lookup.sorted_by.is_some());
             let (name, state) = (lookup.name.clone(), Arc::clone(&self.state));
             self.register(&name, LookupTable { state, number, lookup })?;
         }

@@ -204,6 +204,15 @@ impl PreparedStatement {
             match statement.step() {
                 ffi::SQLITE_ROW => {}
                 ffi::SQLITE_DONE => {
+                    for warning in &self.compiled.warnings {
+                        // A query plan has three integer columns before its text.
+                        (0..3).for_each(|_| output.batch.push_i64(0));
+                        output.batch.push_str(warning);
+                        output.batch.finish_row();
+                        if output.finish_row()?.is_break() {
+                            return Ok(());
+                        }
+                    }
                     output.flush(true);
                     return Ok(());
                 }

@@ -3,7 +3,7 @@
 use std::ffi::{CStr, c_int};
 use std::sync::Arc;
 
-use kimberlite_sql::{Lookup, Scalar};
+use kimberlite_sql::{Lookup, Scalar, SortType};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::bounds::Comparison::{Above, AtLeast, AtMost, Below, Equal};
@@ -47,7 +47,7 @@ impl VirtualTable for LookupTable {
 
     fn plan(&self, request: &mut PlanRequest<'_>) {
         let (conditions, mut plan): (_, c_int) = (request.conditions(), 0);
-        let is_sorted = |plan: c_int| self.lookup.is_sorted && plan & KEY != 0;
+        let is_sorted = |plan: c_int| self.lookup.sorted_by.is_some() && plan & KEY != 0;
         for (bit, wanted, comparisons) in [
             (BUILT, COLUMN_BUILT, [Equal, Equal]),
             (KEY, COLUMN_KEY, [Equal, Equal]),
@@ -85,6 +85,7 @@ impl VirtualTable for LookupTable {
             state,
             number,
             is_hashed: self.lookup.is_hashed,
+            sorted_by: self.lookup.sorted_by,
             index: None,
             rows: RowCursor::default(),
         }
@@ -95,6 +96,7 @@ pub(crate) struct LookupCursor {
     state: Arc<QueryState>,
     number: usize,
     is_hashed: bool,
+    sorted_by: Option<SortType>,
     index: Option<Arc<RowIndex>>,
     rows: RowCursor,
 }
@@ -118,10 +120,10 @@ impl TableCursor for LookupCursor {
             (plan & bit != 0).then(|| operands.scalar((plan & (bit - 1)).count_ones() as usize))
         };
         // SQLite checks the bounds again, so they may include too much.
-        let bound = |bit, default| match operand(bit).flatten() {
-            Some(Scalar::Integer(value)) => value,
-            Some(Scalar::Real(value)) => value.floor() as i64,
-            _ => default,
+        let sorted_by = self.sorted_by;
+        let bound = |bit, default| {
+            let bound = operand(bit).flatten().zip(sorted_by);
+            bound.and_then(|(value, sort_type)| sort_type.position(value)).unwrap_or(default)
         };
         let firsts = bound(LOW, i64::MIN)..=bound(HIGH, i64::MAX);
         match operand(KEY) {
