@@ -1,6 +1,6 @@
 //! The functions that generated comparisons call. Users' statements cannot name them.
 
-use kimberlite_sql::{ColumnType, Converted, Scalar, TimeError, TimeForm, TimePrecision};
+use kimberlite_sql::{ColumnType, Converted, Notation, Scalar, TimeError, TimeForm, TimePrecision};
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
@@ -154,7 +154,7 @@ fn certain(call: &FunctionCall<'_>) -> FunctionResult {
 fn midnight(call: &FunctionCall<'_>) -> FunctionResult {
     if let Some((value, clock)) = scalar(call, 0).zip(call.text(1))
         && value.time().is_ok_and(|time| time.precision == TimePrecision::Day)
-        && let Converted::Date(day) = ColumnType::Date.convert(value, 0)
+        && let Converted::Date(day) = ColumnType::Date.convert(value, &Notation::default())
     {
         return call.return_text(&[day.as_bytes(), b" ", clock].concat());
     }
