@@ -92,6 +92,8 @@ pub enum Converted {
     IfJson,
     /// With advice, if the value is an ambiguous time.
     Invalid(Option<&'static str>),
+    /// The value may well be valid, so it must not become NULL, but it needs a declared unit.
+    Undeclared(&'static str),
 }
 
 impl ColumnType {
@@ -133,7 +135,8 @@ impl ColumnType {
                 Ok(time) if self != Self::Date || !notation.guesses_day(spelled, time) => {
                     self.time(time, notation.zone.as_ref())
                 }
-                Ok(_) | Err(TimeError::Unit) => return Converted::Invalid(Some(AMBIGUOUS_NUMBER)),
+                Ok(_) => return Converted::Undeclared(AMBIGUOUS_NUMBER),
+                Err(TimeError::Unit) => return Converted::Invalid(Some(AMBIGUOUS_NUMBER)),
                 Err(error) => return Converted::Invalid(error.advice()),
             },
             (Self::Text, Text(text)) => str::from_utf8(text).ok().map(|_| Converted::Unchanged),

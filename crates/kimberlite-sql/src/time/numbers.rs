@@ -38,13 +38,10 @@ pub(crate) fn is_certain_day(number: i64, time: ParsedTime) -> bool {
     let (Ok(unit_ns), Ok(seconds)) = (unit_of(number), i64::try_from(time.seconds())) else {
         return false;
     };
-    // In the next smaller unit, such a number is a midnight near the start of 1970.
-    let is_other_midnight =
-        unit_ns > 1 && i128::from(number) * unit_ns / 1_000 % NANOS_PER_DAY == 0;
-    number == 0
-        || PLACEHOLDERS.contains(&seconds)
-        || number.unsigned_abs() >= 100_000_000
-            && !is_other_midnight
+    // As a count of days, the first midnight after 0 would be in the year 2206.
+    let is_midnight = i128::from(number) * unit_ns % NANOS_PER_DAY == 0;
+    PLACEHOLDERS.contains(&seconds)
+        || (is_midnight || number.unsigned_abs() >= 100_000_000)
             && (unit_ns < NANOS_PER_SECOND || LIKELY_SECONDS.contains(&seconds))
 }
 

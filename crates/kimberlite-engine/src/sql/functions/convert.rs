@@ -38,6 +38,10 @@ fn convert(call: &FunctionCall<'_>) -> FunctionResult {
         Converted::IfJson if !is_strict(call.blob(0)) => None,
         Converted::IfJson | Converted::Unchanged => return call.return_argument(0),
         Converted::Invalid(advice) => advice,
+        Converted::Undeclared(advice) if call.text(3).is_none() => {
+            return FunctionResult::refused(&format!("in a date column, {advice}"));
+        }
+        Converted::Undeclared(advice) => Some(advice),
     };
     let Some(column) = call.text(3) else { return FunctionResult::Null };
     let column = String::from_utf8_lossy(column);
