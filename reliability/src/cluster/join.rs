@@ -80,7 +80,10 @@ fn token_section(server: &Path) -> std::io::Result<String> {
     command.args(arguments.split(' ')).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn()?;
     child.stdin.take().map(|mut input| input.write_all(TOKEN.as_bytes())).transpose()?;
-    String::from_utf8(child.wait_with_output()?.stdout).map_err(std::io::Error::other)
+    let printed = String::from_utf8_lossy(&child.wait_with_output()?.stdout).into_owned();
+    let start =
+        printed.find("\n[[token]]").ok_or_else(|| std::io::Error::other(printed.clone()))?;
+    Ok(printed[start..].to_string())
 }
 
 fn secret(offset: u64) -> String {
