@@ -84,6 +84,7 @@ impl<'a> Reader<'a> {
 
     /// Takes a field that responses have had since the first version. Without it, the message is
     /// invalid.
+    #[cfg_attr(target_family = "wasm", inline(never))]
     pub fn required<T: Field>(&mut self, name: &'static str) -> Result<T, DecodeError> {
         if self.is_empty() {
             return Err(DecodeError { field: name, what: "is missing" });
@@ -94,6 +95,7 @@ impl<'a> Reader<'a> {
 
     /// Takes a field, or its default if the body ends before it. The fixed fields of an older
     /// peer's message are a prefix of ours.
+    #[cfg_attr(target_family = "wasm", inline(never))]
     pub fn field<T: Field + Default>(&mut self, name: &'static str) -> Result<T, DecodeError> {
         if self.is_empty() { Ok(T::default()) } else { self.required(name) }
     }

@@ -5881,6 +5881,18 @@ impl Request {
     #[doc(hidden)]
     pub fn read(operation: Operation, reader: &mut Reader<'_>) -> Result<Request, DecodeError> {
         Ok(match operation {
+            // No page can call these, so browsers need not download their decoders.
+            Operation::ReadLog
+            | Operation::ClusterStatus
+            | Operation::ChangeCluster
+            | Operation::CopyLog
+            | Operation::CopyRemovals
+            | Operation::ReportBackup
+            | Operation::MoveTenant
+                if cfg!(target_family = "wasm") =>
+            {
+                return Err(DecodeError::new("is not supported in WebAssembly"));
+            }
             Operation::Hello => Request::Hello(HelloRequest::read(reader)?),
             Operation::CreateStream => Request::CreateStream(CreateStreamRequest::read(reader)?),
             Operation::Append => Request::Append(AppendRequest::read(reader)?),
@@ -6232,6 +6244,18 @@ impl Response {
     #[doc(hidden)]
     pub fn read(operation: Operation, reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
         Ok(match operation {
+            // No page can call these, so browsers need not download their decoders.
+            Operation::ReadLog
+            | Operation::ClusterStatus
+            | Operation::ChangeCluster
+            | Operation::CopyLog
+            | Operation::CopyRemovals
+            | Operation::ReportBackup
+            | Operation::MoveTenant
+                if cfg!(target_family = "wasm") =>
+            {
+                return Err(DecodeError::new("is not supported in WebAssembly"));
+            }
             Operation::Hello => Response::Hello(HelloResponse::read(reader)?),
             Operation::CreateStream => Response::CreateStream(CreateStreamResponse::read(reader)?),
             Operation::Append => Response::Append(AppendResponse::read(reader)?),
