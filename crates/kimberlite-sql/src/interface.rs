@@ -1,5 +1,7 @@
 //! What the front end needs from the engine, and what it returns.
 
+use std::collections::BTreeSet;
+
 use kimberlite_wire::{Column, Error, Value};
 
 use crate::errors::{dialect_hint, syntax_error};
@@ -20,6 +22,9 @@ pub trait Catalog: Send {
 
     /// How well that table finds rows by a column. Both names are in lower case.
     fn index(&self, table: &str, column: &str) -> Index;
+
+    /// Whether an earlier run of this query found many rows for each value of a key.
+    fn is_crowded(&self, key: JoinKey) -> bool;
 
     /// Assigns a number to a JSON path, if tables can return it as a column.
     fn path_column(&mut self, path: &str) -> Option<usize>;
@@ -56,6 +61,13 @@ pub enum Index {
     Unique,
 }
 
+/// Identifies an equality in all plans of one statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JoinKey {
+    pub(crate) block: usize,
+    pub(crate) term: usize,
+}
+
 /// A temporary index for a join, which the statement fills once and then reads as a table.
 /// A probe returns the rows whose key equals it by [`Scalar::compare`].
 #[derive(Debug)]
@@ -66,6 +78,10 @@ pub struct Lookup {
     pub columns: String,
     /// The type of the first field, if rows with the same key are sorted by it.
     pub sorted_by: Option<SortType>,
+    /// The type of the second field, if a row stands for the interval from the first to the second.
+    pub interval_end: Option<SortType>,
+    /// Its keys, if another join order would avoid them should they match many rows.
+    pub avoidable_keys: Vec<JoinKey>,
     /// Whether its keys are integer hashes, which SQLite may also compare itself.
     pub is_hashed: bool,
 }
@@ -109,6 +125,14 @@ impl SortType {
 pub struct Plan {
     /// The statement for SQLite. Parameters keep their numbers, but some may be unused.
     pub sql: String,
+    /// The functions that it calls.
+    pub functions: BTreeSet<String>,
+    /// The string literals of the user's statement and its views.
+    pub strings: BTreeSet<String>,
+    /// Whether it has a COLLATE clause, so that `=` may accept strings that differ.
+    pub has_collation: bool,
+    /// For each of the user's calls, its byte in `sql` and in the user's statement.
+    pub(crate) positions: Vec<(usize, usize)>,
     /// The result columns; empty for `EXPLAIN QUERY PLAN` and `DESCRIBE`.
     pub columns: Vec<Column>,
     /// Every view that it uses, directly or indirectly, in lower case.
@@ -117,6 +141,8 @@ pub struct Plan {
     pub view_reads: Vec<String>,
     /// Its lookups, which it identifies by their positions here.
     pub lookups: Vec<Lookup>,
+    /// Whether it joins through a table's index where a lookup would use more of the conditions.
+    pub has_avoidable_index: bool,
     /// For `EXPLAIN QUERY PLAN`, rows to add after SQLite's own.
     pub warnings: Vec<String>,
     /// Whether it only describes a query, and reads none of the tables that it names.
@@ -138,12 +164,12 @@ pub struct Plan {
 impl Plan {
     /// Translates SQLite's error at a byte of [`Plan::sql`] to the user's statement.
     pub fn error(&self, message: &str, offset: Option<usize>) -> Error {
-        // Each function name follows a comment with its original position.
-        let marker = offset.and_then(|at| self.sql.get(..at)?.strip_suffix("*/")?.rsplit_once('*'));
+        let call = self.positions.iter().find(|(rendered, _)| Some(*rendered) == offset);
         let hint = message.strip_prefix("no such function: ").and_then(dialect_hint);
         let without_number = message.trim_end_matches(|c: char| c.is_ascii_digit());
-        let message = without_number.strip_suffix('#').unwrap_or(message).to_string();
-        syntax_error(&(message + &hint.unwrap_or_default()), marker.and_then(|m| m.1.parse().ok()))
+        let message = without_number.strip_suffix('#').unwrap_or(message);
+        let message = message.replace("kimberlite_decimal_", "") + &hint.unwrap_or_default();
+        syntax_error(&message, call.map(|(_, at)| *at))
     }
 }
 

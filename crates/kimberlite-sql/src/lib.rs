@@ -1,24 +1,30 @@
 //! Kimberlite's SQL front end. This crate is internal and has no stable API.
 //!
-//! [`plan`] parses a statement, resolves its names, and generates the statement that SQLite
-//! executes. Invariants: SQLite never sees the user's text and never chooses between two meanings
-//! of a name, and every comparison goes through `rewrite::coercion`.
+//! [`plan`] parses a statement, resolves its names and types into a `tree`, orders its joins, and
+//! renders the statement that SQLite executes. Invariants: SQLite never sees the user's text and
+//! never chooses between two meanings of a name, every comparison goes through
+//! `rewrite::coercion`, and no code reads the rendered text.
 #![forbid(unsafe_code)]
 
 mod column_type;
+mod decimal;
 mod errors;
 mod interface;
+#[cfg(test)]
+mod plan_snapshots;
 mod planner;
 mod rewrite;
 mod scalar;
 mod syntax;
 mod time;
+mod tree;
 
 pub use column_type::{ColumnType, Converted, Notation};
+pub use decimal::{Decimal, DecimalError, DecimalSum, DecimalType};
 pub use errors::not_allowed;
 pub use interface::{
-    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, Lookup, Plan, SortType,
-    ViewDefinition,
+    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, JoinKey, Lookup, Plan,
+    SortType, ViewDefinition,
 };
 pub use rewrite::{StringForm, plan};
 pub use scalar::Scalar;

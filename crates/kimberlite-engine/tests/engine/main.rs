@@ -46,6 +46,7 @@ mod retention;
 mod sql_attributes;
 mod sql_comparisons;
 mod sql_date_functions;
+mod sql_decimals;
 mod sql_describe;
 mod sql_events;
 mod sql_functions;

@@ -229,19 +229,21 @@ fn large_lookups_use_a_temporary_file() {
     }
 }
 
-/// An additional equality on two values does not pair the tables that it compares.
+/// However a cycle is written, an equality on two values pairs only a few times as many rows as
+/// its tables have.
 #[test]
 fn a_supplementary_key_does_not_multiply_rows() {
     let on = "FROM a JOIN m ON m.a = a.k JOIN b ON";
-    for sizes in [[60, 50, 40], [50, 60, 40], [40, 50, 60], [60, 50, 20]] {
+    for sizes in [[300, 250, 200], [250, 300, 200], [200, 250, 300], [300, 250, 100]] {
         let table = |at: usize| {
             let fields = |n| format!("'k':{n},'cur':{}", n % 2);
             stream(["sa", "sb", "sm"][at], sizes[at], fields)
         };
         for join in [
             format!("{on} b.k = m.a AND b.cur = a.cur WHERE"),
-            format!("{on} b.cur = a.cur AND b.k = m.a WHERE"),
             format!("{on} b.k = m.a WHERE b.cur = a.cur AND"),
+            "FROM a, b, m WHERE b.cur = a.cur AND m.a = a.k AND b.k = m.a AND".into(),
+            "FROM a JOIN b USING (cur) JOIN m ON m.a = a.k AND m.a = b.k WHERE".into(),
         ] {
             let meter = stream("meter", 2, |_| "'one':1".into());
             let snapshot = FakeSnapshot::of(vec![table(0), table(1), table(2), meter]);
@@ -249,13 +251,42 @@ fn a_supplementary_key_does_not_multiply_rows() {
                 "WITH a AS (SELECT data ->> 'k' AS k, data ->> 'cur' AS cur FROM sa), \
                  b AS (SELECT data ->> 'k' AS k, data ->> 'cur' AS cur FROM sb), \
                  m AS (SELECT data ->> 'k' AS a FROM sm) SELECT count(*) {join} \
-                 (SELECT min(data ->> 'one') FROM meter WHERE typeof(a.k || b.k) <> text)"
+                 (SELECT min(data ->> 'one') FROM meter WHERE typeof(a.k || b.k) <> text) = ?"
             );
-            let pairs = sizes.into_iter().min().unwrap();
-            assert_eq!(integers(&snapshot, &sql), [pairs as i64], "{sql}");
-            assert_eq!(snapshot.tables[3].loaded_blocks() / 2, pairs, "{sizes:?} {join}");
+            let matches = Value::Int64(sizes.into_iter().min().unwrap() as i64);
+            assert_eq!(
+                query(&snapshot, &sql, &[Value::Int64(1)]),
+                Ok(vec![vec![matches]]),
+                "{sql}"
+            );
+            let pairs = snapshot.tables[3].loaded_blocks() / 2;
+            assert!(pairs < 2 * sizes.iter().sum::<usize>() + 256, "{pairs}: {sizes:?} {join}");
         }
     }
+}
+
+/// A run that has returned rows is not started again, which would repeat them.
+#[test]
+fn returned_rows_are_not_repeated() {
+    let table = |name, count| stream(name, count, |n| format!("'k':{n},'cur':{}", n % 2));
+    let snapshot = FakeSnapshot::of(vec![table("a", 300), table("b", 250), table("m", 200)]);
+    let sql = "SELECT zeroblob(1 << 17) UNION ALL SELECT a.id FROM a JOIN b \
+        ON a.data ->> 'cur' = b.data ->> 'cur' \
+        JOIN m ON m.data ->> 'k' = a.data ->> 'k' AND m.data ->> 'k' = b.data ->> 'k'";
+    assert_eq!(rows(&snapshot, sql).len(), 201);
+}
+
+/// Of a key's intervals, a probe reads only those from the first that can contain its value.
+#[test]
+fn intervals_are_searched() {
+    let typed = "(SELECT id, n, CAST(id - n AS INTEGER) AS since, \
+        CAST(iif(id = 190, 999, id - n + 4) AS INTEGER) AS until FROM i)";
+    let sql = format!(
+        "SELECT count(b.id) FROM i LEFT JOIN {typed} b \
+         ON b.n = i.n AND $ AND b.since <= i.id AND i.id < b.until"
+    );
+    // The interval of event 190 also contains the next two events with its key.
+    assert_eq!(metered(&sql, "b.id"), (202, 202));
 }
 
 /// A plan says when it compares all pairs of two large tables.
@@ -264,7 +295,9 @@ fn quadratic_plans_are_explained() {
     for (from, is_quadratic) in [
         ("o JOIN i ON i.k > o.k", true),
         ("o WHERE EXISTS (SELECT 1 FROM i WHERE i.k + o.k = 7)", true),
-        ("o JOIN i ON i.k = o.k AND i.n < o.k", false),
+        ("o JOIN i ON i.k = o.k AND i.id < o.id", false),
+        ("o JOIN i ON i.k = o.k AND i.n < o.k", true),
+        ("o, (SELECT k, count(*) FROM i GROUP BY k) g WHERE g.k > o.k", true),
         ("o, meter", false),
         ("o, (SELECT avg(k) FROM i)", false),
     ] {

@@ -1,10 +1,9 @@
 //! Finds which tables each condition reads, and the keys by which each table can be probed.
 
-use super::block::{Block, Compared, Context, Estimate, Evaluation, HINT, Join, Sortable, Source};
-use super::text::{Conjunct, conjuncts, mentions, replace};
-use crate::interface::Comparison::{Equal, Is};
-use crate::interface::{Index, SortType};
-use crate::syntax::{is_same_sql, is_volatile};
+use super::block::{Block, Context, Estimate, HINT, Join, Source};
+use crate::interface::Comparison::{Equal, Is, Less, LessOrEqual};
+use crate::interface::{Index, JoinKey, SortType};
+use crate::tree::{Compared, Evaluation, Shape, Sortable, Sql, Trait, sql};
 
 /// A set of a block's tables, with a bit for each of at most 64.
 pub(super) type Tables = u128;
@@ -19,7 +18,7 @@ const MAX_LINKS: usize = 64;
 pub(super) const MIN_ROWS: f64 = 16.0;
 
 pub(super) struct Term {
-    pub(super) sql: String,
+    pub(super) sql: Sql,
     /// The table in whose ON clause it must stay.
     pub(super) owner: Option<usize>,
     /// The node that can apply it before any join.
@@ -28,8 +27,8 @@ pub(super) struct Term {
 
 /// A comparison between an expression of one node and a `probe` from other tables.
 pub(super) struct Link {
-    pub(super) own: String,
-    pub(super) probe: String,
+    pub(super) own: Sql,
+    pub(super) probe: Sql,
     pub(super) needs: Tables,
     pub(super) matches_null: bool,
     /// The term that a lookup by this key alone makes redundant.
@@ -37,26 +36,27 @@ pub(super) struct Link {
     pub(super) index: Index,
     /// Whether it has a correlated subquery.
     pub(super) is_costly: bool,
-    /// The table in whose ON clause it was written.
-    pub(super) clause: Option<usize>,
+    pub(super) id: JoinKey,
 }
 
 /// An inequality between one column of a node and other tables.
 pub(super) struct Bound {
     /// The column, perhaps converted to a view's declared type.
-    pub(super) own: String,
+    pub(super) own: Sql,
     pub(super) needs: Tables,
     pub(super) sort_type: SortType,
+    /// Whether the column must be below the other operand, rather than above it.
+    pub(super) is_upper: bool,
     /// Whether reading it involves no computation that could fail.
     pub(super) is_stored: bool,
 }
 
 /// Keys of which a joined row matches at least one.
 pub(super) struct Alternatives {
-    /// The node's own expressions and their probes, as comma-separated lists.
-    pub(super) keys: Vec<[String; 2]>,
+    /// The node's own expressions and their probes.
+    pub(super) keys: Vec<[Vec<Sql>; 2]>,
     /// If set, there is one key, with a probe for each row of this query.
-    pub(super) query: Option<String>,
+    pub(super) query: Option<Sql>,
     pub(super) needs: Tables,
 }
 
@@ -80,6 +80,8 @@ pub(super) struct Node {
     pub(super) keys: Vec<Link>,
     pub(super) alternatives: Vec<Alternatives>,
     pub(super) bounds: Vec<Bound>,
+    /// The tables with which it has an inequality that no index can serve.
+    pub(super) unsorted_ranges: Tables,
 }
 
 pub(crate) struct Graph<'a> {
@@ -89,21 +91,12 @@ pub(crate) struct Graph<'a> {
     pub(super) terms: Vec<Term>,
     /// Whether the block runs for each row of another query.
     pub(super) is_repeated: bool,
-    /// For each table, the tables that the equalities of its ON clause connect.
-    pub(super) joined: Vec<Tables>,
 }
 
 impl<'a> Graph<'a> {
     pub(crate) fn new(block: &'a Block, context: &'a Context<'a>) -> Graph<'a> {
         let (nodes, terms) = (Vec::new(), Vec::new());
-        let mut graph = Graph {
-            context,
-            block,
-            nodes,
-            terms,
-            is_repeated: false,
-            joined: vec![0; block.sources.len()],
-        };
+        let mut graph = Graph { context, block, nodes, terms, is_repeated: false };
         // Neither tables nor conditions can move across a RIGHT or FULL JOIN.
         let fixed = block.sources.iter().rposition(|s| s.join > Join::Left).map_or(0, |at| at + 1);
         let matched = graph.required_tables();
@@ -114,9 +107,9 @@ impl<'a> Graph<'a> {
         for at in 0..block.sources.len() {
             graph.add_source(at, owner(at), fixed);
         }
-        graph.add_conditions(&block.filter, None, None);
+        graph.add_conditions(&block.filter, None);
         for (at, source) in block.sources.iter().enumerate() {
-            graph.add_conditions(&source.on, owner(at), Some(at));
+            graph.add_conditions(&source.on, owner(at));
         }
         graph
     }
@@ -125,12 +118,11 @@ impl<'a> Graph<'a> {
     fn required_tables(&self) -> Tables {
         let (mut tables, Block { sources, filter }) = (0, self.block);
         let filter = filter.iter().filter(|_| sources.iter().any(|s| s.join == Join::Left));
-        for term in filter.flat_map(|condition| conjuncts(condition)) {
-            let equality = self.context.comparisons.get(term.sql).filter(|c| c.comparison == Equal);
+        for term in filter.flat_map(Sql::conjuncts) {
+            let equality = term.compared().filter(|compared| compared.comparison == Equal);
             for side in equality.map_or(&[][..], |equality| &equality.sides) {
-                let column =
-                    mentions(side).pop().filter(|m| m.text == side.trim_start_matches('+'));
-                tables |= column.map_or(0, |column| self.table_named(column.name));
+                let column = side.with_affinity().as_column();
+                tables |= column.map_or(0, |column| self.table_named(&column.table));
             }
         }
         tables
@@ -145,6 +137,7 @@ impl<'a> Graph<'a> {
             all.is_ordered |= estimate.is_ordered;
             all.is_volatile |= estimate.is_volatile;
             all.is_projection = estimate.is_projection;
+            all.has_few_rows = estimate.has_few_rows && self.nodes.len() == 1;
             share *= if owner.is_none() { estimate.kept / estimate.read } else { 1.0 };
         }
         all.is_projection &= self.block.sources.len() == 1 && self.terms.is_empty();
@@ -161,9 +154,9 @@ impl<'a> Graph<'a> {
     }
 
     /// The tables that an expression reads, and whether it reads any of them in a subquery.
-    pub(super) fn reads(&self, sql: &str) -> (Tables, bool) {
-        let (mut all, mut is_costly) = (if is_volatile(sql) { IMMOVABLE } else { 0 }, false);
-        for mention in mentions(sql) {
+    pub(super) fn reads(&self, sql: &Sql) -> (Tables, bool) {
+        let (mut all, mut is_costly) = (if sql.has(Trait::Random) { IMMOVABLE } else { 0 }, false);
+        for mention in sql.mentions() {
             let table = self.table_named(mention.name);
             all |= table;
             is_costly |= table != 0 && mention.is_in_subquery;
@@ -171,8 +164,8 @@ impl<'a> Graph<'a> {
         (all, is_costly)
     }
 
-    pub(super) fn without_aliases(&self, sql: &str) -> String {
-        replace(sql, &mut |mention| Some((mention.range, (self.context.result)(mention.name)?)))
+    pub(super) fn without_aliases(&self, sql: &Sql) -> Sql {
+        if sql.has(Trait::Name) { sql.inline(self.context.result) } else { sql.clone() }
     }
 
     fn add_source(&mut self, at: usize, owner: Option<usize>, fixed: usize) {
@@ -211,47 +204,21 @@ impl<'a> Graph<'a> {
         });
     }
 
-    fn add_conditions(
-        &mut self,
-        conditions: &[String],
-        owner: Option<usize>,
-        clause: Option<usize>,
-    ) {
+    fn add_conditions(&mut self, conditions: &[Sql], owner: Option<usize>) {
         // A RIGHT or FULL JOIN would return the unmatched copies of a row.
         let allows_copies = self.block.sources.iter().all(|source| source.join <= Join::Left);
-        for condition in conditions {
-            for conjunct in conjuncts(condition) {
-                self.add_term(conjunct.sql, owner);
-                let implied = self.implied(&conjunct);
-                if let Some(compared) = self.null_safe_equality(&conjunct) {
-                    self.add_links(&compared, owner, clause, false);
-                } else if implied.is_empty() && allows_copies {
-                    self.add_alternatives(&conjunct, owner);
-                }
-                for compared in implied {
-                    self.add_links(compared, owner, clause, conjunct.branches.is_empty());
-                }
+        for term in conditions.iter().flat_map(Sql::conjuncts) {
+            self.add_term(term, owner);
+            let implied = implied(term);
+            if let Some(compared) = null_safe_equality(term) {
+                self.add_links(&compared, owner, false);
+            } else if implied.is_empty() && allows_copies {
+                self.add_alternatives(term, owner);
+            }
+            for compared in implied {
+                self.add_links(compared, owner, term.compared().is_some());
             }
         }
-    }
-
-    /// The comparisons that hold whenever a term does.
-    fn implied(&self, term: &Conjunct<'_>) -> Vec<&'a Compared> {
-        let [left, right] = &term.branches[..] else {
-            return Vec::from_iter(self.context.comparisons.get(term.sql));
-        };
-        let [mut left, right] = [left, right].map(|terms| {
-            let mut all = Vec::new();
-            terms.iter().for_each(|term| all.append(&mut self.implied(term)));
-            all.retain(|c| c.comparison == Equal && c.sides.iter().all(|side| side.contains('"')));
-            all.truncate(8);
-            all
-        });
-        let is_same = |[a, b]: &[String; 2], [c, d]: &[String; 2]| {
-            is_same_sql(a, c) && is_same_sql(b, d) || is_same_sql(a, d) && is_same_sql(b, c)
-        };
-        left.retain(|a| right.iter().any(|b| is_same(&a.sides, &b.sides)));
-        left
     }
 
     /// The node that has all these tables, if a condition with this owner restricts it.
@@ -259,19 +226,18 @@ impl<'a> Graph<'a> {
         self.nodes.iter().position(|n| tables != 0 && tables & !n.tables == 0 && n.owner == owner)
     }
 
-    fn add_term(&mut self, sql: &str, owner: Option<usize>) {
-        let compared = self.context.comparisons.get(sql);
-        let is_equality = compared.map_or_else(|| sql.contains(" IN ("), |c| c.comparison == Equal);
+    fn add_term(&mut self, sql: &Sql, owner: Option<usize>) {
+        let is_equality = sql.compared().map_or(sql.has(Trait::In), |it| it.comparison == Equal);
         let sql = self.without_aliases(sql);
         let (reads, is_costly) = self.reads(&sql);
         self.is_repeated |= reads & OUTER != 0;
         let keeps_all_rows = owner.is_some_and(|at| self.block.sources[at].join > Join::Left);
         let filters = self.node_of(reads, owner).filter(|_| !is_costly && !keeps_all_rows);
-        let is_hint = sql.starts_with(HINT);
+        let is_hint = sql.function() == Some(HINT);
         let mut index = if is_hint { Index::Selective } else { Index::None };
-        for mention in mentions(&sql) {
-            let Some(node) = self.node_of(self.table_named(mention.name), owner) else { continue };
-            let found = self.block.column(&mention).facts.index;
+        for column in sql.mentions().iter().filter_map(|mention| mention.sql.as_column()) {
+            let Some(node) = self.node_of(self.table_named(&column.table), owner) else { continue };
+            let found = column.info.facts.index;
             self.nodes[node].may_use_index |= filters.is_none() && found != Index::None;
             index = index.max(found);
         }
@@ -291,13 +257,7 @@ impl<'a> Graph<'a> {
     }
 
     /// Tables see a comparison only if it `is_term` by itself.
-    fn add_links(
-        &mut self,
-        compared: &Compared,
-        owner: Option<usize>,
-        clause: Option<usize>,
-        is_term: bool,
-    ) {
+    fn add_links(&mut self, compared: &Compared, owner: Option<usize>, is_term: bool) {
         let Compared { sides: [left, right], comparison, is_direct, is_by_value, sortable } =
             compared;
         // In a RIGHT or FULL JOIN, SQLite checks some conditions again with its own operator.
@@ -306,13 +266,15 @@ impl<'a> Graph<'a> {
             && *comparison == Equal
             && self.block.sources.iter().all(|source| source.join <= Join::Left);
         let replaces = is_exact.then_some(self.terms.len() - 1);
-        for (own, probe, sortable) in [(left, right, sortable[0]), (right, left, sortable[1])] {
+        let id = JoinKey { block: self.context.block, term: self.terms.len() - 1 };
+        for (own, comparison, probe, sortable) in [
+            (left, comparison, right, sortable[0]),
+            (right, &comparison.mirrored(), left, sortable[1]),
+        ] {
             let (own, probe) = (self.without_aliases(own), self.without_aliases(probe));
             let (reads, (needs, is_costly)) = (self.reads(&own), self.reads(&probe));
             let Some(node) = self.node_of(reads.0, owner) else { continue };
-            let column =
-                mentions(&own).pop().filter(|only| only.text == own && *is_direct && is_term);
-            let column = column.map(|mention| self.block.column(&mention));
+            let column = own.as_column().filter(|_| *is_direct && is_term).map(|it| it.info);
             let index = column.filter(|_| *comparison == Equal).map(|column| column.facts.index);
             let is_stored = column.is_some_and(|it| it.facts.evaluation == Evaluation::Stored);
             let sortable =
@@ -325,25 +287,46 @@ impl<'a> Graph<'a> {
             }
             if matches!(comparison, Equal | Is) && node.keys.len() < MAX_LINKS {
                 let (matches_null, is_costly) = (*comparison == Is, is_costly || reads.1);
-                if let Some(at) = clause {
-                    self.joined[at] |= (needs | node.tables) & (OUTER - 1);
-                }
-                node.keys.push(Link {
-                    own,
-                    probe,
-                    needs,
-                    matches_null,
-                    replaces,
-                    index,
-                    is_costly,
-                    clause,
-                });
+                let link = Link { own, probe, needs, matches_null, replaces, index, is_costly, id };
+                node.keys.push(link);
+            } else if comparison.is_equality() {
+                continue;
             } else if let Some(Sortable { sort_type, .. }) = sortable
-                && !comparison.is_equality()
                 && node.bounds.len() < MAX_LINKS
             {
-                node.bounds.push(Bound { own, needs, sort_type, is_stored });
+                let is_upper = matches!(comparison, Less | LessOrEqual);
+                node.bounds.push(Bound { own, needs, sort_type, is_upper, is_stored });
+            } else {
+                node.unsorted_ranges |= needs;
             }
         }
     }
+}
+
+/// The comparisons that hold whenever a term does.
+fn implied(term: &Sql) -> Vec<&Compared> {
+    let Some(branches) = term.branches() else { return Vec::from_iter(term.compared()) };
+    let [mut left, right] = branches.map(|terms| {
+        let is_key = |c: &&Compared| c.comparison == Equal && c.sides.iter().all(Sql::has_mentions);
+        Vec::from_iter(terms.into_iter().flat_map(implied).filter(is_key).take(8))
+    });
+    let is_same = |[a, b]: &[Sql; 2], [c, d]: &[Sql; 2]| (a, b) == (c, d) || (a, b) == (d, c);
+    left.retain(|a| right.iter().any(|b| is_same(&a.sides, &b.sides)));
+    left
+}
+
+/// Recognizes `x = y OR x IS NULL AND y IS NULL`, which has the key of `x IS y`.
+fn null_safe_equality(term: &Sql) -> Option<Compared> {
+    let [left, right] = term.branches()?;
+    let (([equality], nulls) | (nulls, [equality])) = (&left[..], &right[..]) else { return None };
+    let compared = equality.compared().filter(|compared| compared.comparison == Equal)?;
+    // A conversion keeps NULL, so the test may be on the operand inside it.
+    let is_null = |side: &Sql| {
+        let is_key = side.function() == Some("kimberlite_decimal_key");
+        let side = if is_key { &side.children()[0] } else { side };
+        let tests =
+            [sql!("({} ISNULL)", side), side.infix("IS", Sql::leaf(Shape::Literal("NULL".into())))];
+        nulls.iter().any(|term| tests.contains(term))
+    };
+    compared.sides.iter().all(is_null).then(|| Compared { comparison: Is, ..compared.clone() })
 }

@@ -5,10 +5,9 @@
 //! other table's own conditions leave. A join therefore stays linear, whatever order SQLite
 //! chooses.
 
-use super::block::{Block, Context, HINT, IndexedField, Join, Seek, Sought};
+use super::block::{Block, Context, HINT, Join};
 use super::graph::Graph;
-use super::text::{Conjunct, conjuncts, replace};
-use crate::syntax::balanced;
+use crate::tree::{IndexedField, Seek, Sought, Sql, call, sql};
 
 /// With more values, a table is scanned.
 const MAX_VALUES: usize = 10_000;
@@ -30,13 +29,13 @@ pub(crate) fn with_index_hints(
     context: &Context<'_>,
     count: &mut usize,
 ) -> Option<Block> {
-    if context.seeks.is_empty() || block.sources.iter().any(|source| source.join > Join::Left) {
+    if block.sources.iter().any(|source| source.join > Join::Left) {
         return None;
     }
     let graph = Graph::new(block, context);
     let mut candidates = graph.candidates();
     // For each node: its hint, and the estimated number of its rows.
-    let mut hints: Vec<Option<String>> = vec![None; graph.nodes.len()];
+    let mut hints: Vec<Option<Sql>> = vec![None; graph.nodes.len()];
     let mut rows = Vec::from_iter(graph.nodes.iter().map(|node| node.estimate.kept));
     let mut hinted = block.clone();
     loop {
@@ -59,7 +58,7 @@ pub(crate) fn with_index_hints(
             (_, sought) => sought,
         };
         rows[node] = rows[node].min(size(source).max(1.0) * MIN_SIZE_RATIO);
-        let hint = hints[node].insert(render(&seek.field, &sought)).clone();
+        let hint = hints[node].insert(hint_for(&seek.field, &sought)).clone();
         match owner {
             Some(table) => hinted.sources[table].on.push(hint),
             None => hinted.filter.push(hint),
@@ -76,8 +75,8 @@ impl Graph<'_> {
             (owner, &source.on)
         });
         for (owner, conditions) in of_joins.chain([(None, &self.block.filter)]) {
-            for term in conditions.iter().flat_map(|condition| conjuncts(condition)) {
-                for mut seek in self.seeks_of(&term) {
+            for term in conditions.iter().flat_map(Sql::conjuncts) {
+                for mut seek in seeks_of(term) {
                     match &mut seek.sought {
                         Sought::Values(values) => {
                             values.iter_mut().for_each(|it| *it = self.without_aliases(it))
@@ -92,29 +91,11 @@ impl Graph<'_> {
         all
     }
 
-    /// The seeks that a term implies. Those of an OR combine if its branches have the same field.
-    fn seeks_of(&self, term: &Conjunct<'_>) -> Vec<Seek> {
-        let known = self.context.seeks.get(term.sql);
-        let (None, [left, right]) = (known, &term.branches[..]) else {
-            return known.cloned().unwrap_or_default();
-        };
-        let [left, right] = [left, right]
-            .map(|terms| Vec::from_iter(terms.iter().flat_map(|term| self.seeks_of(term)).take(8)));
-        let union = |a: Seek| {
-            let b = right.iter().find(|b| b.field == a.field)?;
-            let (Sought::Values(own), Sought::Values(other)) = (a.sought, &b.sought) else {
-                return None;
-            };
-            Some(Seek { field: a.field, sought: Sought::Values([&own[..], other].concat()) })
-        };
-        left.into_iter().filter_map(union).collect()
-    }
-
     /// The node from which a seek's values come, or `Some(None)` if they are the same for all rows.
     /// `None` if a hint is impossible or unlikely to help.
     fn source_of(&self, candidate: &Candidate, rows: &[f64]) -> Option<Option<usize>> {
         let reads = match &candidate.seek.sought {
-            Sought::Values(values) => self.reads(&values.join(", ")).0,
+            Sought::Values(values) => values.iter().fold(0, |all, it| all | self.reads(it).0),
             Sought::Query { from, .. } => return (self.reads(from).0 == 0).then_some(None),
         };
         if reads == 0 {
@@ -131,49 +112,58 @@ impl Graph<'_> {
     }
 
     /// An expression's values in all rows that a node's own conditions leave.
-    fn values_of(
-        &self,
-        node: usize,
-        value: &str,
-        hint: &Option<String>,
-        id: usize,
-    ) -> Option<Sought> {
+    fn values_of(&self, node: usize, value: &Sql, hint: &Option<Sql>, id: usize) -> Option<Sought> {
         let source = &self.block.sources[self.nodes[node].first];
         let alias = format!("\"hint#h{id}\"");
-        let rename = |sql: &str| {
-            replace(sql, &mut |mention| {
-                let start = mention.range.start;
-                (mention.name == source.alias)
-                    .then(|| (start..start + mention.name.len(), alias.clone()))
+        let rename = |sql: &Sql| {
+            sql.replace(&mut |sql| {
+                let column = sql.as_column().filter(|column| column.table == source.alias)?;
+                Some(Sql::column(&alias, &column.name, column.info))
             })
         };
         let own = self.terms.iter().filter(|term| term.filters == Some(node)).map(|term| &term.sql);
-        let terms = Vec::from_iter(own.chain(hint).map(|sql| rename(sql)));
-        let mut from = format!("{} AS {alias}", source.sql);
+        let terms = Vec::from_iter(own.chain(hint).map(rename));
+        let mut from = sql!("{} AS {}", &source.sql, &alias);
         if !terms.is_empty() {
-            from += &format!(" WHERE {}", balanced(&terms, "AND"));
+            from.append(sql!(" WHERE {}", Sql::balanced(&terms, "AND")));
         }
         let is_usable =
-            from.len() + value.len() <= MAX_REPEATED_BYTES && !source.sql.starts_with("json_");
+            from.size() + value.size() <= MAX_REPEATED_BYTES && source.sql.function().is_none();
         is_usable.then(|| Sought::Query { value: rename(value), from })
     }
 }
 
-fn render(IndexedField { column, path, is_integer }: &IndexedField, sought: &Sought) -> String {
-    let keys_of =
-        |value: &str| format!("kimberlite_field_keys({value}, {})", u8::from(*is_integer));
-    let of_rows = |value: &str, from: &str| {
+/// The seeks that a term implies. Those of an OR combine if its branches have the same field.
+fn seeks_of(term: &Sql) -> Vec<Seek> {
+    let ([], Some(branches)) = (term.seeks(), term.branches()) else {
+        return term.seeks().to_vec();
+    };
+    let [left, right] =
+        branches.map(|terms| Vec::from_iter(terms.into_iter().flat_map(seeks_of).take(8)));
+    let union = |a: Seek| {
+        let b = right.iter().find(|b| b.field == a.field)?;
+        let (Sought::Values(own), Sought::Values(other)) = (a.sought, &b.sought) else {
+            return None;
+        };
+        Some(Seek { field: a.field, sought: Sought::Values([&own[..], other].concat()) })
+    };
+    left.into_iter().filter_map(union).collect()
+}
+
+fn hint_for(IndexedField { column, path, is_integer }: &IndexedField, sought: &Sought) -> Sql {
+    let keys_of = |value: &Sql| call!("kimberlite_field_keys", value, u8::from(*is_integer));
+    let of_rows = |value: &Sql, from: &Sql| {
         let rows =
-            format!("SELECT DISTINCT {} AS k FROM {from} LIMIT {}", keys_of(value), MAX_VALUES + 1);
-        let keys = format!("iif(count(*) > {MAX_VALUES}, NULL, ifnull(group_concat(k), ''))");
-        format!("(SELECT {keys} FROM ({rows}))")
+            sql!("SELECT DISTINCT {} AS k FROM {} LIMIT {}", keys_of(value), from, MAX_VALUES + 1);
+        let keys = sql!("iif(count(*) > {}, NULL, ifnull(group_concat(k), ''))", MAX_VALUES);
+        sql!("SELECT {} FROM ({})", keys, rows).subquery()
     };
     let keys = match sought {
         Sought::Values(values) if values.len() == 1 => keys_of(&values[0]),
         Sought::Values(values) => {
-            of_rows("column1", &format!("(VALUES ({}))", values.join("), (")))
+            of_rows(&"column1".into(), &sql!("(VALUES ({}))", Sql::list("), (", values.clone())))
         }
         Sought::Query { value, from } => of_rows(value, from),
     };
-    format!("{HINT}{column}, ('{path},' || {keys}))")
+    call!(HINT, column, Sql::from(format!("'{path},'")).infix("||", keys))
 }

@@ -1,4 +1,4 @@
-//! Plans the joins of one SELECT, given the generated SQL of its tables and conditions.
+//! Plans the joins of one SELECT, given the trees of its tables and conditions.
 //!
 //! SQLite only runs nested loops, and cannot index an expression of a virtual table. A table that
 //! it would scan for every outer row is therefore replaced by a [`Lookup`](crate::Lookup).
@@ -13,15 +13,10 @@ mod graph;
 mod index_hints;
 mod order;
 mod render;
-mod text;
 
 pub(crate) use alternatives::MAX_ALTERNATIVES;
-pub(crate) use block::{
-    Block, ColumnFacts, Compared, Context, Estimate, Evaluation, IndexedField, Join, Membership,
-    Seek, Sortable, Sought, Source, SourceColumn,
-};
+pub(crate) use block::{Block, Context, Estimate, Join, Source};
 pub(crate) use graph::Graph;
 pub(crate) use index_hints::with_index_hints;
 pub(crate) use order::choose_order;
 pub(crate) use render::{Rendered, render};
-pub(crate) use text::{has_constant_part, inline_alias, mentions};

@@ -2,15 +2,14 @@
 //!
 //! Planning reads no events, so it knows the sizes of tables but not the distribution of keys.
 //! Scanning the largest table and probing the smaller ones needs the least memory, and usually
-//! follows foreign keys in the direction in which rows do not multiply.
+//! follows foreign keys in the direction in which rows do not multiply. A plan lists the keys that
+//! it could have avoided. If one of them matches many rows, the engine plans the query again.
 
-use super::graph::{Alternatives, Graph, Link, MIN_ROWS, Node, OUTER, Tables};
-use crate::interface::Index;
+use super::graph::{Alternatives, Bound, Graph, Link, MIN_ROWS, Node, OUTER, Tables};
+use crate::interface::{Index, JoinKey};
 
 /// The cost of copying a row into a lookup, relative to scanning it.
 const COPY_COST: f64 = 3.0;
-/// How much more work an order may need, if it avoids a key that probably matches many rows.
-const PARTIAL_KEY_COST: f64 = 2.0;
 /// How often a correlated subquery is assumed to run.
 const REPETITIONS: f64 = 1_000.0;
 /// A larger join starts only at its first table or at much larger ones, to bound planning.
@@ -25,8 +24,12 @@ pub(crate) struct Step<'a> {
     pub(super) alternatives: Option<&'a Alternatives>,
     /// Whether it reads only the rows that belong to the enclosing loops' row.
     is_connected: bool,
-    /// Whether its keys only supplement others that cannot be used yet.
-    has_partial_keys: bool,
+    /// Whether an earlier run found that its keys match many rows.
+    is_crowded: bool,
+    /// Its keys, if they lie on a cycle of the join.
+    pub(super) avoidable_keys: Vec<JoinKey>,
+    /// The inequalities that the enclosing loops can supply.
+    pub(super) bounds: Vec<&'a Bound>,
     /// The estimated number of rows for each such row.
     fanout: f64,
 }
@@ -39,24 +42,25 @@ impl Step<'_> {
     }
 }
 
-/// The number of cross products, and then the work for everything else.
-type Cost = (usize, f64);
+/// The numbers of cross products and of crowded keys, and then the work for everything else.
+type Cost = ([usize; 2], f64);
 
 #[derive(Default)]
 pub(crate) struct Order<'a> {
     /// Empty if the tables' own indexes suffice, which leaves the order to SQLite.
     pub(crate) steps: Vec<Step<'a>>,
     /// The tables at which the join can start. An enclosing query can use only their indexes.
-    pub(crate) starts: Vec<&'a str>,
-    /// The tables whose rows are all read for each row of another large table.
-    pub(crate) quadratic: Vec<&'a str>,
+    pub(crate) starts: Vec<String>,
+    /// See [`Plan::has_avoidable_index`](crate::Plan::has_avoidable_index).
+    pub(crate) has_avoidable_index: bool,
+    /// Names the tables whose rows may all be read for each row of another large table.
+    pub(crate) warnings: Vec<String>,
 }
 
 pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
     // A table function without arguments takes them from conditions.
-    let lacks_arguments =
-        graph.block.sources.iter().any(|s| matches!(&*s.sql, "json_each" | "json_tree"));
-    if lacks_arguments {
+    if graph.block.sources.iter().any(|s| s.sql.function().is_some() && s.sql.children().is_empty())
+    {
         return Order::default();
     }
     let alias = |step: &Step<'_>| &*graph.block.sources[graph.nodes[step.node].first].alias;
@@ -69,48 +73,58 @@ pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
         largest = node.estimate.read * 2.0;
         let Some((cost, steps)) = order_from(graph, Some(first)) else { continue };
         if steps[1..].iter().all(|step| !step.is_lookup) {
-            starts.push(alias(&steps[0]));
+            starts.push(alias(&steps[0]).to_string());
         }
         // Rounding must not decide between equal orders.
         if best.as_ref().is_none_or(|(least, _)| (cost.0, cost.1 * 1.000_001) < *least) {
             best = Some((cost, steps));
         }
     }
-    let steps = best.map_or_else(Vec::new, |(_, steps)| steps);
-    let quadratic =
-        Vec::from_iter(steps.iter().filter(|step| is_quadratic(graph, step)).map(alias));
-    let is_ordered = graph.estimate().is_ordered;
-    match steps.iter().any(|step| step.is_connected && (step.is_lookup || is_ordered)) {
-        true if steps[0].is_lookup => Order { starts: Vec::new(), steps, quadratic },
-        true => Order { starts: vec![alias(&steps[0])], steps, quadratic },
-        false => Order { starts, steps: Vec::new(), quadratic },
+    let mut steps = best.map_or_else(Vec::new, |(_, steps)| steps);
+    // A table with keys from two others closes a cycle, which could also be entered elsewhere.
+    let closes = |step: &Step<'_>| step.keys.iter().any(|key| key.needs != step.keys[0].needs);
+    let cycle_end = steps.iter().rposition(closes).unwrap_or(0);
+    for step in steps[..cycle_end].iter_mut().filter(|step| !step.is_crowded) {
+        step.avoidable_keys = step.keys.iter().map(|key| key.id).collect();
     }
+    let has_avoidable_index = steps.iter().any(|step| {
+        let has_more = step.keys.len() + step.bounds.len() > 1 || !step.avoidable_keys.is_empty();
+        !step.is_lookup && !step.keys.is_empty() && has_more
+    });
+    let warnings = steps.iter().filter_map(|step| warning(graph, step, alias(step))).collect();
+    let is_ordered = graph.estimate().is_ordered || steps.iter().any(|step| step.is_crowded);
+    match steps.iter().any(|step| step.is_connected && (step.is_lookup || is_ordered)) {
+        true => starts = Vec::from_iter((!steps[0].is_lookup).then(|| alias(&steps[0]).into())),
+        false => steps.clear(),
+    }
+    Order { steps, starts, has_avoidable_index, warnings }
 }
 
-fn is_quadratic(graph: &Graph<'_>, step: &Step<'_>) -> bool {
+/// The row that `EXPLAIN QUERY PLAN` adds if a step may be quadratic.
+fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
     let is_large = |node: &Node| {
-        node.estimate.read > MIN_ROWS && !node.is_single && !node.estimate.is_materialized
+        node.estimate.read > MIN_ROWS && !node.is_single && !node.estimate.has_few_rows
     };
     let node = &graph.nodes[step.node];
     let repeats = graph.is_repeated
         || graph.nodes.iter().any(|outer| outer.tables & step.placed != 0 && is_large(outer));
-    repeats && is_large(node) && !step.is_connected && step.keys.is_empty() && !node.may_use_index
-}
-
-/// Whether the statement suggests that a key is not meant to join tables by itself, like the
-/// currency in `JOIN p ON p.no = m.payment AND p.currency = i.currency`. Such a key closes a cycle,
-/// and shares its ON clause with a key to a third table, or is added in WHERE.
-fn is_partial(graph: &Graph<'_>, key: &Link, own: Tables, placed: Tables) -> bool {
-    let all_joined = graph.joined.iter().fold(0, |all, tables| all | tables);
-    key.index < Index::Selective
-        && match key.clause {
-            Some(at) => graph.joined[at] & !(own | placed) != 0,
-            None => (key.needs | own) & !all_joined == 0,
-        }
+    (repeats && is_large(node)).then_some(())?;
+    if !step.is_connected && step.keys.is_empty() && !node.may_use_index {
+        return Some(format!(
+            "QUADRATIC: no equality finds the rows of {alias}, so each outer row reads all"
+        ));
+    }
+    let is_unique = step.keys.iter().any(|key| key.index == Index::Unique);
+    (node.unsorted_ranges & step.placed != 0 && !step.keys.is_empty() && !is_unique).then(|| {
+        format!(
+            "QUADRATIC if many rows of {alias} share a key: a range narrows them only on a column \
+             that is declared as integer, real, date or timestamp"
+        )
+    })
 }
 
 fn order_from<'a>(graph: &'a Graph<'_>, mut first: Option<usize>) -> Option<(Cost, Vec<Step<'a>>)> {
-    let (mut steps, mut placed, mut cost) = (Vec::new(), OUTER, (0, 0.0));
+    let (mut steps, mut placed, mut cost) = (Vec::new(), OUTER, ([0; 2], 0.0));
     let mut runs_once = !graph.is_repeated;
     let mut rows = if runs_once { 1.0 } else { REPETITIONS };
     while steps.len() < graph.nodes.len() {
@@ -123,7 +137,8 @@ fn order_from<'a>(graph: &'a Graph<'_>, mut first: Option<usize>) -> Option<(Cos
         }
         let step = candidates.swap_remove(best_candidate(graph, &candidates)?);
         let node = &graph.nodes[step.node];
-        cost.0 += usize::from(!step.is_connected && !runs_once && !node.is_single);
+        cost.0[0] += usize::from(!step.is_connected && !runs_once && !node.is_single);
+        cost.0[1] += usize::from(step.is_crowded);
         cost.1 += match step.is_lookup {
             true => COPY_COST * node.estimate.read,
             false if step.is_connected => node.estimate.read.min(rows),
@@ -133,9 +148,6 @@ fn order_from<'a>(graph: &'a Graph<'_>, mut first: Option<usize>) -> Option<(Cos
         runs_once &= node.is_single;
         (placed, first) = (placed | node.tables, None);
         steps.push(step);
-    }
-    if steps.iter().any(|step| step.has_partial_keys) {
-        cost.1 *= PARTIAL_KEY_COST;
     }
     Some((cost, steps))
 }
@@ -165,9 +177,21 @@ fn step<'a>(graph: &'a Graph<'_>, at: usize, placed: Tables, runs_once: bool) ->
     let fanout = node.estimate.kept / node.estimate.read.min(distinct);
     let fanout = if node.owner.is_some() { fanout.max(1.0) } else { fanout };
     let is_connected = has_index || node.is_lateral || is_lookup && has_key;
-    let has_partial_keys =
-        !keys.is_empty() && keys.iter().all(|key| is_partial(graph, key, node.tables, placed));
-    Step { node: at, placed, is_lookup, keys, alternatives, is_connected, has_partial_keys, fanout }
+    let is_crowded = !keys.is_empty() && keys.iter().all(|key| (graph.context.is_crowded)(key.id));
+    let bounds = node.bounds.iter().filter(|bound| has_key && bound.needs & !placed == 0).collect();
+    let (node, avoidable_keys) = (at, Vec::new());
+    Step {
+        node,
+        placed,
+        is_lookup,
+        keys,
+        alternatives,
+        is_connected,
+        is_crowded,
+        avoidable_keys,
+        bounds,
+        fanout,
+    }
 }
 
 /// Prefers the table that leaves the fewest rows.
@@ -187,7 +211,7 @@ fn best_candidate(graph: &Graph<'_>, candidates: &[Step<'_>]) -> Option<usize> {
                 fanout *= (1.0 + next.estimate.kept / next.estimate.read) / 2.0;
             }
         }
-        (!step.is_connected && step.keys.is_empty(), step.has_partial_keys, waits, fanout)
+        (!step.is_connected && step.keys.is_empty(), step.is_crowded, waits, fanout)
     };
     let ranked = candidates.iter().map(rank).enumerate();
     ranked.reduce(|best, next| if next.1 < best.1 { next } else { best }).map(|(at, _)| at)

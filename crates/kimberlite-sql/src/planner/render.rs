@@ -1,4 +1,4 @@
-//! Writes a block in its chosen order, with lookups in place of tables.
+//! Rebuilds a block in its chosen order, with lookups in place of tables.
 //!
 //! In short, `SELECT b.y FROM a JOIN b ON b.k = a.k WHERE b.x > 0` becomes:
 //!
@@ -10,11 +10,11 @@
 //!
 //! The argument is not correlated, so SQLite evaluates it once, at the first probe.
 
-use super::block::{Block, ColumnFacts, Evaluation, Join, Source, SourceColumn};
+use super::block::{Block, Join, Source};
 use super::graph::{Alternatives, Bound, Graph, Link, OUTER};
 use super::order::Step;
-use super::text::{mentions, replace};
 use crate::interface::{Lookup, SortType};
+use crate::tree::{ColumnInfo, Evaluation, Shape, Sql, call, sql};
 
 /// A function takes at most 127 arguments.
 const FIELDS_PER_CALL: usize = 120;
@@ -23,15 +23,17 @@ const COPIES: &str = "kimberlite_copies";
 
 #[derive(Default)]
 pub(crate) struct Rendered {
-    pub(crate) sql: String,
+    pub(crate) sql: Sql,
     /// The keys that come from enclosing queries, once for each time that they appear.
-    pub(crate) outer_probes: Vec<String>,
+    pub(crate) outer_probes: Vec<Sql>,
 }
 
 /// An expression that a lookup stores.
 struct Field {
-    sql: String,
-    column: SourceColumn,
+    sql: Sql,
+    column: ColumnInfo,
+    /// Whether the lookup searches by it.
+    is_bound: bool,
 }
 
 struct Renderer<'a> {
@@ -39,23 +41,19 @@ struct Renderer<'a> {
     steps: &'a [Step<'a>],
     /// The fields of each step.
     fields: Vec<Vec<Field>>,
-    /// For each step whose first field converts a column, where that column starts in its SQL.
-    converted_at: Vec<Option<usize>>,
 }
 
 /// Also redirects `uses`, the SELECT's other expressions, to the lookups that it adds.
 pub(crate) fn render(
     graph: &Graph<'_>,
     steps: &[Step<'_>],
-    uses: &mut [String],
+    uses: &mut [Sql],
     lookups: &mut Vec<Lookup>,
 ) -> Rendered {
     let fields = steps.iter().map(|_| Vec::new()).collect();
-    let mut renderer = Renderer { graph, steps, fields, converted_at: vec![None; steps.len()] };
+    let mut renderer = Renderer { graph, steps, fields };
     for (at, step) in steps.iter().enumerate() {
-        if let Some(bound) = sorting_bound(graph, step) {
-            renderer.store_first(at, bound);
-        }
+        renderer.fields[at].extend(sorting_bounds(step).into_iter().flatten().map(bound_field));
     }
     let mut block = Block { sources: Vec::new(), filter: renderer.conditions(None) };
     let (mut outer_probes, mut positions) = (Vec::new(), Vec::new());
@@ -97,7 +95,7 @@ fn sources_of(graph: &Graph<'_>, step: &Step<'_>) -> Vec<Source> {
             let join = if is_inner { Join::Cross } else { source.join };
             let sql = match source.estimate.is_volatile {
                 // This prevents inlining, so that the key and its check see the same value.
-                true => format!("(SELECT * FROM {} LIMIT -1 OFFSET 0)", source.sql),
+                true => sql!("SELECT * FROM {} LIMIT -1 OFFSET 0", &source.sql).subquery(),
                 false => graph.without_aliases(&source.sql),
             };
             sources.push(Source { join, sql, alias: source.alias.clone(), ..Source::default() });
@@ -106,83 +104,94 @@ fn sources_of(graph: &Graph<'_>, step: &Step<'_>) -> Vec<Source> {
     sources
 }
 
-/// The inequality by whose column a lookup sorts the rows of each key.
-fn sorting_bound<'a>(graph: &'a Graph<'_>, step: &Step<'_>) -> Option<&'a Bound> {
-    let has_key = !step.keys.is_empty() || step.alternatives.is_some();
-    let bounds = graph.nodes[step.node].bounds.iter().filter(|_| step.is_lookup && has_key);
-    bounds.filter(|bound| bound.needs & !step.placed == 0).min_by_key(|bound| !bound.is_stored)
+/// The inequality by whose column a lookup sorts the rows of each key. If each row is an interval
+/// that must contain a value, that column is its start, and the second inequality has its end.
+fn sorting_bounds<'a>(step: &Step<'a>) -> [Option<&'a Bound>; 2] {
+    let bounds = || step.bounds.iter().copied().filter(|_| step.is_lookup);
+    let ends = |start: &'a Bound| bounds().filter(move |end| start.is_upper && !end.is_upper);
+    let pairs = bounds().flat_map(|start| ends(start).map(move |end| (start, end)));
+    match pairs.min_by_key(|(start, end)| start.own != end.own) {
+        Some((start, end)) => [Some(start), Some(end).filter(|end| end.own != start.own)],
+        None => [bounds().min_by_key(|bound| !bound.is_stored), None],
+    }
 }
 
-fn key(step: &Step<'_>, side: fn(&Link) -> &String) -> String {
+/// The field of a column by which a lookup searches. It is stored after its conversion.
+fn bound_field(bound: &Bound) -> Field {
+    let declared_type = match bound.sort_type {
+        SortType::Integer => "INTEGER",
+        SortType::Real => "REAL",
+        SortType::Date => "",
+    };
+    let converted = ColumnInfo { declared_type, ..ColumnInfo::PLAIN };
+    let mut column = bound.own.as_column().map_or(converted, |column| column.info);
+    // A range would skip a row that stored an error instead of its value.
+    column.facts.evaluation = Evaluation::Stored;
+    Field { sql: bound.own.clone(), column, is_bound: true }
+}
+
+fn key(step: &Step<'_>, side: fn(&Link) -> &Sql) -> Sql {
     if step.replaces().is_some() {
         // The sign keeps SQLite from inferring that two columns are interchangeable.
-        return format!("+{}", side(step.keys[0]));
+        return side(step.keys[0]).within(Shape::Bare);
     }
     hashed_key(step, side, None)
+}
+
+fn hash(operands: &[Sql]) -> Sql {
+    Sql::call("kimberlite_key", operands.to_vec())
 }
 
 /// The hash of a step's keys, and of the operands of a numbered alternative.
 fn hashed_key(
     step: &Step<'_>,
-    side: fn(&Link) -> &String,
-    alternative: Option<(usize, &String)>,
-) -> String {
+    side: fn(&Link) -> &Sql,
+    alternative: Option<(usize, &[Sql])>,
+) -> Sql {
     let part = |key: &&Link| match key.matches_null {
-        true => format!("ifnull({}, x'00')", side(key)),
+        true => call!("ifnull", side(key), "x'00'"),
         false => side(key).clone(),
     };
-    let mut parts: Vec<String> = step.keys.iter().map(part).collect();
-    parts.extend(alternative.map(|(copy, list)| format!("{copy}, kimberlite_key({list})")));
-    format!("kimberlite_key({})", parts.join(", "))
+    let mut parts: Vec<Sql> = step.keys.iter().map(part).collect();
+    parts.extend(alternative.into_iter().flat_map(|(copy, list)| [copy.into(), hash(list)]));
+    hash(&parts)
+}
+
+fn field_of(alias: &str, number: usize) -> Sql {
+    Sql::column(alias, &format!("c{number}"), ColumnInfo::PLAIN)
 }
 
 impl Renderer<'_> {
-    /// Makes a bound's column the first field of a step's lookup, which sorts by that field.
-    fn store_first(&mut self, at: usize, bound: &Bound) {
-        let used = mentions(&bound.own);
-        debug_assert_eq!(used.len(), 1, "a bound reads one column");
-        let mut column = self.graph.block.column(&used[0]);
-        if used[0].text != bound.own {
-            self.converted_at[at] = Some(used[0].range.start);
-            column.declared_type = match bound.sort_type {
-                SortType::Integer => "INTEGER",
-                SortType::Real => "REAL",
-                SortType::Date => "",
-            };
-        }
-        // A range would skip a row that stored an error instead of its value.
-        column.facts.evaluation = Evaluation::Stored;
-        self.fields[at].push(Field { sql: bound.own.clone(), column });
-    }
-
     /// The condition that finds the rows of a step's lookup.
-    fn probe(&mut self, at: usize, alias: &str) -> String {
+    fn probe(&mut self, at: usize, alias: &str) -> Sql {
         let steps = self.steps;
-        let step = &steps[at];
+        let (step, stored) = (&steps[at], Sql::column(alias, "kimberlite_key", ColumnInfo::PLAIN));
         let Some(Alternatives { keys, query, .. }) = step.alternatives else {
-            let probe = self.redirect(&key(step, |key| &key.probe));
-            return format!("({alias}.kimberlite_key = {probe})");
+            return stored.infix("=", self.redirect(&key(step, |key| &key.probe)));
         };
-        let (mut probes, mut first) = (Vec::new(), String::new());
+        let (mut probes, mut first) = (Vec::new(), Vec::new());
         for (copy, [own, probe]) in keys.iter().enumerate() {
             probes.push(hashed_key(step, |key| &key.probe, Some((copy, probe))));
-            first += &format!(" WHEN kimberlite_key({own}) = kimberlite_key({probe}) THEN {copy}");
+            first.push(sql!(" WHEN {} = {} THEN {}", hash(own), hash(probe), copy));
         }
-        let probes = self.redirect(&probes.join(", "));
+        let probes = self.redirect(&Sql::list(", ", probes));
         if let Some(query) = query {
             let query = self.redirect(query);
-            return format!("({alias}.kimberlite_key IN (SELECT {probes} FROM ({query})))");
+            return stored.infix("IN", sql!("SELECT {} FROM ({})", probes, query).subquery());
         }
         // If several alternatives find a row, only the first one's copy counts.
-        let (first, field) = (self.redirect(&first), self.fields[at].len());
-        let facts = ColumnFacts { evaluation: Evaluation::Stored, ..ColumnFacts::default() };
-        let column = SourceColumn { declared_type: "", collation: "BINARY", facts };
-        self.fields[at].push(Field { sql: format!("{COPIES}.column1"), column });
-        format!("(({alias}.kimberlite_key IN ({probes})) AND ({alias}.c{field} = CASE{first} END))")
+        let first = sql!("CASE{} END", self.redirect(&Sql::list("", first)));
+        let is_first = field_of(alias, self.fields[at].len()).infix("=", first);
+        self.fields[at].push(Field {
+            sql: sql!("{}.column1", COPIES),
+            column: ColumnInfo::PLAIN,
+            is_bound: false,
+        });
+        stored.infix("IN", Sql::row([probes])).infix("AND", is_first)
     }
 
     /// The conditions of an ON or WHERE clause, except those that lookups have applied.
-    fn conditions(&mut self, owner: Option<usize>) -> Vec<String> {
+    fn conditions(&mut self, owner: Option<usize>) -> Vec<Sql> {
         let mut remaining = Vec::new();
         for (at, term) in self.graph.terms.iter().enumerate() {
             let applies = |step: &Step<'_>| {
@@ -196,39 +205,38 @@ impl Renderer<'_> {
     }
 
     /// Replaces columns by the fields of lookups, which it adds as needed.
-    fn redirect(&mut self, sql: &str) -> String {
+    fn redirect(&mut self, sql: &Sql) -> Sql {
         let Graph { nodes, block, .. } = self.graph;
-        replace(sql, &mut |mention| {
-            let table = self.graph.table_named(mention.name);
+        let alias = |step: &Step<'_>| &block.sources[nodes[step.node].first].alias;
+        sql.replace(&mut |sql| {
+            for (step, fields) in self.steps.iter().zip(&self.fields) {
+                let mut bounds = fields.iter().take_while(|field| field.is_bound);
+                if let Some(number) = bounds.position(|field| field.sql == *sql) {
+                    return Some(field_of(alias(step), number));
+                }
+            }
+            // Storing a value takes less space than storing its event.
+            let event = sql.extracts_from().and_then(Sql::as_column);
+            let event = event.filter(|column| column.info.declared_type == "BLOB");
+            let source = event.or(sql.as_column())?;
+            let table = self.graph.table_named(&source.table);
             let has_it = |step: &Step<'_>| step.is_lookup && nodes[step.node].tables & table != 0;
             let at = self.steps.iter().position(has_it)?;
-            let alias = &block.sources[nodes[self.steps[at].node].first].alias;
-            if let Some(start) =
-                self.converted_at[at].and_then(|by| mention.range.start.checked_sub(by))
-                && let range = (start..start + self.fields[at][0].sql.len())
-                && sql.get(range.clone()) == Some(&*self.fields[at][0].sql)
-            {
-                return Some((range, format!("{alias}.c0")));
-            }
-            let mut column = block.column(&mention);
-            // Storing a value takes less space than storing its event.
-            let extraction = mention.extraction.filter(|_| column.declared_type == "BLOB");
-            let is_extracted = extraction.is_some();
-            let (range, fields) = (extraction.unwrap_or(mention.range), &mut self.fields[at]);
-            let sql = &sql[range.clone()];
-            let number = fields.iter().position(|field| field.sql == sql).unwrap_or_else(|| {
-                column.declared_type = if is_extracted { "" } else { column.declared_type };
-                fields.push(Field { sql: sql.to_string(), column });
+            let fields = &mut self.fields[at];
+            let number = fields.iter().position(|field| field.sql == *sql).unwrap_or_else(|| {
+                let declared_type = if event.is_some() { "" } else { source.info.declared_type };
+                let column = ColumnInfo { declared_type, ..source.info };
+                fields.push(Field { sql: sql.clone(), column, is_bound: false });
                 fields.len() - 1
             });
-            let field = format!("{alias}.c{number}");
+            let field = field_of(alias(&self.steps[at]), number);
             // Unlike a column, the result of a function has no affinity or collation.
-            Some((range, if is_extracted { format!("ifnull({field}, NULL)") } else { field }))
+            Some(if event.is_some() { call!("ifnull", field, "NULL") } else { field })
         })
     }
 
     /// Declares a step's lookup, and returns the table function that builds it.
-    fn lookup(&self, at: usize, lookups: &mut Vec<Lookup>) -> String {
+    fn lookup(&self, at: usize, lookups: &mut Vec<Lookup>) -> Sql {
         let (graph, step, number) = (self.graph, &self.steps[at], lookups.len());
         let mut input = Block { sources: sources_of(graph, step), filter: Vec::new() };
         for term in graph.terms.iter().filter(|term| term.filters == Some(step.node)) {
@@ -236,49 +244,44 @@ impl Renderer<'_> {
         }
         let mut key = key(step, |key| &key.own);
         if let Some(Alternatives { keys, .. }) = step.alternatives {
-            let (mut copies, mut cases) = (Vec::new(), String::new());
-            for (copy, [own, _]) in keys.iter().enumerate() {
-                let key = hashed_key(step, |key| &key.own, Some((copy, own)));
-                cases += &format!(" WHEN {copy} THEN {key}");
-                copies.push(format!("({copy})"));
-            }
-            key = format!("CASE {COPIES}.column1{cases} END");
-            let (sql, alias) = (format!("(VALUES {})", copies.join(", ")), COPIES.to_string());
+            let cases = keys.iter().enumerate().map(|(copy, [own, _])| {
+                sql!(" WHEN {} THEN {}", copy, hashed_key(step, |key| &key.own, Some((copy, own))))
+            });
+            key = sql!("CASE {}.column1{} END", COPIES, Sql::list("", cases));
+            let sql = sql!("(VALUES ({}))", Sql::list("), (", (0..keys.len()).map(Sql::from)));
+            let alias = COPIES.to_string();
             input.sources.push(Source { join: Join::Cross, sql, alias, ..Source::default() });
         } else if input.sources[0].join > Join::Left {
             // The result includes rows that can have no match.
-            key = format!("ifnull({key}, -1)");
+            key = call!("ifnull", key, "-1");
         }
-        let (mut columns, mut target, mut list) =
-            (String::new(), number.to_string(), String::new());
+        let (mut columns, mut arguments) = (String::new(), vec![Sql::from(number)]);
         let mut is_deferring = false;
-        for (index, Field { sql, column }) in self.fields[at].iter().enumerate() {
+        for (index, Field { sql, column, .. }) in self.fields[at].iter().enumerate() {
             let position = index % FIELDS_PER_CALL;
             if index > 0 && position == 0 {
-                target = format!("kimberlite_fields({target}{})", std::mem::take(&mut list));
+                arguments = vec![Sql::call("kimberlite_fields", arguments)];
             }
             columns += &format!(", c{index} {} COLLATE {}", column.declared_type, column.collation);
             // The join may never reach this row, so its error waits until the field is read.
             let defers = column.facts.evaluation == Evaluation::PerRow;
-            list += &match (defers, std::mem::replace(&mut is_deferring, defers)) {
-                (true, _) => format!(", ifnull(kimberlite_defer({position}), {sql})"),
-                (false, true) => format!(", ifnull(kimberlite_defer(-1), {sql})"),
-                (false, false) => format!(", {sql}"),
-            };
+            arguments.push(match (defers, std::mem::replace(&mut is_deferring, defers)) {
+                (true, _) => call!("ifnull", call!("kimberlite_defer", position), sql),
+                (false, true) => call!("ifnull", call!("kimberlite_defer", "-1"), sql),
+                (false, false) => sql.clone(),
+            });
         }
-        let name = format!("_lookup#{number}");
+        arguments.insert(1, key);
         // With `count` instead of `total`, SQLite would ignore the order of a subquery.
-        let rows = format!("total(kimberlite_row({target}, {key}{list}))");
-        let build = format!("SELECT kimberlite_build({number}, {rows}){}", input.sql());
+        let rows = call!("total", Sql::call("kimberlite_row", arguments));
+        let build = sql!("SELECT {}{}", call!("kimberlite_build", number, rows), input.sql());
         // Both the rewriter and SQLite may copy this expression.
-        let sql =
-            format!("main.\"{name}\"((SELECT ifnull(kimberlite_built({number}), ({build}))))");
-        lookups.push(Lookup {
-            name,
-            columns,
-            sorted_by: sorting_bound(graph, step).map(|bound| bound.sort_type),
-            is_hashed: step.replaces().is_none(),
-        });
+        let built = call!("ifnull", call!("kimberlite_built", number), build.subquery());
+        let name = format!("_lookup#{number}");
+        let sql = sql!("main.\"{}\"({})", &name, sql!("SELECT {}", built).subquery());
+        let [sorted_by, interval_end] = sorting_bounds(step).map(|bound| Some(bound?.sort_type));
+        let (avoidable_keys, is_hashed) = (step.avoidable_keys.clone(), step.replaces().is_none());
+        lookups.push(Lookup { name, columns, sorted_by, interval_end, avoidable_keys, is_hashed });
         sql
     }
 }

@@ -3,10 +3,11 @@
 use super::operand::{Kind, NUMBER, Operand};
 use crate::errors::Result;
 use crate::time::TimeForm;
+use crate::tree::{Sql, call};
 
 /// Makes a query fail if `value` is a date string at run time, unless `other` is a year.
-pub(super) fn unless_date(value: &Operand, other: &str) -> String {
-    format!("kimberlite_not_date({}, {other})", value.sql)
+pub(super) fn unless_date(value: &Operand, other: impl Into<Sql>) -> Sql {
+    call!("kimberlite_not_date", &value.sql, other)
 }
 
 fn is_date(operand: &Operand) -> bool {
@@ -16,7 +17,7 @@ fn is_date(operand: &Operand) -> bool {
 
 /// Adding 0 and subtracting a year are deliberate uses of a date's year.
 fn is_days(operand: &Operand) -> bool {
-    operand.kind == NUMBER && operand.is_constant && operand.sql != "0"
+    operand.kind == NUMBER && operand.is_constant && operand.sql.as_literal() != Some("0")
 }
 
 pub(super) fn sum(left: &Operand, is_plus: bool, right: &Operand) -> Result<Operand> {
@@ -44,14 +45,14 @@ pub(super) fn sum(left: &Operand, is_plus: bool, right: &Operand) -> Result<Oper
         (Kind::Number(_), NUMBER) if right.is_constant => left.kind,
         _ => NUMBER,
     };
-    let sql = format!("({a} {} {b})", if is_plus { '+' } else { '-' });
+    let sql = a.infix(if is_plus { "+" } else { "-" }, b);
     Ok(Operand::new(sql, kind).scaled_like([left, right]))
 }
 
 /// Tracks the unit of a time through a multiplication, or a division if `exponent` is -1.
-pub(super) fn product(sql: String, left: &Operand, exponent: i32, right: &Operand) -> Operand {
+pub(super) fn product(sql: Sql, left: &Operand, exponent: i32, right: &Operand) -> Operand {
     let factor = if left.is_constant && exponent == 1 { left } else { right };
-    let factor = factor.sql.parse().unwrap_or(f64::NAN);
+    let factor = factor.sql.as_literal().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN);
     let mut product = Operand::new(sql, NUMBER).scaled_like([left, right]);
     product.scale.iter_mut().for_each(|scale| scale.0 *= factor.powi(exponent));
     product

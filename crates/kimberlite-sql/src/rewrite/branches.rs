@@ -5,12 +5,14 @@
 //! unconverted. [`unify`] converts the branches, and [`Operand::one_of`] then infers the result.
 
 use super::conversion::Conversion;
+use super::decimals;
 use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType::{self, Constant, Declared, Time, TimeOrUntyped};
 use crate::column_type::{ColumnType, Converted, Notation};
 use crate::errors::Result;
 use crate::scalar::Scalar;
 use crate::time::{NANOS_PER_DAY, TimeForm};
+use crate::tree::{Sql, call, sql};
 
 const DATE: Kind = Kind::Formatted("date");
 
@@ -27,6 +29,9 @@ pub(super) enum Choice {
 
 /// Converts all branches to the type of the most specific one.
 pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()> {
+    if branches.iter().any(|branch| branch.kind == Kind::Decimal) {
+        return decimals::unify(branches);
+    }
     let candidates = branches.iter().take(if choice == Choice::First { 1 } else { usize::MAX });
     let Some(target) = candidates.filter_map(|it| Target::of(it, choice)).max_by_key(Target::rank)
     else {
@@ -46,9 +51,14 @@ pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()>
 }
 
 /// The SQL by which ORDER BY sorts a value, if that differs from the value itself.
-pub(super) fn sort_key(value: &Operand) -> Option<String> {
-    let TimeOrUntyped { nanos } = value.value_type else { return None };
-    Some(format!("kimberlite_time({}, {})", value.sql, if nanos { 1 } else { 1_000_000_000 }))
+pub(super) fn sort_key(value: &Operand) -> Option<Sql> {
+    match value.value_type {
+        TimeOrUntyped { nanos } => {
+            Some(call!("kimberlite_time", &value.sql, if nanos { 1_i64 } else { 1_000_000_000 }))
+        }
+        ValueType::Decimal(_) => Some(decimals::key(&value.sql)),
+        _ => None,
+    }
 }
 
 /// The type to which branches convert.
@@ -118,7 +128,7 @@ impl Target {
         Operand { value_type: self.value_type, ..converted }
     }
 
-    fn constant(&self, sql: String, kind: Kind) -> Operand {
+    fn constant(&self, sql: Sql, kind: Kind) -> Operand {
         Operand { is_constant: true, value_type: self.value_type, ..Operand::new(sql, kind) }
     }
 
@@ -127,7 +137,7 @@ impl Target {
         let (kind, unit_ns) = (Kind::Time { nanos }, if nanos { 1 } else { 1_000_000_000 });
         if let Some(time) = branch.time() {
             let count = i64::try_from(time.nanos.div_euclid(unit_ns)).ok()?;
-            return Some(self.constant(format!("({count})"), kind));
+            return Some(self.constant(sql!("({})", count), kind));
         }
         match (is_in_nanos(branch), branch.kind) {
             (Some(own), _) if own == nanos => Some(branch.clone()),
@@ -154,7 +164,7 @@ impl Target {
             && let Converted::Date(day) =
                 self.to.convert(Scalar::Text(text.as_bytes()), &Notation::default())
         {
-            return Some(self.constant(format!("'{day}'"), DATE));
+            return Some(self.constant(format!("'{day}'").into(), DATE));
         }
         let is_declared = self.value_type != ValueType::Unknown;
         match branch.kind {
@@ -169,7 +179,7 @@ impl Target {
 
     fn number(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
         let is_real = self.to == ColumnType::Real;
-        let real = |sql: &str| self.constant(format!("CAST({sql} AS REAL)"), NUMBER);
+        let real = |sql: &Sql| self.constant(sql.cast("REAL"), NUMBER);
         match &branch.string {
             None if is_real && matches!(branch.value_type, Constant { .. }) => {
                 Some(real(&branch.sql))
@@ -183,13 +193,13 @@ impl Target {
             }
             Some(text) => match Scalar::Text(text.as_bytes()).number()? {
                 Scalar::Integer(number) if !is_real => {
-                    Some(self.constant(format!("({number})"), NUMBER))
+                    Some(self.constant(sql!("({})", number), NUMBER))
                 }
                 _ if is_real => Some(real(&branch.sql)),
                 _ => Some(Operand::new(real(&branch.sql).sql, NUMBER)),
             },
             None => (is_ranked && branch.kind == Kind::Any)
-                .then(|| Operand::new(format!("kimberlite_number({})", branch.sql), NUMBER)),
+                .then(|| Operand::new(call!("kimberlite_number", &branch.sql), NUMBER)),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! comparison usable for indexes. Otherwise, [`Scalar::compare`] decides for each row.
 
 use super::arithmetic::unless_date;
+use super::decimals;
 use super::operand::{Kind, Operand};
 use super::types::ValueType;
 use crate::column_type::{ColumnType, boolean};
@@ -13,6 +14,7 @@ use crate::scalar::Scalar;
 use crate::time::{
     NANOS_PER_DAY, ParsedTime, TimeError, TimeForm, TimePrecision, TimeScale, time_of_day,
 };
+use crate::tree::{Sql, call};
 
 const USE_TIME: &str = "write '2026-01-31', '2026-01-31T12:00:00Z' or datetime('now', '-7 days')";
 
@@ -25,15 +27,15 @@ pub(super) enum Method {
     Range(i128),
 }
 
-/// The SQL of two operands after conversion.
+/// Two operands after conversion.
 pub(super) struct Pair {
-    pub(super) left: String,
-    pub(super) right: String,
+    pub(super) left: Sql,
+    pub(super) right: Sql,
     pub(super) method: Method,
 }
 
-fn direct(left: impl ToString, right: impl ToString) -> Pair {
-    Pair { left: left.to_string(), right: right.to_string(), method: Method::Direct }
+fn direct(left: impl Into<Sql>, right: impl Into<Sql>) -> Pair {
+    Pair { left: left.into(), right: right.into(), method: Method::Direct }
 }
 
 /// Of two operands, the one with the higher precedence converts the other.
@@ -48,11 +50,15 @@ fn precedence(operand: &Operand) -> u8 {
         Kind::JulianDay | Kind::TimeDigits => 4,
         Kind::Formatted(_) | Kind::Json => 3,
         Kind::Any if operand.is_declared_text() => 2,
-        Kind::Any | Kind::Number(_) => 1,
+        Kind::Any | Kind::Number(_) | Kind::Decimal => 1,
     }
 }
 
 pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
+    let kinds = [left.kind, right.kind];
+    if kinds.contains(&Kind::Decimal) && !kinds.contains(&Kind::Null) {
+        return decimals::comparable(left, right).map(|[left, right]| direct(left, right));
+    }
     let pair = if precedence(left) >= precedence(right) {
         convert(left, comparison, right)?
     } else {
@@ -70,16 +76,16 @@ pub(super) fn collated(pair: Pair, left: &Operand, right: &Operand) -> Pair {
     match explicit.or(left.column_collation).or(right.column_collation) {
         None | Some("BINARY") => pair,
         Some(name) => {
-            let fold = |sql| format!("kimberlite_collate({sql}, '{name}')");
+            let fold = |sql: Sql| call!("kimberlite_collate", sql, format!("'{name}'"));
             Pair { left: fold(pair.left), right: fold(pair.right), ..pair }
         }
     }
 }
 
-fn cast(operand: &Operand, target: &str) -> String {
+fn cast(operand: &Operand, target: &'static str) -> Sql {
     match operand.declared_type == target {
         true => operand.sql.clone(),
-        false => format!("CAST({} AS {target})", operand.sql),
+        false => operand.sql.cast(target),
     }
 }
 
@@ -88,7 +94,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     let is_date = other.time().is_some() || matches!(other.kind, Kind::Formatted(_));
     let has_dash = string.is_some_and(|text| text.contains('-'));
     let unchanged = || direct(&typed.sql, &other.sql);
-    let by_value = |right| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
+    let by_value = |right: Sql| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
     if typed.kind == Kind::Any
         && typed.value_type != ValueType::Declared(ColumnType::Text)
         && let Some(pair) = to_local_time(typed, comparison, other)
@@ -117,7 +123,13 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
             None => direct(&typed.sql, cast(other, "TEXT")),
         },
         (Kind::Any, Kind::Number(_)) if typed.is_declared_text() && !comparison.is_equality() => {
-            Pair { left: format!("kimberlite_number({})", typed.sql), ..by_value(unrounded(other)) }
+            Pair { left: call!("kimberlite_number", &typed.sql), ..by_value(unrounded(other)) }
+        }
+        // The code 0416 is not 416.
+        (Kind::Any, Kind::Number(_))
+            if typed.is_declared_text() && other.numeric_type().is_whole() =>
+        {
+            direct(&typed.sql, cast(other, "TEXT"))
         }
         (Kind::JulianDay | Kind::TimeDigits, _) if is_date => {
             let advice = "compare timestamp itself, or date(timestamp)";
@@ -137,7 +149,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
             return Err(other.rejected(problem, "the result of ->", advice));
         }
         (Kind::Json, Kind::Number(_)) => {
-            Pair { left: format!("({} ->> '$')", typed.sql), ..by_value(other.sql.clone()) }
+            Pair { left: typed.sql.infix("->>", "'$'"), ..by_value(other.sql.clone()) }
         }
         (Kind::Any | Kind::Formatted(_), Kind::Number(TimeForm::DateDigits))
             if !comparison.is_equality() =>
@@ -149,10 +161,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
             if has_dash
                 && (if comparison.is_equality() { is_date } else { is_date_prefix(other) }) =>
         {
-            Pair {
-                left: format!("kimberlite_certain({})", typed.sql),
-                ..by_value(other.sql.clone())
-            }
+            Pair { left: call!("kimberlite_certain", &typed.sql), ..by_value(other.sql.clone()) }
         }
         (Kind::Number(_), _) if has_dash && is_date => match in_unit_of(typed, other) {
             Some(number) => direct(&typed.sql, number),
@@ -175,18 +184,18 @@ fn to_local_time(value: &Operand, comparison: Comparison, constant: &Operand) ->
     let text = time.local_text()?;
     let mut left = value.sql.clone();
     if comparison.is_equality() {
-        left = format!("kimberlite_certain({left})");
+        left = call!("kimberlite_certain", left);
         if time.local_nanos() % NANOS_PER_DAY == 0 {
-            left = format!("kimberlite_midnight({left}, '{}')", text.split_once(' ')?.1);
+            left = call!("kimberlite_midnight", left, format!("'{}'", text.split_once(' ')?.1));
         }
     }
-    Some(Pair { left, right: format!("'{text}'"), method: Method::ByValue })
+    Some(Pair { left, right: format!("'{text}'").into(), method: Method::ByValue })
 }
 
 /// An operand for a comparison by value. SQLite would round an integer beyond 64 bits.
-fn unrounded(operand: &Operand) -> String {
-    match operand.sql.parse::<u128>() {
-        Ok(number) if number > i64::MAX as u128 => format!("'{number}'"),
+fn unrounded(operand: &Operand) -> Sql {
+    match operand.sql.as_literal().map(str::parse::<u128>) {
+        Some(Ok(number)) if number > i64::MAX as u128 => format!("'{number}'").into(),
         _ => operand.sql.clone(),
     }
 }
@@ -275,8 +284,8 @@ fn to_time(time: &Operand, nanos: bool, comparison: Comparison, other: &Operand)
         Kind::Number(_) => return Ok(direct(&time.sql, cast(other, "NUMERIC"))),
         _ if other.is_constant => ("is not a time and cannot be compared with", USE_TIME),
         _ => {
-            let unit_ns = if nanos { 1 } else { 1_000_000_000 };
-            return Ok(direct(&time.sql, format!("kimberlite_time({}, {unit_ns})", other.sql)));
+            let unit_ns = if nanos { 1_i64 } else { 1_000_000_000 };
+            return Ok(direct(&time.sql, call!("kimberlite_time", &other.sql, unit_ns)));
         }
     };
     Err(other.rejected(problem, &time.label, advice))
@@ -293,7 +302,7 @@ fn to_instant(
     if constant.is_date() && comparison.is_equality() {
         return Err(whole_day(time, other));
     }
-    let exact = time.nanos_sql.as_ref().filter(|_| constant.has_fraction());
+    let exact = time.nanos().filter(|_| constant.has_fraction());
     let Some(column) = exact.or(nanos.then_some(&time.sql)) else {
         return Ok(direct(&time.sql, constant.seconds()));
     };
@@ -310,10 +319,10 @@ fn to_instant(
 /// Converts a constant to the format of the function `date`, `time` or `datetime`.
 fn to_formatted(
     formatted: &Operand,
-    function: &str,
+    function: &'static str,
     comparison: Comparison,
     constant: &Operand,
-) -> Result<String> {
+) -> Result<Sql> {
     // A day has no zone, so a comparison with one uses the constant's own clock.
     let time = constant.time().map(|time| match function == "date" || time.is_date() {
         true => ParsedTime { nanos: time.local_nanos(), offset_seconds: None, ..time },
@@ -344,7 +353,7 @@ fn to_formatted(
         (2..=example.len()).contains(&text.len()) && text.bytes().zip(example.bytes()).all(matches)
     };
     match (seconds, constant.string.as_deref()) {
-        (Some(seconds), _) => Ok(format!("{function}({seconds}, 'unixepoch')")),
+        (Some(seconds), _) => Ok(call!(function, seconds, "'unixepoch'")),
         (_, Some(text))
             if text.is_empty() || !comparison.is_equality() && sorts_correctly(text) =>
         {

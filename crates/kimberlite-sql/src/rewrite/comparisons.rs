@@ -1,42 +1,36 @@
 //! Generates comparisons. BETWEEN, IN, CASE and row values are defined by their expansions, and
 //! keep their short form where that means the same.
 
-use std::collections::BTreeMap;
 use std::slice;
 
 use sqlite3_parser::ast::Expr;
 
-use super::branches::{Choice, unify};
+use super::branches::{Choice, sort_key, unify};
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
-use super::operand::{Kind, Operand};
+use super::operand::{Kind, Operand, trees};
 use super::state::{Relation, Rewriter, Usage};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison::{self, *};
-use crate::planner::{Compared, MAX_ALTERNATIVES, Membership, Sortable, Sought};
-use crate::syntax::balanced;
+use crate::planner::MAX_ALTERNATIVES;
+use crate::tree::{Compared, Membership, Shape, Sortable, Sought, Sql, Trait, call, sql};
 
-fn render(Pair { left, right, method }: &Pair, comparison: Comparison) -> String {
+fn condition(Pair { left, right, method }: &Pair, comparison: Comparison) -> Sql {
     let symbol = comparison.symbol();
+    let between = |last: &i128| sql!("({} BETWEEN {} AND {})", left, right, *last);
     match (method, comparison) {
-        (Method::Direct, _) => format!("({left} {symbol} {right})"),
-        (Method::ByValue, Is | IsNot) => format!("(kimberlite_is({left}, {right}) {symbol} 1)"),
-        (Method::ByValue, _) => format!("(kimberlite_order({left}, {right}) {symbol} 0)"),
-        (Method::Range(last), Equal) => format!("({left} BETWEEN {right} AND {last})"),
-        (Method::Range(last), _) => format!("(({left} BETWEEN {right} AND {last}) {symbol} 1)"),
+        (Method::Direct, _) => left.infix(symbol, right),
+        (Method::ByValue, Is | IsNot) => call!("kimberlite_is", left, right).infix(symbol, "1"),
+        (Method::ByValue, _) => call!("kimberlite_order", left, right).infix(symbol, "0"),
+        (Method::Range(last), Equal) => between(last),
+        (Method::Range(last), _) => between(last).infix(symbol, "1"),
     }
-}
-
-/// The left and the right operands as comma-separated lists.
-fn sides(pairs: &[Pair]) -> (String, String) {
-    let (left, right): (Vec<_>, Vec<_>) = pairs.iter().map(|p| (&*p.left, &*p.right)).unzip();
-    (left.join(", "), right.join(", "))
 }
 
 impl<'a> Rewriter<'a> {
     fn pair(&mut self, left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
-        self.charge(left.sql.len() + right.sql.len())?;
+        self.charge(left.sql.size() + right.sql.size())?;
         for (column, constant) in [(left, right), (right, left)] {
             let has_fraction = || constant.time().is_some_and(|time| time.has_fraction());
             self.learned.needs_nanos |= column.is_exported && has_fraction();
@@ -46,7 +40,7 @@ impl<'a> Rewriter<'a> {
 
     /// A parameter that is compared with a string attribute has the same plan for every string.
     pub(super) fn note_plain_string(&mut self, column: &Operand, value: &Operand) {
-        let is_parameter = value.string.is_some() && value.sql.starts_with('?');
+        let is_parameter = value.string.is_some() && value.sql.as_parameter().is_some();
         self.plan.interpreted_strings -= usize::from(is_parameter && column.kind == Kind::Label);
     }
 
@@ -55,42 +49,38 @@ impl<'a> Rewriter<'a> {
         left: &Operand,
         comparison: Comparison,
         right: &Operand,
-    ) -> Result<String> {
+    ) -> Result<Sql> {
         if !left.fields.is_empty() || !right.fields.is_empty() {
             return self.compare_rows(left, comparison, right);
-        } else if matches!((comparison, &*right.sql), (Is | IsNot, "true" | "false")) {
-            return Ok(format!("({} {} {})", left.sql, comparison.symbol(), right.sql));
+        } else if let (Is | IsNot, Some("true" | "false")) = (comparison, right.sql.as_literal()) {
+            return Ok(left.sql.infix(comparison.symbol(), &right.sql));
         }
         let pair = self.pair(left, comparison, right)?;
         if let Some(range) = self.day_range(left, comparison, right) {
             return Ok(range);
         }
-        if pair.method == Method::ByValue
-            && !comparison.is_equality()
-            && !is_date_prefix(left)
-            && !is_date_prefix(right)
-        {
-            let symbol = comparison.symbol();
-            return Ok(format!("(kimberlite_rank({}, {}) {symbol} 0)", pair.left, pair.right));
-        }
-        let sql = render(&pair, comparison);
-        if !matches!(pair.method, Method::Range(_)) {
-            if comparison == Equal {
-                self.note_seek(&sql, left, &pair.left, Sought::Values(vec![pair.right.clone()]));
-                self.note_seek(&sql, right, &pair.right, Sought::Values(vec![pair.left.clone()]));
+        let is_direct = pair.method == Method::Direct;
+        let is_ranked =
+            !(comparison.is_equality() || is_date_prefix(left) || is_date_prefix(right));
+        let mut sql = match pair.method {
+            Method::Range(_) => return Ok(condition(&pair, comparison)),
+            Method::ByValue if is_ranked => {
+                call!("kimberlite_rank", &pair.left, &pair.right).infix(comparison.symbol(), "0")
             }
-            let sortable = [(left, &pair.left), (right, &pair.right)].map(|(operand, sql)| {
-                let sort_type = operand.sort_type().filter(|_| operand.sql == *sql)?;
-                Some(Sortable { sort_type, is_converted: operand.is_converted })
-            });
-            let (sides, is_direct) = ([pair.left, pair.right], pair.method == Method::Direct);
-            let is_by_value = !is_direct || left.kind.is_numeric() && right.kind.is_numeric();
-            self.charge(sql.len())?;
-            self.comparisons.insert(
-                sql.clone(),
-                Compared { sides, comparison, is_direct, is_by_value, sortable },
-            );
+            _ => condition(&pair, comparison),
+        };
+        if comparison == Equal {
+            self.note_seek(&mut sql, left, &pair.left, Sought::Values(vec![pair.right.clone()]));
+            self.note_seek(&mut sql, right, &pair.right, Sought::Values(vec![pair.left.clone()]));
         }
+        let sortable = [(left, &pair.left), (right, &pair.right)].map(|(operand, sql)| {
+            let sort_type = operand.sort_type().filter(|_| operand.sql == *sql)?;
+            Some(Sortable { sort_type, is_converted: operand.is_converted })
+        });
+        let is_by_value = !is_direct || left.kind.is_numeric() && right.kind.is_numeric();
+        let sides = [pair.left, pair.right];
+        sql.meaning_mut().compared =
+            Some(Compared { sides, comparison, is_direct, is_by_value, sortable });
         Ok(sql)
     }
 
@@ -99,23 +89,25 @@ impl<'a> Rewriter<'a> {
         left: &Operand,
         comparison: Comparison,
         right: &Operand,
-    ) -> Result<String> {
+    ) -> Result<Sql> {
         if left.fields.len() != right.fields.len() {
             return Err(syntax_error("row value misused", Some(left.at)));
         }
         let fields = || left.fields.iter().zip(&right.fields);
         // The planner finds keys only in comparisons of single values.
         let may_join = matches!(comparison, Equal | Is)
-            && [left, right]
-                .iter()
-                .all(|row| row.sql.contains('"') && !row.sql.contains("SELECT "));
+            && [left, right].iter().all(|row| row.sql.has_mentions() && !row.sql.has(Trait::Query));
         let mut is_plain = !may_join;
         for (a, b) in fields() {
             let pair = self.pair(a, comparison, b)?;
             is_plain &= pair.method == Method::Direct && pair.left == a.sql && pair.right == b.sql;
         }
         if is_plain || left.is_volatile() || right.is_volatile() {
-            return Ok(format!("({} {} {})", left.sql, comparison.symbol(), right.sql));
+            if fields().any(|(a, b)| a.kind == Kind::Decimal || b.kind == Kind::Decimal) {
+                let message = "a row value with a decimal cannot call random; compare its fields";
+                return Err(syntax_error(message, Some(left.at)));
+            }
+            return Ok(left.sql.infix(comparison.symbol(), &right.sql));
         }
         let (strict, weak) = match comparison {
             Less | LessOrEqual => (Less, LessOrEqual),
@@ -123,18 +115,18 @@ impl<'a> Rewriter<'a> {
             _ => {
                 let terms = fields().map(|(a, b)| self.compare(a, comparison, b));
                 let operator = if matches!(comparison, Equal | Is) { "AND" } else { "OR" };
-                return Ok(balanced(&terms.collect::<Result<Vec<_>>>()?, operator));
+                return Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, operator));
             }
         };
-        let mut sql = String::new();
+        let mut sql = Sql::default();
         for (a, b) in fields().rev() {
-            self.charge(sql.len())?;
+            self.charge(sql.size())?;
             sql = if sql.is_empty() {
                 self.compare(a, comparison, b)?
             } else {
                 // A NULL field makes the result NULL, whatever follows. `weak` allows a range scan.
                 let (weak, strict) = (self.compare(a, weak, b)?, self.compare(a, strict, b)?);
-                format!("({weak} AND CASE {strict} WHEN 1 THEN 1 WHEN 0 THEN {sql} END)")
+                weak.infix("AND", sql!("CASE {} WHEN 1 THEN 1 WHEN 0 THEN {} END", strict, sql))
             };
         }
         Ok(sql)
@@ -145,7 +137,7 @@ impl<'a> Rewriter<'a> {
         value: &'a Expr<'a>,
         low: &'a Expr<'a>,
         high: &'a Expr<'a>,
-    ) -> Result<String> {
+    ) -> Result<Sql> {
         let (value, low, high) = (self.expr(value)?, self.expr(low)?, self.expr(high)?);
         let is_one_day = low.time().is_some_and(|low| low.is_date() && Some(low) == high.time());
         if is_one_day && matches!(value.kind, Kind::Time { .. }) {
@@ -153,10 +145,11 @@ impl<'a> Rewriter<'a> {
         } else if value.is_volatile() {
             let (low, high) =
                 (self.pair(&value, GreaterOrEqual, &low)?, self.pair(&value, LessOrEqual, &high)?);
-            return Ok(format!("({} BETWEEN {} AND {})", value.sql, low.right, high.right));
+            let value = if value.kind == Kind::Decimal { low.left } else { value.sql };
+            return Ok(sql!("({} BETWEEN {} AND {})", value, low.right, high.right));
         }
         let low = self.compare(&value, GreaterOrEqual, &low)?;
-        Ok(format!("({low} AND {})", self.compare(&value, LessOrEqual, &high)?))
+        Ok(low.infix("AND", self.compare(&value, LessOrEqual, &high)?))
     }
 
     pub(super) fn case(
@@ -172,9 +165,10 @@ impl<'a> Rewriter<'a> {
             let (when, then) = (self.expr(when)?, self.expr(then)?);
             let condition = match &base {
                 Some(base) => self.compare(base, Equal, &when)?,
+                None if volatile.kind == Kind::Decimal => self.pair(&volatile, Equal, &when)?.right,
                 None => when.sql,
             };
-            keywords.push(format!("WHEN {condition} THEN"));
+            keywords.push(Sql::list(" ", ["WHEN".into(), condition, "THEN".into()]));
             results.push(then);
         }
         if let Some(otherwise) = otherwise {
@@ -182,14 +176,13 @@ impl<'a> Rewriter<'a> {
             results.push(self.expr(otherwise)?);
         }
         unify(&mut Vec::from_iter(&mut results), Choice::Conditional)?;
-        let mut sql = format!("CASE {}", volatile.sql);
-        for (keyword, result) in keywords.iter().zip(&results) {
-            sql += &format!(" {keyword} {}", result.sql);
-        }
-        Ok(Operand::one_of(sql + " END", results.iter()))
+        let mut parts = vec!["CASE".into(), sort_key(&volatile).unwrap_or(volatile.sql)];
+        parts.extend(keywords.into_iter().zip(trees(&results)).flat_map(<[Sql; 2]>::from));
+        parts.push("END".into());
+        Ok(Operand::one_of(Sql::list(" ", parts), results.iter()))
     }
 
-    pub(super) fn in_list(&mut self, left: &'a Expr<'a>, items: &'a [Expr<'a>]) -> Result<String> {
+    pub(super) fn in_list(&mut self, left: &'a Expr<'a>, items: &'a [Expr<'a>]) -> Result<Sql> {
         let left = self.expr(left)?;
         if let [only] = items
             && let Expr::Subquery(select) = unparenthesized(only)
@@ -204,7 +197,7 @@ impl<'a> Rewriter<'a> {
             return self.in_query(&left, rows);
         }
         // Items that convert the left operand in the same way share one list.
-        let (mut lists, mut terms) = (BTreeMap::<_, Vec<String>>::new(), Vec::new());
+        let (mut lists, mut terms) = (Vec::<(_, Vec<Sql>)>::new(), Vec::new());
         let (mut pairs, mut may_join) = (Vec::new(), false);
         let mut sought = left.field.as_ref().map(|_| Vec::new());
         for item in items {
@@ -227,33 +220,39 @@ impl<'a> Rewriter<'a> {
                     || pair.method == Method::Direct
                         && (!item.kind.is_numeric() || left.kind.is_numeric()));
             if is_plain && !matches!(pair.method, Method::Range(_)) {
-                let list = lists.entry((pair.left, pair.method == Method::Direct));
-                list.or_default().push(pair.right);
+                let key = (pair.left, pair.method == Method::Direct);
+                // Unusual lists may convert it in many ways, and earlier ones need not be shared.
+                match lists.iter_mut().rev().take(MAX_ALTERNATIVES).find(|list| list.0 == key) {
+                    Some((_, values)) => values.push(pair.right),
+                    None => lists.push((key, vec![pair.right])),
+                }
             } else {
-                terms.push(render(&pair, Equal));
+                terms.push(condition(&pair, Equal));
             }
         }
         for ((left, is_direct), values) in lists {
             terms.push(match is_direct {
-                true => format!("({left} IN ({}))", values.join(", ")),
+                true => left.infix("IN", Sql::row(values)),
                 false => {
-                    self.in_set(&left, "column1", &format!("VALUES ({})", values.join("), (")))
+                    let rows = sql!("VALUES ({})", Sql::list("), (", values));
+                    self.in_set(vec![left], vec!["column1".into()], &rows)
                 }
             });
         }
-        let sql =
-            if terms.is_empty() { format!("({} IN ())", left.sql) } else { balanced(&terms, "OR") };
+        let mut sql = match terms.is_empty() {
+            true => left.sql.infix("IN", Sql::row([])),
+            false => Sql::balanced(&terms, "OR"),
+        };
         if let Some(values) = sought.filter(|values| !values.is_empty()) {
-            self.note_seek(&sql, &left, &left.sql, Sought::Values(values));
+            self.note_seek(&mut sql, &left, &left.sql, Sought::Values(values));
         }
         if may_join && pairs.len() == items.len() {
-            self.charge(sql.len())?;
-            self.memberships.insert(sql.clone(), Membership { pairs, query: None });
+            sql.meaning_mut().membership = Some(Membership { pairs, query: None });
         }
         Ok(sql)
     }
 
-    pub(super) fn in_query(&mut self, left: &Operand, query: Relation) -> Result<String> {
+    pub(super) fn in_query(&mut self, left: &Operand, query: Relation) -> Result<Sql> {
         let fields = if left.fields.is_empty() { slice::from_ref(left) } else { &left.fields };
         let (found, expected) = (query.columns.len(), fields.len());
         if found != expected {
@@ -262,16 +261,18 @@ impl<'a> Rewriter<'a> {
         }
         self.plan.has_row_in |= expected > 1;
         let columns: Vec<_> =
-            query.columns.into_iter().map(|c| Operand { nanos_sql: None, ..c.value }).collect();
+            query.columns.into_iter().map(|c| Operand { precise: None, ..c.value }).collect();
         let operands = || fields.iter().zip(&columns);
         let mut pairs = Vec::new();
         for (field, column) in operands() {
             let mut pair = self.pair(field, Equal, column)?;
-            if let Method::Range(last) = pair.method {
-                let right = format!("({} BETWEEN {} AND {last})", pair.left, pair.right);
+            if let Method::Range(_) = pair.method {
+                let right = condition(&pair, Equal);
                 pair = Pair { left: "1".into(), right, method: Method::Direct };
             }
-            pair.right.extend(column.explicit_collation.map(|name| format!(" COLLATE {name}")));
+            if let Some(name) = column.explicit_collation {
+                pair.right = pair.right.within(Shape::Collate(name));
+            }
             pairs.push(pair);
         }
         let is_by_value = pairs.iter().any(|pair| pair.method == Method::ByValue);
@@ -282,29 +283,33 @@ impl<'a> Rewriter<'a> {
                 .map(|(pair, (a, b))| collated(pair, a, b))
                 .collect();
         }
-        let (operand, (left, right)) = (left, sides(&pairs));
-        let sql = match pairs.iter().zip(&columns).all(|(pair, column)| pair.right == column.sql) {
-            _ if is_by_value => self.in_set(&left, &right, &query.sql),
-            true => format!("(({left}) IN ({}))", query.sql),
-            false => format!("(({left}) IN (SELECT {right} FROM ({})))", query.sql),
+        let (lefts, rights): (Vec<_>, Vec<_>) =
+            pairs.into_iter().map(|p| (p.left, p.right)).unzip();
+        let first = [lefts[0].clone(), rights[0].clone()];
+        let mut sql = if is_by_value {
+            self.in_set(lefts, rights, &query.sql)
+        } else if rights == trees(&columns) {
+            Sql::row(lefts).infix("IN", query.sql.subquery())
+        } else {
+            let converted = sql!("SELECT {} FROM ({})", Sql::list(", ", rights), &query.sql);
+            Sql::row(lefts).infix("IN", converted.subquery())
         };
         if expected == 1 && !query.estimate.is_volatile {
-            self.charge(sql.len())?;
-            if operand.field.is_some() {
-                let sought =
-                    Sought::Query { value: right.clone(), from: format!("({})", query.sql) };
-                self.note_seek(&sql, operand, &left, sought);
-            }
-            let membership = Membership { pairs: vec![[left, right]], query: Some(query.sql) };
-            self.memberships.insert(sql.clone(), membership);
+            self.charge(sql.size())?;
+            let sought = Sought::Query { value: first[1].clone(), from: query.sql.subquery() };
+            self.note_seek(&mut sql, left, &first[0], sought);
+            let membership = Membership { pairs: vec![first], query: Some(query.sql) };
+            sql.meaning_mut().membership = Some(membership);
         }
         Ok(sql)
     }
 
     /// IN by value. The subquery fills a numbered set, once unless it is correlated.
-    fn in_set(&mut self, left: &str, columns: &str, query: &str) -> String {
+    fn in_set(&mut self, mut fields: Vec<Sql>, columns: Vec<Sql>, query: &Sql) -> Sql {
         let set = self.next_id();
-        let fill = format!("kimberlite_set({set}, count(kimberlite_add({set}, {columns})))");
-        format!("kimberlite_in({left}, (SELECT {fill} FROM ({query})))")
+        let add = call!("kimberlite_add", set, Sql::list(", ", columns));
+        let fill = call!("kimberlite_set", set, call!("count", add));
+        fields.push(sql!("SELECT {} FROM ({})", fill, query).subquery());
+        Sql::call("kimberlite_in", fields)
     }
 }

@@ -3,11 +3,12 @@
 
 use std::rc::Rc;
 
+use super::decimals;
 use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType;
 use crate::column_type::ColumnType;
-use crate::planner::IndexedField;
 use crate::syntax::{Declaration, string_literal};
+use crate::tree::{IndexedField, Sql, call};
 
 #[derive(Clone, Debug)]
 pub(super) struct Conversion {
@@ -34,19 +35,24 @@ impl Conversion {
     }
 
     /// The call that converts a value. An expression's own unit overrides the declared one.
-    fn call(&self, value: &Operand) -> String {
+    fn call(&self, value: &Operand) -> Sql {
         let Declaration { unit_ns, format, zone, is_strict, .. } = &*self.declared;
         let (number, unit_ns) = (self.to as u8, time_unit_ns(value).or(*unit_ns).unwrap_or(0));
-        let mut arguments = format!("{}, {number}, {unit_ns}, {}", value.sql, self.label);
+        let mut arguments =
+            vec![value.sql.clone(), number.into(), unit_ns.into(), (&self.label).into()];
         if format.is_some() || zone.is_some() || *is_strict {
             let [format, zone] =
                 [format, zone].map(|text| text.as_deref().map_or("NULL".into(), string_literal));
-            arguments += &format!(", {format}, {zone}, {}", u8::from(*is_strict));
+            arguments.extend([format.into(), zone.into(), u8::from(*is_strict).into()]);
         }
-        format!("kimberlite_convert({arguments})")
+        Sql::call("kimberlite_convert", arguments)
     }
 
     pub(super) fn apply(&self, value: Operand) -> Operand {
+        if let Some(to) = self.declared.decimal {
+            let digits = decimals::digits(&value).map_or(value.sql, |(digits, _)| digits);
+            return decimals::converted(digits, to, Some(&self.label));
+        }
         let value_type = ValueType::Declared(self.to);
         let (declared_type, kind) = match self.to {
             ColumnType::Integer | ColumnType::Boolean => ("INTEGER", NUMBER),
@@ -71,16 +77,16 @@ impl Conversion {
         let call = self.call(&value);
         let (sql, column_collation) = match self.to {
             ColumnType::Text if value.kind != Kind::Bytes => {
-                (format!("CAST({} AS TEXT)", value.sql), value.column_collation)
+                (value.sql.cast("TEXT"), value.column_collation)
             }
             ColumnType::Date => (call, None),
             // This marks the text as JSON for functions such as `json_object`.
-            ColumnType::Json => (format!("json({call})"), None),
-            _ => (format!("CAST({call} AS {declared_type})"), None),
+            ColumnType::Json => (call!("json", call), None),
+            _ => (call.cast(declared_type), None),
         };
         // A condition on the UTC date of a time column becomes a range of that column.
-        let nanos_sql =
-            value.nanos_sql.filter(|_| self.to == ColumnType::Date && self.declared.zone.is_none());
+        let is_utc_date = self.to == ColumnType::Date && self.declared.zone.is_none();
+        let precise = value.nanos().filter(|_| is_utc_date).cloned();
         let field = value.field.and_then(|field| match self.to {
             ColumnType::Text => Some(field),
             ColumnType::Integer => {
@@ -93,7 +99,7 @@ impl Conversion {
             value_type,
             declared_type,
             column_collation,
-            nanos_sql,
+            precise,
             ..Operand::new(sql, kind)
         }
     }

@@ -11,6 +11,7 @@ use super::state::{Column, Rewriter};
 use crate::errors::is_one_of;
 use crate::interface::Comparison::{self, GreaterOrEqual, LessOrEqual};
 use crate::interface::{Condition, Constant};
+use crate::tree::Shape;
 
 impl<'a> Rewriter<'a> {
     /// Finds the conditions of the statement or a view, and whether it only counts rows.
@@ -20,9 +21,8 @@ impl<'a> Rewriter<'a> {
             self.plan.is_count = conditions.is_some() && self.is_count(select);
             self.plan.conditions = conditions.unwrap_or_default();
         } else if let Some(conditions) = conditions.filter(|_| self.statement.is_row_by_row()) {
-            // Parentheses mean a sign or a collation, which change comparisons.
-            let source =
-                |c: &Column| c.value.table_column.filter(|_| !c.value.sql.starts_with('('));
+            // A sign or a collation around the column would change comparisons.
+            let source = |c: &Column| c.value.sql.as_column().and(c.value.table_column);
             self.views.sources = results.iter().map(source).collect();
             self.views.simple += 1;
             self.views.conditions = conditions;
@@ -104,8 +104,8 @@ impl<'a> Rewriter<'a> {
         let is_one_table = self.queries == 1 && self.table_aliases.len() == 1;
         // The column's affinity would change values in a window's temporary table.
         if reads_only_paths && is_one_table && !self.statement.words.contains_key("over") {
-            for term in terms.filter(|term| term.sql.starts_with('+')) {
-                term.sql.remove(0);
+            for term in terms.filter(|term| *term.sql.shape() == Shape::Bare) {
+                term.sql = term.sql.with_affinity().clone();
                 self.plan.may_group = true;
             }
         }

@@ -4,16 +4,17 @@ use super::operand::{Kind, Operand};
 use super::state::Rewriter;
 use crate::interface::Comparison::{self, *};
 use crate::time::NANOS_PER_DAY;
+use crate::tree::{Sql, call};
 
 const DATE: Kind = Kind::Formatted("date");
 
-/// The SQL for the first nanosecond of a day that is the same in every row.
-fn start_of(day: &Operand) -> Option<String> {
+/// The first nanosecond of a day that is the same in every row.
+fn start_of(day: &Operand) -> Option<Sql> {
     if let Some(time) = day.time() {
-        return Some((time.local_nanos().div_euclid(NANOS_PER_DAY) * NANOS_PER_DAY).to_string());
+        return Some((time.local_nanos().div_euclid(NANOS_PER_DAY) * NANOS_PER_DAY).into());
     }
-    let is_fixed = day.has_constant_arguments || day.sql == "CURRENT_DATE";
-    (day.kind == DATE && is_fixed).then(|| format!("kimberlite_time({}, 1)", day.sql))
+    let is_fixed = day.has_constant_arguments || day.sql.as_literal() == Some("CURRENT_DATE");
+    (day.kind == DATE && is_fixed).then(|| call!("kimberlite_time", &day.sql, "1"))
 }
 
 impl Rewriter<'_> {
@@ -23,17 +24,17 @@ impl Rewriter<'_> {
         left: &Operand,
         comparison: Comparison,
         right: &Operand,
-    ) -> Option<String> {
+    ) -> Option<Sql> {
         let sides = [(left, comparison, right), (right, comparison.mirrored(), left)];
         sides.into_iter().filter(|side| side.0.kind == DATE).find_map(|(date, comparison, day)| {
             let start = start_of(day)?;
-            self.learned.needs_nanos |= date.nanos_sql.is_none();
-            let (nanos, end) = (date.nanos_sql.as_ref()?, format!("{start} + {NANOS_PER_DAY}"));
+            self.learned.needs_nanos |= date.nanos().is_none();
+            let (nanos, end) = (date.nanos()?, start.infix("+", NANOS_PER_DAY));
             Some(match comparison {
-                Equal => format!("({nanos} >= {start} AND {nanos} < {end})"),
-                Less | GreaterOrEqual => format!("({nanos} {} {start})", comparison.symbol()),
-                LessOrEqual => format!("({nanos} < {end})"),
-                Greater => format!("({nanos} >= {end})"),
+                Equal => nanos.infix(">=", start).infix("AND", nanos.infix("<", end)),
+                Less | GreaterOrEqual => nanos.infix(comparison.symbol(), start),
+                LessOrEqual => nanos.infix("<", end),
+                Greater => nanos.infix(">=", end),
                 _ => return None,
             })
         })

@@ -3,27 +3,24 @@
 use super::operand::{Kind, Operand};
 use super::types::ValueType;
 use crate::column_type::ColumnType;
-use crate::interface::Plan;
 use crate::syntax::string_literal;
+use crate::tree::{Sql, sql};
 
 /// A statement that returns one row per column and reads no table.
-pub(super) fn describe<'a>(columns: impl Iterator<Item = (&'a str, &'a Operand)>) -> Plan {
+pub(super) fn describe<'a>(columns: impl Iterator<Item = (&'a str, &'a Operand)>) -> Sql {
     let rows = columns.map(|(name, value)| {
-        format!(
-            "({}, {})",
-            string_literal(name),
-            type_name(value).map_or("NULL".into(), string_literal)
-        )
+        let decimal = value.decimal_type().map(|own| own.to_string());
+        let type_name = decimal.as_deref().or(type_name(value));
+        sql!("({}, {})", string_literal(name), type_name.map_or("NULL".into(), string_literal))
     });
-    let rows = rows.collect::<Vec<_>>().join(", ");
-    let sql = format!("SELECT column1 AS name, column2 AS type FROM (VALUES {rows})");
-    Plan { sql, is_describe: true, ..Plan::default() }
+    sql!("SELECT column1 AS name, column2 AS type FROM (VALUES {})", Sql::list(", ", rows))
 }
 
 /// The type that results report for a column.
 pub(super) fn declared_type(value: &Operand) -> String {
     match value.value_type {
         ValueType::Declared(declared) => declared.name().to_ascii_uppercase(),
+        ValueType::Decimal(own) => own.to_string().to_ascii_uppercase(),
         _ => value.declared_type.to_string(),
     }
 }
@@ -44,6 +41,6 @@ fn type_name(value: &Operand) -> Option<&'static str> {
         (Kind::Label | Kind::TimeDigits | Kind::Json, _) | (Kind::Any, "TEXT") => "text",
         (Kind::Bytes, "BLOB") => "blob",
         // An expression that is a blob in only some rows also has the kind `Bytes`.
-        (Kind::Bytes | Kind::Any | Kind::Null, _) => return None,
+        (Kind::Bytes | Kind::Any | Kind::Null | Kind::Decimal, _) => return None,
     })
 }

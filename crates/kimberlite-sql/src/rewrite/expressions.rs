@@ -3,16 +3,21 @@
 use std::fmt;
 
 use sqlite3_parser::ast::fmt::ToTokens;
-use sqlite3_parser::ast::{Expr, Literal, Operator, Select, SortedColumn, Type, UnaryOperator};
+use sqlite3_parser::ast::{
+    Expr, Literal, Operator, Select, SortedColumn, Type, TypeSize, UnaryOperator,
+};
 
 use super::arithmetic::{product, sum};
-use super::operand::{Kind, NUMBER, Operand, comma_separated};
+use super::decimals;
+use super::field_indexes::path_column;
+use super::operand::{Kind, NUMBER, Operand, trees};
 use super::state::{Column, Rewriter, Usage};
 use super::types::ValueType;
+use crate::decimal::{Decimal, DecimalType};
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::interface::Comparison;
 use crate::scalar::Scalar;
-use crate::syntax::balanced;
+use crate::tree::{Shape, Sql, call, sql};
 
 /// Types of other dialects, and what to write instead. SQLite would cast to a number.
 const FOREIGN_TYPES: [(&str, &str); 6] = [
@@ -75,8 +80,9 @@ pub(super) fn keywords(node: &impl ToTokens) -> String {
     Node(node).to_string()
 }
 
-fn predicate(sql: String, is_negated: bool) -> Operand {
-    Operand::new(if is_negated { format!("(NOT {sql})") } else { sql }, NUMBER)
+fn predicate(sql: Sql, is_negated: bool) -> Operand {
+    let sql = if is_negated { sql!("(NOT {})", sql) } else { sql };
+    Operand { value_type: ValueType::Whole, ..Operand::new(sql, NUMBER) }
 }
 
 impl<'a> Rewriter<'a> {
@@ -96,22 +102,17 @@ impl<'a> Rewriter<'a> {
     }
 
     /// The condition of ON, WHERE or HAVING.
-    pub(super) fn filter(&mut self, condition: &'a Expr<'a>) -> Result<String> {
+    pub(super) fn filter(&mut self, condition: &'a Expr<'a>) -> Result<Sql> {
         let terms = conjuncts(condition).into_iter().map(|term| {
             self.condition = self.scope().is_filtering.then_some(term);
             // Here NULL and false have the same effect, so IN need not tell them apart.
-            let sql = self.term(term)?.sql;
-            let Some(rest) = sql.strip_prefix("kimberlite_in(") else { return Ok(sql) };
-            let test = format!("kimberlite_has({rest}");
-            if let Some(membership) = self.memberships.remove(&sql) {
-                self.memberships.insert(test.clone(), membership);
+            let mut sql = self.term(term)?.sql;
+            if sql.function() == Some("kimberlite_in") {
+                sql.set_function("kimberlite_has");
             }
-            if let Some(seeks) = self.seeks.remove(&sql) {
-                self.seeks.insert(test.clone(), seeks);
-            }
-            Ok(test)
+            Ok(sql)
         });
-        Ok(balanced(&terms.collect::<Result<Vec<_>>>()?, "AND"))
+        Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, "AND"))
     }
 
     fn node(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
@@ -124,14 +125,14 @@ impl<'a> Rewriter<'a> {
             Expr::Unary(operator, inner) => self.expr(inner).map(|inner| unary(*operator, inner)),
             Expr::Binary(left, operator, right) => self.binary(left, *operator, right),
             Expr::Parenthesized(fields) => self.exprs(fields).map(|fields| Operand {
-                sql: format!("({})", comma_separated(&fields)),
+                sql: Sql::row(trees(&fields)),
                 fields,
                 ..Operand::default()
             }),
             Expr::Collate(inner, name) => {
                 let name = self.collation_name(name)?;
                 self.expr(inner).map(|inner| {
-                    let sql = format!("({} COLLATE {name})", inner.sql);
+                    let sql = inner.sql.within(Shape::Collate(name)).within(Shape::Row);
                     Operand { sql, explicit_collation: Some(name), data_of: None, ..inner }
                 })
             }
@@ -152,17 +153,17 @@ impl<'a> Rewriter<'a> {
     }
 
     /// A predicate without its NOT, and whether it has one.
-    fn test(&mut self, expr: &'a Expr<'a>) -> Result<(String, bool)> {
+    fn test(&mut self, expr: &'a Expr<'a>) -> Result<(Sql, bool)> {
         Ok(match expr {
-            Expr::IsNull(inner) => (format!("({} ISNULL)", self.expr(inner)?.sql), false),
-            Expr::NotNull(inner) => (format!("({} NOTNULL)", self.expr(inner)?.sql), false),
+            Expr::IsNull(inner) => (sql!("({} ISNULL)", self.expr(inner)?.sql), false),
+            Expr::NotNull(inner) => (sql!("({} NOTNULL)", self.expr(inner)?.sql), false),
             Expr::Exists(select) => {
                 let is_plain = select.body.compounds.is_none()
                     && select.limit.is_none_or(|limit| {
                         matches!((&limit.expr, &limit.offset), (Expr::Literal(_), None))
                     });
                 let usage = if is_plain { Usage::Existence } else { Usage::Value };
-                (format!("EXISTS ({})", self.select(select, usage)?.sql), false)
+                (sql!("EXISTS {}", self.select(select, usage)?.sql.subquery()), false)
             }
             Expr::Between { lhs, not, start, end } => (self.between(lhs, start, end)?, *not),
             Expr::InList { lhs, not, rhs } => (self.in_list(lhs, rhs.unwrap_or_default())?, *not),
@@ -188,20 +189,19 @@ impl<'a> Rewriter<'a> {
                 let mut list = Vec::new();
                 for Column { value, .. } in &mut table.columns {
                     let alias = self.unique_name("");
-                    list.push(format!("{} AS {alias}", value.sql));
-                    value.sql = alias;
+                    list.push(sql!("{} AS {}", &value.sql, &alias));
+                    value.sql = alias.into();
                 }
                 let from = self.table_call(&table.sql, args.unwrap_or_default())?;
-                table.sql = format!("SELECT {} FROM {from}", list.join(", "));
+                table.sql = sql!("SELECT {} FROM {}", Sql::list(", ", list), from);
                 (self.in_query(&left, table)?, *not)
             }
             Expr::Like { lhs, not, op, rhs, escape } => {
                 let (left, pattern) = (self.expr(lhs)?, self.expr(rhs)?);
                 check_pattern(&left, &pattern)?;
                 let escape = escape.map(|escape| self.expr(escape)).transpose()?;
-                let escape =
-                    escape.map_or(String::new(), |escape| format!(" ESCAPE {}", escape.sql));
-                (format!("({} {} {}{escape})", left.sql, keywords(op), pattern.sql), *not)
+                let escape = escape.map_or_else(Sql::default, |it| sql!(" ESCAPE {}", it.sql));
+                (sql!("({} {} {}{})", left.sql, keywords(op), pattern.sql, escape), *not)
             }
             _ => return Err(syntax_error("RAISE() may only be used within a trigger", None)),
         })
@@ -217,7 +217,8 @@ impl<'a> Rewriter<'a> {
             Literal::CurrentTimestamp => (None, Kind::Formatted("datetime")),
             _ => (None, Kind::Null),
         };
-        let Some(token) = token else { return Operand::new(keywords(literal), kind) };
+        let written = |text: String| Sql::leaf(Shape::Literal(text));
+        let Some(token) = token else { return Operand::new(written(keywords(literal)), kind) };
         self.first_at = Some(token.at);
         let (kind, string) = match Scalar::of(token.constant().value(self.params)) {
             None => (Kind::Null, None),
@@ -226,15 +227,21 @@ impl<'a> Rewriter<'a> {
             Some(number) => (Kind::Number(number.time_form()), None),
         };
         self.plan.interpreted_strings += usize::from(token.parameter > 0 && string.is_some());
-        let sql =
-            if token.parameter > 0 { format!("?{}", token.parameter) } else { token.text.into() };
+        let sql = match token.parameter {
+            0 => written(token.text.into()),
+            number => Sql::leaf(Shape::Parameter(number)),
+        };
+        let is_number = token.parameter == 0 && kind.is_numeric();
+        let digits = is_number.then(|| token.text.replace('_', ""));
+        let exact = digits.and_then(|digits| Decimal::of(Scalar::Text(digits.as_bytes()), 0).ok());
         let value_type = match Scalar::of(token.constant().value(self.params)) {
             Some(Scalar::Integer(number)) => ValueType::constant(number as f64, true),
             Some(Scalar::Real(number)) => ValueType::constant(number, false),
             _ => ValueType::Unknown,
         };
         let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
-        Operand { is_constant: true, value_type, string, utc_offset, ..Operand::new(sql, kind) }
+        let constant = Operand::new(sql, kind);
+        Operand { is_constant: true, value_type, string, exact, utc_offset, ..constant }
     }
 
     fn binary(
@@ -251,39 +258,67 @@ impl<'a> Rewriter<'a> {
                 self.note_sought_string(&left, &right);
                 self.note_sought_string(&right, &left);
             }
-            return Ok(Operand::new(self.compare(&left, comparison, &right)?, NUMBER));
+            return Ok(predicate(self.compare(&left, comparison, &right)?, false));
         }
-        let is_extraction = operator == Operator::ArrowRightShift;
-        let field = is_extraction.then(|| self.indexed_field(&left, &right)).flatten();
-        if is_extraction
-            && let (Some(prefix), Some(path)) = (&left.path_prefix, &right.string)
-            && let Some(number) =
-                self.catalog.path_column(path).filter(|_| self.collation.is_none())
-        {
-            // The table finds the value without copying the event. The sign removes the affinity.
-            return Ok(Operand { field, ..Operand::new(format!("+{prefix}{number}"), Kind::Any) });
-        }
-        let sql = || format!("({} {} {})", left.sql, keywords(&operator), right.sql);
-        let (symbol, result) = match operator {
-            Operator::Multiply => ('*', product(sql(), &left, 1, &right)),
-            Operator::Divide => ('/', product(sql(), &left, -1, &right)),
-            Operator::Modulus => ('%', Operand::new(sql(), NUMBER)),
-            Operator::Add | Operator::Subtract => {
-                self.charge(if left.kind == NUMBER { 0 } else { left.sql.len() })?;
-                let is_plus = operator == Operator::Add;
-                (if is_plus { '+' } else { '-' }, sum(&left, is_plus, &right)?)
-            }
+        let sql = || left.sql.infix(keywords(&operator), &right.sql);
+        let symbol = match operator {
+            Operator::Add => "+",
+            Operator::Subtract => "-",
+            Operator::Multiply => "*",
+            Operator::Divide => "/",
+            Operator::Modulus => "%",
             Operator::ArrowRight => return Ok(Operand::new(sql(), Kind::Json)),
-            Operator::ArrowRightShift | Operator::Concat => {
-                return Ok(Operand { field, ..Operand::new(sql(), Kind::Any) });
+            Operator::ArrowRightShift => return Ok(self.extraction(&left, &right)),
+            Operator::Concat => return Ok(Operand::new(sql(), Kind::Any)),
+            _ => return Ok(predicate(sql(), false)),
+        };
+        if left.kind == Kind::Decimal || right.kind == Kind::Decimal {
+            return decimals::arithmetic(&left, symbol, &right);
+        }
+        let result = match symbol {
+            "*" => product(sql(), &left, 1, &right),
+            "/" => product(sql(), &left, -1, &right),
+            "%" => Operand::new(sql(), NUMBER),
+            _ => {
+                self.charge(if left.kind == NUMBER { 0 } else { left.sql.size() })?;
+                sum(&left, symbol == "+", &right)?
             }
-            _ => return Ok(Operand::new(sql(), NUMBER)),
         };
         // The type may depend on the values of parameters, as in `time / ? * ?`.
         let is_described = self.statement.is_describe && !self.params.is_empty();
         self.plan.interpreted_strings += usize::from(is_described);
         let value_type = left.numeric_type().arithmetic(symbol, right.numeric_type());
-        Ok(Operand { value_type, ..result })
+        Ok(Operand { value_type, exact: decimals::folded(&left, symbol, &right), ..result })
+    }
+
+    /// `json ->> path`
+    fn extraction(&mut self, json: &Operand, path: &Operand) -> Operand {
+        let field = self.indexed_field(json, path);
+        let constant = path.string.as_ref().filter(|_| json.paths_of.is_some());
+        let number = constant.and_then(|path| self.catalog.path_column(path));
+        // The table finds the value without copying the event.
+        let column = number.filter(|_| self.collation.is_none()).and_then(|n| path_column(json, n));
+        let sql = match column {
+            Some(column) => column.within(Shape::Bare),
+            None => json.sql.infix("->>", &path.sql),
+        };
+        let precise = Some(json.sql.infix("->", &path.sql));
+        Operand { field, precise, ..Operand::new(sql, Kind::Any) }
+    }
+
+    /// The type in `CAST(x AS DECIMAL(12, 2))`.
+    fn decimal_size(&mut self, size: &'a TypeSize<'a>) -> Result<DecimalType> {
+        let (precision, scale) = match size {
+            TypeSize::MaxSize(precision) => (self.expr(precision)?, None),
+            TypeSize::TypeSize(precision, scale) => {
+                (self.expr(precision)?, Some(self.expr(scale)?))
+            }
+        };
+        let digits = |size: &Operand| size.sql.as_literal()?.parse::<u8>().ok();
+        let size = digits(&precision).zip(scale.as_ref().map_or(Some(0), digits));
+        // Other dialects allow more digits. A value that needs them overflows.
+        size.and_then(|(precision, scale)| DecimalType::new(precision.min(38), scale))
+            .ok_or_else(|| syntax_error(DecimalType::ADVICE, Some(precision.at)))
     }
 
     fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand> {
@@ -299,9 +334,23 @@ impl<'a> Rewriter<'a> {
             name += &format!("{} ", word.text.to_ascii_uppercase());
         }
         let has = |parts: &str| parts.split(' ').any(|part| name.contains(part));
-        if has("BOOL") && !inner.kind.is_numeric() {
-            self.charge(inner.sql.len())?;
-            inner.sql = format!("iif(lower({0}) IN ('true', 't', 'yes', 'y'), 1, {0})", inner.sql);
+        let size = target.and_then(|target| target.size.as_ref());
+        match (name.trim_end(), size, inner.kind) {
+            ("DECIMAL" | "NUMERIC", None, Kind::Decimal) => return Ok(inner),
+            ("DECIMAL", ..) | ("NUMERIC", Some(_), _) => {
+                self.learned.needs_digits |= inner.is_exported && inner.kind == Kind::Any;
+                let to = size.map_or(Ok(DecimalType::UNSIZED), |size| self.decimal_size(size))?;
+                return decimals::cast(&inner, to);
+            }
+            (.., Kind::Decimal) if has("INT") => {
+                inner.sql = call!("kimberlite_decimal_integer", inner.sql);
+            }
+            _ if has("BOOL") && !inner.kind.is_numeric() => {
+                self.charge(inner.sql.size())?;
+                let is_true = sql!("lower({}) IN ('true', 't', 'yes', 'y')", &inner.sql);
+                inner.sql = call!("iif", is_true, "1", inner.sql);
+            }
+            _ => {}
         }
         let is_time = matches!(inner.kind, Kind::Time { .. });
         let number = if is_time { inner.kind } else { NUMBER };
@@ -314,7 +363,7 @@ impl<'a> Rewriter<'a> {
             () if has("REAL FLOA DOUB") => ("REAL", number),
             () => ("NUMERIC", number),
         };
-        let cast = Operand::new(format!("CAST({} AS {declared_type})", inner.sql), kind);
+        let cast = Operand::new(inner.sql.cast(declared_type), kind);
         let value_type =
             if kind.is_numeric() { inner.value_type.cast() } else { ValueType::Unknown };
         let cast = Operand { value_type, ..cast.scaled_like([&inner]) };
@@ -324,16 +373,17 @@ impl<'a> Rewriter<'a> {
 
     fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
         let query = self.select(select, Usage::Value)?;
-        let value = |sql, Column { value, .. }: &Column| Operand {
+        let value = |sql: Sql, Column { value, .. }: &Column| Operand {
             declared_type: value.declared_type,
             value_type: value.value_type,
             ..Operand::new(sql, value.kind).scaled_like([value])
         };
         let mut operand = value(self.scalar_subquery(&query), &query.columns[0]);
         if query.columns.len() > 1 {
-            self.charge(query.columns.len() * query.sql.len())?;
-            let field =
-                |c: &Column| value(format!("(SELECT {} FROM ({}))", c.value.sql, query.sql), c);
+            self.charge(query.columns.len() * query.sql.size())?;
+            let field = |c: &Column| {
+                value(sql!("SELECT {} FROM ({})", &c.value.sql, &query.sql).subquery(), c)
+            };
             operand.fields = query.columns.iter().map(field).collect();
         }
         Ok(operand)
@@ -348,21 +398,19 @@ impl<'a> Rewriter<'a> {
 }
 
 fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
-    let sql = format!("({} {})", keywords(&operator), inner.sql);
-    match (operator, inner.kind) {
-        (UnaryOperator::Positive, kind) if kind != Kind::Integer => {
+    let sql = sql!("({} {})", keywords(&operator), &inner.sql);
+    let number = Operand { is_constant: inner.is_constant, ..Operand::new(&sql, NUMBER) };
+    match (operator, inner.decimal_type()) {
+        (UnaryOperator::Positive, _) if inner.kind != Kind::Integer => {
             Operand { sql, declared_type: "", data_of: None, ..inner }
         }
-        _ => Operand {
-            is_constant: inner.is_constant,
-            value_type: match operator {
-                UnaryOperator::Negative => {
-                    ValueType::constant(-1.0, true).arithmetic('*', inner.value_type)
-                }
-                _ => ValueType::Unknown,
-            },
-            ..Operand::new(sql, NUMBER)
+        (UnaryOperator::Negative, Some(own)) => decimals::negated(&inner, own),
+        (UnaryOperator::Negative, None) => Operand {
+            value_type: ValueType::constant(-1.0, true).arithmetic("*", inner.numeric_type()),
+            exact: inner.exact.map(Decimal::negated),
+            ..number
         },
+        _ => Operand { value_type: ValueType::Whole, ..number },
     }
 }
 

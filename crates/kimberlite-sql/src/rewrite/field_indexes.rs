@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::operand::{Kind, Operand};
 use super::state::Rewriter;
-use crate::planner::{IndexedField, Seek, Sought};
+use crate::tree::{ColumnInfo, IndexedField, Seek, Shape, Sought, Sql, sql};
 
 impl Rewriter<'_> {
     /// The field at a constant path of an operand, if each table that it comes from has an index.
@@ -13,7 +13,7 @@ impl Rewriter<'_> {
         tables.iter().all(|table| self.catalog.has_field_index(table, path)).then_some(())?;
         let path = self.catalog.path_column(path)?;
         // A subquery may have to store this column, and the value is shorter than the event.
-        let own = data.path_prefix.as_ref().map(|prefix| format!("{prefix}{path}"));
+        let own = path_column(data, path);
         Some(IndexedField { column: own.unwrap_or(data.sql.clone()), path, is_integer: false })
     }
 
@@ -21,19 +21,20 @@ impl Rewriter<'_> {
     /// sought values.
     pub(super) fn note_seek(
         &mut self,
-        condition: &str,
+        condition: &mut Sql,
         operand: &Operand,
-        compared: &str,
+        compared: &Sql,
         sought: Sought,
     ) {
         if let Some(field) = operand.field.clone().filter(|_| keeps_key(operand, compared)) {
-            self.seeks.entry(condition.to_string()).or_default().push(Seek { field, sought });
+            condition.meaning_mut().seeks.push(Seek { field, sought });
+            self.has_seeks = true;
         }
     }
 
     /// A parameter that may equal an indexed field has one plan for each [`super::StringForm`].
     pub(super) fn note_sought_string(&mut self, field: &Operand, value: &Operand) {
-        let is_parameter = value.string.is_some() && value.sql.starts_with('?');
+        let is_parameter = value.string.is_some() && value.sql.as_parameter().is_some();
         let is_untyped = field.field.is_some() && field.kind == Kind::Any;
         // The plan contains a local time as a literal, and a form does not show a stated offset.
         let is_local = value.utc_offset.is_some()
@@ -45,23 +46,33 @@ impl Rewriter<'_> {
     pub(super) fn export_field(
         &mut self,
         parts: &[&Operand],
-        lists: &mut [Vec<String>],
+        lists: &mut [Vec<Sql>],
     ) -> Option<IndexedField> {
         let fields: Vec<_> = parts.iter().map(|part| part.field.as_ref()).collect::<Option<_>>()?;
         let path = Some(fields[0].path).filter(|path| fields.iter().all(|it| it.path == *path))?;
         let column = self.unique_name("field");
         for (field, list) in fields.iter().zip(lists) {
-            list.push(format!("{} AS {column}", field.column));
+            list.push(sql!("{} AS {}", &field.column, &column));
         }
-        Some(IndexedField { column, path, is_integer: fields.iter().any(|it| it.is_integer) })
+        Some(IndexedField {
+            column: column.into(),
+            path,
+            is_integer: fields.iter().any(|it| it.is_integer),
+        })
     }
 }
 
 /// Whether a comparison uses an operand as it is, or converts it in a way that keeps its key.
-pub(super) fn keeps_key(Operand { sql, .. }: &Operand, compared: &str) -> bool {
-    compared == sql
-        || compared == format!("kimberlite_certain({sql})")
-        || compared == format!("CAST({sql} AS TEXT)")
+pub(super) fn keeps_key(Operand { sql, .. }: &Operand, compared: &Sql) -> bool {
+    let is_harmless = compared.function() == Some("kimberlite_certain")
+        || *compared.shape() == Shape::Cast("TEXT");
+    compared == sql || is_harmless && compared.children()[0] == *sql
+}
+
+/// The column in which the table of `data` returns the JSON path with this number.
+pub(super) fn path_column(data: &Operand, number: usize) -> Option<Sql> {
+    let table = &data.paths_of.as_ref()?.as_column()?.table;
+    Some(Sql::column(table, &format!("kimberlite_{number}"), ColumnInfo::PLAIN))
 }
 
 /// The tables whose `data` a subquery's result repeats.

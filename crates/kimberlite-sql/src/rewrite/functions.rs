@@ -1,19 +1,20 @@
 //! Function calls and windows.
 
 use sqlite3_parser::ast::{
-    Distinctness, Expr, FrameBound, FunctionCallOrder, FunctionTail, Over, SortedColumn, Window,
-    WindowDef,
+    Distinctness, Expr, FrameBound, FrameMode, FunctionCallOrder, FunctionTail, Over, SortedColumn,
+    Window, WindowDef,
 };
 
 use super::branches::{Choice, sort_key, unify};
 use super::conversion::time_unit_ns;
+use super::decimals;
 use super::expressions::{direction, keywords};
-use super::operand::{Kind, NUMBER, Operand, comma_separated};
+use super::operand::{Kind, NUMBER, Operand, trees};
 use super::state::{Reference, Rewriter};
 use super::types::ValueType;
 use crate::errors::{Result, is_one_of, syntax_error};
-use crate::syntax::quote;
 use crate::time::{Period, TimeZone};
+use crate::tree::{Shape, Sql, call, sql};
 
 /// Listing a function here only makes its comparisons faster.
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
@@ -47,95 +48,133 @@ impl<'a> Rewriter<'a> {
         if name == "date_trunc" {
             complete_truncation(&mut values, at)?;
         }
+        let is_plain = distinctness.is_none() && order.is_none() && tail.is_none();
+        if is_plain
+            && values.iter().any(|value| value.kind == Kind::Decimal)
+            && let Some(result) = decimals::scalar_call(&name, &values)?
+        {
+            return Ok(Operand { label: format!("{name}(…)"), ..result });
+        }
         let (kind, collation) = (result_kind(&name, &values), self.collation);
-        let nanos_sql = nanos_of_date(&name, &values);
+        let mut precise = nanos_of_date(&name, &values);
         let has_constant_arguments = values.iter().all(|value| value.is_constant);
         let value_type = result_type(&name, kind, &values);
         let field = match &values[..] {
             [data, path]
                 if name == "json_extract" && path.string.iter().any(|it| it.starts_with('$')) =>
             {
+                precise = Some(data.sql.infix("->", &path.sql));
                 self.indexed_field(data, path)
             }
             _ => None,
         };
         convert_arguments(&name, &mut values)?;
-        let distinct = if distinctness == Some(Distinctness::Distinct) { "DISTINCT " } else { "" };
-        let mut sql = format!("/*{at}*/{}({distinct}{}", quote(&name), comma_separated(&values));
+        let (label, mut called) = (format!("{name}(…)"), name.clone());
+        let finish_decimal = decimals::aggregate_call(&mut called, &mut values);
+        let mut list = trees(&values);
         if arguments.is_none() {
-            sql.push('*');
+            list.push("*".into());
             let level = self.scopes.len().saturating_sub(1);
             self.references.push(Reference { name: "*".into(), level, ..Reference::default() });
         }
+        let mut list = match distinctness {
+            Some(Distinctness::Distinct) => vec![sql!("DISTINCT {}", Sql::list(", ", list))],
+            _ => list,
+        };
         if let Some(FunctionCallOrder::SortList(terms)) = order {
-            sql += &self.order_by(terms)?;
+            list = vec![sql!("{}{}", Sql::list(", ", list), self.order_by(terms)?.0)];
         }
-        sql.push(')');
-        if let Some(condition) = tail.and_then(|tail| tail.filter_clause) {
-            sql += &format!(" FILTER (WHERE {})", self.expr(condition)?.sql);
-        }
-        match tail.and_then(|tail| tail.over_clause) {
-            Some(Over::Name(name)) => {
-                sql += &format!(" OVER {}", self.statement.name(name.0).written)
-            }
-            Some(Over::Window(window)) => sql += &format!(" OVER {}", self.window(window)?),
-            None => {}
-        }
+        let sql = self.call_tail(Sql::user_call(called, list, at), tail)?;
         self.collation = collation;
+        if let Some(finish) = finish_decimal {
+            return Ok(Operand { label, ..finish(sql) });
+        }
         values.retain(|_| {
             !is_one_of(&name, DATE_FUNCTIONS) && !is_one_of(&name, "count date_trunc sign")
         });
-        Ok(Operand {
-            has_constant_arguments,
-            nanos_sql,
-            field,
-            label: format!("{name}(…)"),
-            value_type,
-            ..Operand::new(sql, kind).scaled_like(&values)
-        })
+        let result = Operand::new(sql, kind).scaled_like(&values);
+        Ok(Operand { has_constant_arguments, precise, field, label, value_type, ..result })
     }
 
-    fn order_by(&mut self, terms: &'a [SortedColumn<'a>]) -> Result<String> {
-        let terms = terms.iter().map(|term| {
-            let value = self.expr(&term.expr)?;
-            Ok(sort_key(&value).unwrap_or(value.sql) + &direction(term))
+    /// Adds FILTER and OVER to a call.
+    fn call_tail(&mut self, mut call: Sql, tail: Option<&'a FunctionTail<'a>>) -> Result<Sql> {
+        if let Some(condition) = tail.and_then(|tail| tail.filter_clause) {
+            call = sql!("{} FILTER (WHERE {})", call, self.expr(condition)?.sql);
+        }
+        let window = match tail.and_then(|tail| tail.over_clause) {
+            Some(Over::Name(name)) => self.statement.name(name.0).written.into(),
+            Some(Over::Window(window)) => self.window(window, false)?,
+            None => return Ok(call),
+        };
+        Ok(Sql::new(Shape::Over, vec![call, window]))
+    }
+
+    /// The clause, and its first term.
+    fn order_by(&mut self, terms: &'a [SortedColumn<'a>]) -> Result<(Sql, Operand)> {
+        let mut values = terms.iter().map(|it| self.expr(&it.expr)).collect::<Result<Vec<_>>>()?;
+        let keys = values.iter().zip(terms).map(|(value, term)| {
+            sql!("{}{}", sort_key(value).unwrap_or_else(|| value.sql.clone()), direction(term))
         });
-        Ok(format!(" ORDER BY {}", terms.collect::<Result<Vec<_>>>()?.join(", ")))
+        Ok((sql!(" ORDER BY {}", Sql::list(", ", keys)), values.swap_remove(0)))
     }
 
-    pub(super) fn named_windows(&mut self, windows: &'a [WindowDef<'a>]) -> Result<String> {
+    pub(super) fn named_windows(&mut self, windows: &'a [WindowDef<'a>]) -> Result<Sql> {
         // Windows belong to the result columns, which cannot use each other's aliases.
-        let (aliases, mut sql) = (std::mem::take(&mut self.scope().aliases), String::new());
-        for WindowDef { name, window } in windows {
-            sql += if sql.is_empty() { " WINDOW " } else { ", " };
-            sql += &format!("{} AS {}", self.statement.name(name.0).written, self.window(window)?);
+        let (aliases, mut list) = (std::mem::take(&mut self.scope().aliases), Vec::new());
+        // A window can extend only earlier ones, which need to know its frame.
+        for WindowDef { name, window } in windows.iter().rev() {
+            let name = self.statement.name(name.0);
+            let is_ranged = self.scope().ranged_windows.contains(&name.text.to_ascii_lowercase());
+            list.push(sql!("{} AS {}", name.written, self.window(window, is_ranged)?));
         }
         self.scope().aliases = aliases;
-        Ok(sql)
+        Ok(sql!(" WINDOW {}", Sql::list(", ", list.into_iter().rev())))
     }
 
-    fn window(&mut self, window: &'a Window<'a>) -> Result<String> {
-        let mut sql = String::from("(");
-        sql.extend(window.base.iter().map(|base| self.statement.name(base.0).written));
-        if let Some(terms) = window.partition_by {
-            sql += &format!(" PARTITION BY {}", comma_separated(&self.exprs(terms)?));
+    /// `is_ranged` says whether another window adds a RANGE frame with a distance to this one.
+    fn window(&mut self, window: &'a Window<'a>, mut is_ranged: bool) -> Result<Sql> {
+        is_ranged |= window.frame_clause.as_ref().is_some_and(|frame| {
+            let has_distance = |bound: &FrameBound<'_>| {
+                matches!(bound, FrameBound::Preceding(_) | FrameBound::Following(_))
+            };
+            frame.mode == FrameMode::Range
+                && frame.end.iter().chain([&frame.start]).any(has_distance)
+        });
+        let mut parts = Vec::new();
+        if let Some(base) = window.base.as_ref().map(|base| self.statement.name(base.0)) {
+            self.scope().ranged_windows.extend(is_ranged.then(|| base.text.to_ascii_lowercase()));
+            parts.push(base.written.into());
         }
-        sql.extend(window.order_by.map(|terms| self.order_by(terms)).transpose()?);
+        if let Some(terms) = window.partition_by {
+            parts.push(sql!(" PARTITION BY {}", Sql::list(", ", trees(&self.exprs(terms)?))));
+        }
+        if let Some((clause, first)) = window.order_by.map(|it| self.order_by(it)).transpose()? {
+            // SQLite would ignore the distance.
+            if is_ranged && matches!(first.kind, Kind::Decimal | Kind::Formatted(_)) {
+                let advice = "order by julianday(x) for a date, or by CAST(x * 100 AS INTEGER)";
+                return Err(first.rejected(
+                    "must be an integer or real in",
+                    "a RANGE frame",
+                    advice,
+                ));
+            }
+            parts.push(clause);
+        }
         if let Some(frame) = &window.frame_clause {
             let start = self.frame_bound(&frame.start)?;
             let end =
                 frame.end.as_ref().map_or(Ok("CURRENT ROW".into()), |e| self.frame_bound(e))?;
-            sql += &format!(" {} BETWEEN {start} AND {end}", keywords(&frame.mode));
-            sql.extend(frame.exclude.iter().map(|rows| format!(" EXCLUDE {}", keywords(rows))));
+            parts.push(sql!(" {} BETWEEN {} AND {}", keywords(&frame.mode), start, end));
+            parts.extend(frame.exclude.iter().map(|rows| sql!(" EXCLUDE {}", keywords(rows))));
         }
-        Ok(sql + ")")
+        Ok(Sql::list("", parts).within(Shape::Row))
     }
 
-    fn frame_bound(&mut self, bound: &'a FrameBound<'a>) -> Result<String> {
+    fn frame_bound(&mut self, bound: &'a FrameBound<'a>) -> Result<Sql> {
         Ok(match bound {
-            FrameBound::Preceding(distance) => self.expr(distance)?.sql + " PRECEDING",
-            FrameBound::Following(distance) => self.expr(distance)?.sql + " FOLLOWING",
-            _ => keywords(bound),
+            FrameBound::Preceding(distance) => sql!("{} PRECEDING", self.expr(distance)?.sql),
+            FrameBound::Following(distance) => sql!("{} FOLLOWING", self.expr(distance)?.sql),
+            _ => keywords(bound).into(),
         })
     }
 }
@@ -169,11 +208,11 @@ fn unify_arguments(name: &str, arguments: &mut [Operand]) -> Result<()> {
 fn chosen_argument(name: &str, arguments: &[Operand]) -> Option<Operand> {
     let is_result = is_result(name)?;
     let results = (0..arguments.len()).filter(|index| is_result(*index, arguments.len()));
-    Some(Operand::one_of(String::new(), results.map(|index| &arguments[index])))
+    Some(Operand::one_of(Sql::default(), results.map(|index| &arguments[index])))
 }
 
 fn result_type(name: &str, kind: Kind, arguments: &[Operand]) -> ValueType {
-    let first = arguments.first().map(|first| first.value_type).unwrap_or_default();
+    let first = arguments.first().map(Operand::numeric_type).unwrap_or_default();
     match chosen_argument(name, arguments) {
         Some(chosen) => chosen.value_type,
         None if is_one_of(name, "date_trunc parse_time unixepoch") => kind.own_type(),
@@ -201,12 +240,12 @@ fn result_kind(name: &str, arguments: &[Operand]) -> Kind {
 }
 
 /// The column whose range a condition on `date(time)` selects.
-fn nanos_of_date(name: &str, arguments: &[Operand]) -> Option<String> {
+fn nanos_of_date(name: &str, arguments: &[Operand]) -> Option<Sql> {
     let (time, modifiers) = arguments.split_first().filter(|_| name == "date")?;
     let is_plain = modifiers.iter().all(|modifier| modifier.string.as_deref() == Some("unixepoch"));
     match time.kind {
         Kind::Time { nanos: true } if is_plain => time.table_column.map(|_| time.sql.clone()),
-        Kind::Time { .. } if is_plain => time.nanos_sql.clone(),
+        Kind::Time { .. } if is_plain => time.nanos().cloned(),
         _ => None,
     }
 }
@@ -214,9 +253,7 @@ fn nanos_of_date(name: &str, arguments: &[Operand]) -> Option<String> {
 fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
     let time = usize::from(name == "strftime");
     if name.starts_with("json_group_") {
-        arguments
-            .iter_mut()
-            .for_each(|value| value.sql = format!("kimberlite_value({})", value.sql));
+        arguments.iter_mut().for_each(|value| value.sql = call!("kimberlite_value", &value.sql));
     } else if let ("strftime", [_, format]) = (name, &arguments[..])
         && format.string.iter().any(|text| text.contains('%'))
     {
@@ -230,7 +267,7 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
             let (zone, value) = (modifiers.remove(0), &arguments[time]);
             check_zone(&zone, name)?;
             let unit_ns = time_unit_ns(value).unwrap_or(0);
-            let sql = format!("kimberlite_local({}, {}, {unit_ns})", value.sql, zone.sql);
+            let sql = call!("kimberlite_local", &value.sql, zone.sql, unit_ns);
             arguments[time] = Operand::new(sql, Kind::Any);
         }
         // SQLite returns NULL for an unknown modifier, so a condition would match nothing.
@@ -246,7 +283,7 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
             modifiers.retain(|m| !is(m, "unixepoch auto") && (is_local || !is(m, "utc")));
             match nanos {
                 true => to_moment(&mut arguments[time]),
-                false => arguments[time].sql += ", 'unixepoch'",
+                false => modifiers.insert(0, Operand::new("'unixepoch'", Kind::Any)),
             }
         } else if !modifiers.iter().any(|modifier| is(modifier, "unixepoch auto julianday")) {
             to_moment(&mut arguments[time]);
@@ -266,7 +303,7 @@ fn check_zone(zone: &Operand, function: &str) -> Result<()> {
 /// Validates the arguments of `date_trunc`, and adds the default zone and the time's unit.
 fn complete_truncation(arguments: &mut Vec<Operand>, at: usize) -> Result<()> {
     if arguments.len() == 2 {
-        arguments.push(Operand::new("'UTC'".into(), Kind::Any));
+        arguments.push(Operand::new("'UTC'", Kind::Any));
     }
     let [period, time, zone] = &arguments[..] else {
         return Err(syntax_error(
@@ -279,7 +316,7 @@ fn complete_truncation(arguments: &mut Vec<Operand>, at: usize) -> Result<()> {
     }
     check_zone(zone, "date_trunc")?;
     let unit_ns = time_unit_ns(time).unwrap_or(0);
-    arguments.push(Operand::new(unit_ns.to_string(), NUMBER));
+    arguments.push(Operand::new(unit_ns, NUMBER));
     Ok(())
 }
 
@@ -287,7 +324,7 @@ fn complete_truncation(arguments: &mut Vec<Operand>, at: usize) -> Result<()> {
 fn to_moment(time: &mut Operand) {
     if let Some(scale) = Operand::default().scaled_like([&*time]).scale {
         let per_second = if scale.0.is_finite() { scale.0 } else { 0.0 };
-        time.sql = format!("kimberlite_moment({}, {per_second:e})", time.sql);
+        time.sql = call!("kimberlite_moment", &time.sql, format!("{per_second:e}"));
     }
 }
 

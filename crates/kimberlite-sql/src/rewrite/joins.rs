@@ -8,13 +8,13 @@ use sqlite3_parser::ast::{
 
 use super::branches::{Choice, unify};
 use super::names::candidates;
-use super::operand::{Operand, comma_separated};
-use super::planning::source_columns;
+use super::operand::{Operand, trees};
 use super::state::{Column, Rank, Reference, Relation, Rewriter, Scope, Usage};
 use super::tables::number_duplicates;
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::interface::{ATTRIBUTE_PREFIX, Comparison};
 use crate::planner::{Join, Source};
+use crate::tree::{Sql, call, sql};
 
 /// SQLite's limit.
 const MAX_JOINED_TABLES: usize = 64;
@@ -54,18 +54,19 @@ impl<'a> Rewriter<'a> {
         Ok(())
     }
 
-    pub(super) fn table_call(&mut self, table: &str, arguments: &'a [Expr<'a>]) -> Result<String> {
-        let mut arguments = self.exprs(arguments)?;
+    pub(super) fn table_call(&mut self, table: &Sql, arguments: &'a [Expr<'a>]) -> Result<Sql> {
+        let operands = self.exprs(arguments)?;
+        let mut arguments = trees(&operands);
         // These functions make SQLite read bytes as JSON text, and skip malformed events.
-        arguments[0].sql = match (table, &arguments[..]) {
-            ("json_each", [_] | [_, Operand { is_constant: true, .. }]) => {
-                format!("kimberlite_elements({})", comma_separated(&arguments))
+        arguments[0] = match (table.function(), &operands[..]) {
+            (_, []) => return Ok(table.clone()),
+            (None, _) => return Ok(sql!("{}{}", table, Sql::row(arguments))),
+            (Some("json_each"), [_] | [_, Operand { is_constant: true, .. }]) => {
+                Sql::call("kimberlite_elements", arguments.clone())
             }
-            (_, []) => return Ok(table.to_string()),
-            ("json_each" | "json_tree", [json, ..]) => format!("kimberlite_document({})", json.sql),
-            (_, [first, ..]) => first.sql.clone(),
+            (Some(_), [json, ..]) => call!("kimberlite_document", &json.sql),
         };
-        Ok(format!("{table}({})", comma_separated(&arguments)))
+        Ok(Sql::new(table.shape().clone(), arguments))
     }
 
     fn joined_tables(
@@ -127,7 +128,7 @@ impl<'a> Rewriter<'a> {
 
     /// The columns of a natural join, and guards for the attributes that it leaves out. It uses an
     /// attribute that one side selects by name, or that is all that the sides have in common.
-    fn natural(&self, left: &[Column], right: &[Column]) -> (Vec<(String, usize)>, Vec<String>) {
+    fn natural(&self, left: &[Column], right: &[Column]) -> (Vec<(String, usize)>, Vec<Sql>) {
         let (mut shared, mut unclear, mut guards) = (Vec::new(), Vec::new(), Vec::new());
         for b in right.iter().filter(|column| !column.is_merged) {
             let found = candidates(left, None, &b.name).into_iter().map(|index| &left[index]);
@@ -143,11 +144,11 @@ impl<'a> Rewriter<'a> {
         let has_others = !shared.is_empty();
         unclear.retain(|_| !shared.iter().any(|(name, _)| is_one_of(name, "id")));
         for (own, attribute) in unclear {
-            let guard = |test: &str| attribute.guard(test, "use USING or CROSS JOIN") + " ISNULL";
+            let guard = |test| sql!("{} ISNULL", attribute.guard(test, "use USING or CROSS JOIN"));
             // `SELECT 'lab' AS type` may just label the rows.
             match own.literal.as_ref().filter(|_| attribute.name == "type") {
-                Some(label) => guards.push(guard(&format!("= {label}"))),
-                None if has_others => guards.push(guard("NOTNULL")),
+                Some(label) => guards.push(guard(sql!("= {}", label))),
+                None if has_others => guards.push(guard("NOTNULL".into())),
                 None => shared.push((own.name.clone(), 0)),
             }
         }
@@ -162,7 +163,7 @@ impl<'a> Rewriter<'a> {
         join: Join,
         name: &str,
         at: usize,
-    ) -> Result<String> {
+    ) -> Result<Sql> {
         let first = |columns: &[Column]| candidates(columns, None, name).first().copied();
         let (Some(l), Some(r)) = (first(left), first(right)) else {
             let message = format!("cannot join using column {name}: it is not in both tables");
@@ -175,7 +176,7 @@ impl<'a> Rewriter<'a> {
         let value = match join {
             Join::Full => {
                 unify(&mut [&mut a, &mut b], Choice::Conditional)?;
-                Operand::one_of(format!("coalesce({}, {})", a.sql, b.sql), [&a, &b].into_iter())
+                Operand::one_of(call!("coalesce", &a.sql, &b.sql), [&a, &b].into_iter())
             }
             Join::Right => b,
             _ => a,
@@ -198,7 +199,7 @@ impl<'a> Rewriter<'a> {
             SelectTable::Select(select, alias) => {
                 let mut query = self.select(select, Usage::Table(None))?;
                 number_duplicates(&mut query.columns);
-                (Relation { sql: format!("({})", query.sql), ..query }, None, alias, None)
+                (Relation { sql: query.sql.subquery(), ..query }, None, alias, None)
             }
             SelectTable::Sub(from, alias) => {
                 (self.nested(|r| r.nested_join(from))?, None, alias, None)
@@ -206,18 +207,12 @@ impl<'a> Rewriter<'a> {
         };
         let name = alias.as_ref().map(|(As::As(alias) | As::Elided(alias))| alias).or(name);
         let name = name.map(|name| self.statement.name(name.0).text);
-        let columns = source_columns(&table.columns);
         let alias = self.qualify(&mut table.columns, name.as_deref())?;
         if name.is_some() {
             table.columns.retain(|column| !column.is_merged);
         }
-        let source = Source {
-            sql: table.sql,
-            alias,
-            columns,
-            estimate: table.estimate,
-            ..Source::default()
-        };
+        let source =
+            Source { sql: table.sql, alias, estimate: table.estimate, ..Source::default() };
         Ok((Piece { source, arguments: arguments.unwrap_or_default(), on: None }, table.columns))
     }
 
@@ -237,11 +232,9 @@ impl<'a> Rewriter<'a> {
             column.alias = self.unique_name("");
             column.value = self.export(&[column], &mut lists);
         }
-        Ok(Relation {
-            sql: format!("(SELECT {}{})", lists[0].join(", "), from.sql),
-            columns,
-            ..from
-        })
+        let [list] = lists;
+        let sql = sql!("SELECT {}{}", Sql::list(", ", list), &from.sql).subquery();
+        Ok(Relation { sql, columns, ..from })
     }
 }
 

@@ -1,9 +1,10 @@
-//! Resolves names and generates SQL in one walk of the syntax tree.
+//! Resolves names and types in one walk of the syntax, which builds the statement's `tree`.
 //!
 //! `select`, `tables` and `joins` build scopes, which `names` searches. `expressions` and
 //! `functions` infer each operand's kind, and `branches` unifies the types of alternatives.
 //! `comparisons` reduces BETWEEN, IN, CASE and row values to pairs of operands, and `coercion`
-//! decides how each pair is compared. `planning` passes each SELECT to the join planner.
+//! decides how each pair is compared. `decimals` has the rules for exact numbers, and `planning`
+//! passes each SELECT to the join planner.
 
 mod arithmetic;
 mod branches;
@@ -12,6 +13,7 @@ mod comparisons;
 mod conversion;
 mod counts;
 mod days;
+mod decimals;
 mod describe;
 mod expressions;
 mod field_indexes;
@@ -36,6 +38,7 @@ pub use self::coercion::StringForm;
 use self::state::{Hints, Rewriter, Usage};
 use crate::interface::{Catalog, Plan};
 use crate::syntax::{Statement, unquote};
+use crate::tree::{render, sql};
 
 /// A longer statement, or one with a view, could be nested too deeply for the caller's stack.
 const MAX_INLINE_TOKENS: usize = 128;
@@ -86,17 +89,20 @@ fn rewrite(
         let detail = format!("params holds {given} values; the statement takes {expected}");
         return Err(Error::invalid(detail));
     }
+    let mut plan = rewriter.plan;
     if statement.is_describe {
-        let plan = describe::describe(query.columns.iter().map(|c| (&*c.name, &c.value)));
-        let Plan { interpreted_strings, views, .. } = rewriter.plan;
-        return Ok(Plan { interpreted_strings, views, ..plan });
+        let Plan { interpreted_strings, views, .. } = plan;
+        plan = Plan { interpreted_strings, views, is_describe: true, ..Plan::default() };
+        query.sql = describe::describe(query.columns.iter().map(|c| (&*c.name, &c.value)));
     } else if is_explain {
-        let sql = format!("EXPLAIN QUERY PLAN {}", query.sql);
-        return Ok(Plan { sql, is_count: false, ..rewriter.plan });
+        (query.sql, plan.is_count) = (sql!("EXPLAIN QUERY PLAN {}", query.sql), false);
+    } else {
+        let columns = query.columns.into_iter().map(|column| Column {
+            name: column.name,
+            declared_type: describe::declared_type(&column.value),
+        });
+        (plan.columns, plan.warnings) = (columns.collect(), Vec::new());
     }
-    let columns = query.columns.into_iter().map(|column| Column {
-        name: column.name,
-        declared_type: describe::declared_type(&column.value),
-    });
-    Ok(Plan { sql: query.sql, columns: columns.collect(), warnings: Vec::new(), ..rewriter.plan })
+    render(&query.sql, &mut plan);
+    Ok(plan)
 }

@@ -13,6 +13,7 @@ use super::state::{Column, Rank, Reference, Rewriter, Scope};
 use super::types::ValueType;
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::syntax::quote;
+use crate::tree::{Shape, Sql, call, sql};
 
 fn ambiguous(name: &str, at: usize) -> Error {
     syntax_error(&format!("ambiguous column name: {name}; qualify it with its table"), Some(at))
@@ -48,10 +49,10 @@ impl Column {
     }
 
     /// SQL that is NULL, but fails as ambiguous if this attribute passes `test` in any event.
-    pub(super) fn guard(&self, test: &str, advice: &str) -> String {
+    pub(super) fn guard(&self, test: Sql, advice: &str) -> Sql {
         let (stream, Column { name, stored, .. }) = (quote(&self.stream), self);
-        let error = format!("kimberlite_fail('ambiguous column name: {name}; {advice}')");
-        format!("(SELECT {error} FROM main.{stream} WHERE {stored} {test})")
+        let error = call!("kimberlite_fail", format!("'ambiguous column name: {name}; {advice}'"));
+        sql!("SELECT {} FROM main.{} WHERE {} {}", error, stream, *stored, test).subquery()
     }
 }
 
@@ -71,13 +72,13 @@ impl<'a> Rewriter<'a> {
         self.charge(self.scopes.iter().map(|s| 1 + s.columns.len() + s.aliases.len()).sum())?;
         let (table, name) = (table.as_ref().map(|t| &*t.text), name.text.to_ascii_lowercase());
         if let Some((value, name)) = self.find(self.scopes.len(), table, &name, at)? {
-            self.charge(value.sql.len() + name.len())?;
+            self.charge(value.sql.size() + name.len())?;
             return Ok((Operand { label, at, ..value }, Some(name)));
         }
         if is_one_of(&label, "true false") {
-            let value_type = ValueType::Truth;
+            let truth = Operand::new(Sql::leaf(Shape::Literal(name)), NUMBER);
             return Ok((
-                Operand { is_constant: true, value_type, ..Operand::new(name, NUMBER) },
+                Operand { is_constant: true, value_type: ValueType::Truth, ..truth },
                 None,
             ));
         }
@@ -117,10 +118,10 @@ impl<'a> Rewriter<'a> {
             false => second.is_some_and(|second| second.rank == Rank::Attribute),
         };
         if is_attribute && is_contested && self.hints.names.outer_names.contains(name) {
-            let guard = column.guard("NOTNULL", "qualify it with its table");
+            let guard = column.guard("NOTNULL".into(), "qualify it with its table");
             let mut outer = self.find(level, table, name, at)?;
             if let Some((value, _)) = outer.as_mut().filter(|_| is_outer.is_none()) {
-                let sql = format!("coalesce({guard}, {})", value.sql);
+                let sql = call!("coalesce", guard, &value.sql);
                 *value = Operand::one_of(sql, [&*value].into_iter());
             }
             return Ok(outer);

@@ -6,10 +6,10 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::types::ValueType;
 use crate::column_type::ColumnType;
+use crate::decimal::{Decimal, DecimalType};
 use crate::interface::SortType;
-use crate::planner::IndexedField;
-use crate::syntax::is_volatile;
 use crate::time::{ParsedTime, TimeForm, TimeScale};
+use crate::tree::{IndexedField, Sql, Trait};
 
 /// What an expression's values are, unless they are NULL.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -22,6 +22,8 @@ pub(super) enum Kind {
     Integer,
     /// A computed number, or a constant and what it would mean as a time.
     Number(TimeForm),
+    /// A string with the digits of a [`ValueType::Decimal`].
+    Decimal,
     /// A string attribute, such as `subject`.
     Label,
     Bytes,
@@ -63,10 +65,11 @@ impl Kind {
     }
 }
 
+/// An expression's tree, and its type.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Operand {
     /// Safe to use with any operator, without parentheses.
-    pub(super) sql: String,
+    pub(super) sql: Sql,
     pub(super) kind: Kind,
     /// The type of a table's column or a CAST.
     pub(super) declared_type: &'static str,
@@ -75,6 +78,8 @@ pub(super) struct Operand {
     pub(super) has_constant_arguments: bool,
     /// The value of a string constant.
     pub(super) string: Option<String>,
+    /// The value of a numeric literal, or of arithmetic on such literals.
+    pub(super) exact: Option<Decimal>,
     /// The seconds east of UTC that the statement gives a parameter, in case it is used as a time.
     pub(super) utc_offset: Option<i32>,
     /// The collation from a COLLATE clause, and that of a column.
@@ -82,14 +87,14 @@ pub(super) struct Operand {
     pub(super) column_collation: Option<&'static str>,
     /// The column's name, if this reads a table directly or through simple views.
     pub(super) table_column: Option<&'static str>,
-    /// For a table's `data`, the prefix of its columns for JSON paths.
-    pub(super) path_prefix: Option<String>,
+    /// For a table's `data`, that column. The table also has columns for JSON paths.
+    pub(super) paths_of: Option<Sql>,
     /// For the `data` of tables, also through subqueries, their names in lower case.
     pub(super) data_of: Option<Rc<[String]>>,
     /// Set if it has the key of an indexed JSON field.
     pub(super) field: Option<IndexedField>,
-    /// For a time in seconds or its `date`, the column with the same time in nanoseconds.
-    pub(super) nanos_sql: Option<String>,
+    /// The same value before it was rounded; see [`Operand::nanos`] and [`Operand::json`].
+    pub(super) precise: Option<Sql>,
     /// Set if it is computed from a time.
     pub(super) scale: Option<TimeScale>,
     pub(super) value_type: ValueType,
@@ -105,12 +110,12 @@ pub(super) struct Operand {
 }
 
 impl Operand {
-    pub(super) fn new(sql: String, kind: Kind) -> Operand {
-        Operand { sql, kind, ..Operand::default() }
+    pub(super) fn new(sql: impl Into<Sql>, kind: Kind) -> Operand {
+        Operand { sql: sql.into(), kind, ..Operand::default() }
     }
 
     /// An expression that returns one of several others.
-    pub(super) fn one_of<'a>(sql: String, all: impl Iterator<Item = &'a Self> + Clone) -> Self {
+    pub(super) fn one_of<'a>(sql: Sql, all: impl Iterator<Item = &'a Self> + Clone) -> Self {
         let kind = match all.clone().fold(Kind::Null, |kind, choice| kind.or(choice.kind)) {
             Kind::Integer | Kind::Number(_) => NUMBER,
             kind => kind,
@@ -123,6 +128,20 @@ impl Operand {
         });
         let value_type = types.reduce(ValueType::or).unwrap_or_default();
         Operand { value_type, ..Operand::new(sql, kind).scaled_like(all) }
+    }
+
+    /// For a time in seconds or its `date`, the column with the same time in nanoseconds.
+    pub(super) fn nanos(&self) -> Option<&Sql> {
+        self.precise.as_ref().filter(|_| self.kind != Kind::Any)
+    }
+
+    /// For a value from JSON, its JSON text, in which a number has all its digits.
+    pub(super) fn json(&self) -> Option<&Sql> {
+        self.precise.as_ref().filter(|_| self.kind == Kind::Any)
+    }
+
+    pub(super) fn decimal_type(&self) -> Option<DecimalType> {
+        if let ValueType::Decimal(own) = self.value_type { Some(own) } else { None }
     }
 
     /// Whether a view has declared it as text.
@@ -154,7 +173,10 @@ impl Operand {
     /// Its type as an operand of arithmetic.
     pub(super) fn numeric_type(&self) -> ValueType {
         match (self.value_type, self.kind) {
-            (ValueType::Unknown, Kind::Integer | Kind::Number(_)) => ValueType::Number,
+            (ValueType::Unknown, Kind::Integer | Kind::Number(_)) => {
+                let is_whole = self.kind == Kind::Integer || self.declared_type == "INTEGER";
+                if is_whole { ValueType::Whole } else { ValueType::Number }
+            }
             (known, _) => known,
         }
     }
@@ -165,7 +187,9 @@ impl Operand {
             Kind::Time { .. } | Kind::TimeDigits => Some(TimeScale(1.0)),
             Kind::JulianDay => Some(TimeScale::DAYS),
             // The Julian day of 1970-01-01.
-            _ if matches!(&*input.sql, "2440587.5" | "2440588") => Some(TimeScale::DAYS),
+            _ if matches!(input.sql.as_literal(), Some("2440587.5" | "2440588")) => {
+                Some(TimeScale::DAYS)
+            }
             _ => input.scale,
         };
         Operand { scale: inputs.into_iter().filter_map(scale).reduce(TimeScale::or), ..self }
@@ -179,21 +203,21 @@ impl Operand {
 
     /// Whether evaluating it twice may give different values.
     pub(super) fn is_volatile(&self) -> bool {
-        is_volatile(&self.sql)
+        self.sql.has(Trait::Random)
     }
 
     /// The error for an operand that cannot be used with `other`. It never quotes a value.
     pub(super) fn rejected(&self, problem: &str, other: &str, advice: &str) -> Error {
         let other = if (1..100).contains(&other.len()) { other } else { "the other operand" };
         let rest = format!("{problem} {other}: {advice}");
-        if let Some(number) = self.sql.strip_prefix('?').and_then(|n| n.parse().ok()) {
-            return Error::invalid(format!("parameter {number} {rest}")).with_value(number);
+        if let Some(number) = self.sql.as_parameter() {
+            return Error::invalid(format!("parameter {number} {rest}")).with_value(number.into());
         }
         let detail = format!("the value at byte {} of the statement {rest}", self.at);
         Error::new(ErrorCode::QuerySyntax, detail).with_value(self.at as u64)
     }
 }
 
-pub(super) fn comma_separated(operands: &[Operand]) -> String {
-    operands.iter().map(|operand| &*operand.sql).collect::<Vec<_>>().join(", ")
+pub(super) fn trees(operands: &[Operand]) -> Vec<Sql> {
+    operands.iter().map(|operand| operand.sql.clone()).collect()
 }

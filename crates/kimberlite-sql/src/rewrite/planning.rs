@@ -4,47 +4,36 @@ use super::operand::Operand;
 use super::state::{Column, Relation, Rewriter, Scope};
 use crate::errors::Result;
 use crate::interface::{Comparison, Index};
-use crate::planner::{
-    Block, ColumnFacts, Context, Evaluation, Graph, Rendered, SourceColumn, choose_order,
-    has_constant_part, mentions, render, with_index_hints,
-};
-use crate::syntax::is_volatile;
+use crate::planner::{Block, Context, Graph, Rendered, choose_order, render, with_index_hints};
+use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, Trait, call, sql};
 
 impl Scope {
-    fn defines(&self, name: &str) -> bool {
+    fn has_table(&self, name: &str) -> bool {
         self.block.sources.iter().any(|source| source.alias == name)
-            || self.aliases.iter().any(|alias| alias.value.sql == name)
+    }
+
+    fn defines(&self, name: &str) -> bool {
+        let is_it = |sql: &Sql| matches!(sql.shape(), Shape::Name(own) if own == name);
+        self.has_table(name) || self.aliases.iter().any(|alias| is_it(&alias.value.sql))
     }
 
     /// What is known about a result column with this expression.
-    fn facts(&self, sql: &str) -> ColumnFacts {
+    fn facts(&self, sql: &Sql) -> ColumnFacts {
         let (mut index, mut evaluation) = (Index::None, None);
-        for mention in mentions(sql) {
-            let facts = self.block.column(&mention).facts;
-            index = if mention.text == sql { facts.index } else { index };
-            evaluation = evaluation.max(Some(match mention.text == sql.trim_start_matches('+') {
+        for mention in sql.mentions() {
+            let own = mention.sql.as_column().filter(|column| self.has_table(&column.table));
+            let facts = own.map_or(ColumnInfo::PLAIN, |column| column.info).facts;
+            index = if mention.sql == sql { facts.index } else { index };
+            evaluation = evaluation.max(Some(match mention.sql == sql.with_affinity() {
                 true => facts.evaluation,
                 false => facts.evaluation.max(Evaluation::PerRow),
             }));
         }
         let most = if self.block.sources.len() == 1 { Index::Unique } else { Index::Selective };
-        let evaluation = evaluation.filter(|_| !has_constant_part(sql)).unwrap_or_default();
+        let is_shared = sql.has(Trait::Query) || sql.has(Trait::ConstantPart);
+        let evaluation = evaluation.filter(|_| !is_shared).unwrap_or_default();
         ColumnFacts { index: index.min(most), evaluation }
     }
-}
-
-/// Describes a table's columns before they are qualified and converted.
-pub(super) fn source_columns(columns: &[Column]) -> Vec<(String, SourceColumn)> {
-    let mut all = Vec::new();
-    for Column { value, facts, .. } in columns {
-        let collation = value.column_collation.unwrap_or("BINARY");
-        let column = SourceColumn { declared_type: value.declared_type, collation, facts: *facts };
-        all.push((value.sql.clone(), column));
-        if let Some(nanos) = &value.nanos_sql {
-            all.push((nanos.clone(), SourceColumn { declared_type: "INTEGER", ..column }));
-        }
-    }
-    all
 }
 
 impl Rewriter<'_> {
@@ -54,33 +43,37 @@ impl Rewriter<'_> {
         &mut self,
         scope: &Scope,
         results: &mut [Column],
-        clauses: &mut [String],
+        clauses: &mut [Sql],
     ) -> Result<Relation> {
         let (sql, tables) = (scope.block.sql(), scope.block.sources.len());
-        if tables == 0 || tables == 1 && self.queries == 1 && self.seeks.is_empty() {
+        if tables == 0 || tables == 1 && self.queries == 1 && !self.has_seeks {
             return Ok(Relation { sql, ..Relation::default() });
         }
         let mut uses = clauses.to_vec();
         for Column { value, .. } in results.iter_mut() {
-            value.nanos_sql.take_if(|_| !self.hints.needs_nanos);
-            uses.extend([value.sql.clone(), value.nanos_sql.clone().unwrap_or_default()]);
+            if !self.hints.needs_precise(value) {
+                value.precise = None;
+            }
+            uses.extend([value.sql.clone(), value.precise.clone().unwrap_or_default()]);
         }
         let result = |name: &str| results.iter().find(|c| c.alias == name).map(|c| &c.value.sql);
-        let mut bytes = sql.len() + uses.iter().map(String::len).sum::<usize>();
+        let mut bytes = sql.size() + uses.iter().map(Sql::size).sum::<usize>();
         self.charge(bytes * (4 + results.len() / 64))?;
-        bytes +=
-            mentions(&sql).iter().filter_map(|m| result(m.name)).map(String::len).sum::<usize>();
+        let aliases = sql.mentions().into_iter().filter_map(|mention| result(mention.name));
+        bytes += aliases.map(Sql::size).sum::<usize>();
         self.charge(bytes.saturating_mul(4 + scope.columns.len() / 64))?;
         self.catalog.check_deadline()?;
+        self.blocks += 1;
         let context = Context {
-            comparisons: &self.comparisons,
-            memberships: &self.memberships,
-            seeks: &self.seeks,
+            block: self.blocks,
+            is_crowded: &|key| self.catalog.is_crowded(key),
             result: &|name| result(name).cloned(),
             is_outer: &|name| self.scopes.iter().any(|outer| outer.defines(name)),
             varying_ctes: &self.varying_ctes,
         };
-        let hinted = with_index_hints(&scope.block, &context, &mut self.hint_count);
+        let hinted = (self.has_seeks)
+            .then(|| with_index_hints(&scope.block, &context, &mut self.hint_count))
+            .flatten();
         let sql = hinted.as_ref().map_or(sql, Block::sql);
         let graph = Graph::new(hinted.as_ref().unwrap_or(&scope.block), &context);
         let (mut estimate, order) = (graph.estimate(), choose_order(&graph));
@@ -89,34 +82,34 @@ impl Rewriter<'_> {
             [] => Rendered { sql, ..Rendered::default() },
             steps => render(&graph, steps, &mut uses, &mut self.plan.lookups),
         };
-        self.plan.warnings.extend(order.quadratic.iter().map(|alias| {
-            format!("QUADRATIC: no equality finds the rows of {alias}, so each outer row reads all")
-        }));
-        let starts: Vec<String> = order.starts.iter().map(|alias| format!("{alias}.")).collect();
+        self.plan.warnings.extend(order.warnings);
+        self.plan.has_avoidable_index |= order.has_avoidable_index;
+        let starts = order.starts;
+        let is_first = |sql: &Sql| sql.as_column().is_some_and(|it| starts.contains(&it.table));
         let (new_clauses, values) = uses.split_at_mut(clauses.len());
         clauses.swap_with_slice(new_clauses);
         for (Column { value, facts, .. }, new) in results.iter_mut().zip(values.chunks_mut(2)) {
             *facts = scope.facts(&value.sql);
-            if !starts.iter().any(|table| value.sql.starts_with(table)) {
+            if !is_first(&value.sql) {
                 facts.index = Index::None;
             }
             let column = value.field.as_ref().map_or(&value.sql, |field| &field.column);
-            if !starts.iter().any(|table| column.starts_with(table)) {
+            if !is_first(column) {
                 value.forget_index();
             }
             value.sql = std::mem::take(&mut new[0]);
-            value.nanos_sql = Some(std::mem::take(&mut new[1])).filter(|sql| !sql.is_empty());
+            value.precise = Some(std::mem::take(&mut new[1])).filter(|sql| !sql.is_empty());
         }
         Ok(Relation { sql, estimate, outer_probes, columns: Vec::new() })
     }
 
     /// How often `sql` uses something that changes with the rows of the open scopes.
-    fn outer_uses(&self, sql: &str) -> usize {
+    fn outer_uses(&self, sql: &Sql) -> usize {
         let is_outer = |name: &str| {
             self.scopes.iter().any(|scope| scope.defines(name))
                 || self.varying_ctes.iter().any(|cte| cte == name)
         };
-        mentions(sql).iter().filter(|mention| is_outer(mention.name)).count()
+        sql.mentions().iter().filter(|mention| is_outer(mention.name)).count()
     }
 
     /// Adds `x = y` to the subquery of a condition `x IN (SELECT y …)` if that runs for each `x`
@@ -131,10 +124,10 @@ impl Rewriter<'_> {
             return Ok(false);
         };
         let sql = scope.block.sql();
-        let (used, needed) = (mentions(&sql), mentions(&sought.sql));
-        self.charge(sql.len() + used.len() * needed.len())?;
+        let (used, needed) = (sql.mentions(), sought.sql.mentions());
+        self.charge(sql.size() + used.len() * needed.len())?;
         let is_plain = |side: &Operand| {
-            side.fields.is_empty() && !side.is_volatile() && !mentions(&side.sql).is_empty()
+            side.fields.is_empty() && !side.is_volatile() && side.sql.has_mentions()
         };
         let is_correlated = needed.iter().all(|a| used.iter().any(|b| a.name == b.name));
         if !(is_correlated && is_plain(&sought) && is_plain(value)) {
@@ -143,23 +136,23 @@ impl Rewriter<'_> {
         let mut condition = self.compare(&sought, Comparison::Equal, value)?;
         if is_negated {
             // A NULL on either side also keeps NOT IN from being true.
-            let Some(compared) = self.comparisons.get(&condition) else { return Ok(false) };
-            let [x, y] = &compared.sides;
-            condition = format!("({condition} OR (({x} ISNULL) OR ({y} ISNULL)))");
+            let Some(compared) = condition.compared() else { return Ok(false) };
+            let [x, y] = compared.sides.each_ref().map(|side| sql!("({} ISNULL)", side));
+            condition = condition.infix("OR", x.infix("OR", y));
         }
         scope.block.filter.push(condition);
         Ok(true)
     }
 
     /// Notes whether a common table expression that has just been resolved is correlated.
-    pub(super) fn finish_cte(&mut self, alias: String, sql: &str) {
+    pub(super) fn finish_cte(&mut self, alias: String, sql: &Sql) {
         self.varying_ctes.retain(|cte| *cte != alias);
         if self.outer_uses(sql) == 0 {
             return;
         }
         self.varying_ctes.push(alias);
         // Its SQL is outside the queries that merely use it, where redirecting would miss it.
-        let used = mentions(sql);
+        let used = sql.mentions();
         for scope in self.scopes.iter_mut().filter(|scope| scope.outside_ctes > 0) {
             if used.iter().any(|mention| scope.defines(mention.name)) {
                 scope.block.sources.iter_mut().for_each(|source| source.is_pinned = true);
@@ -167,27 +160,28 @@ impl Rewriter<'_> {
         }
     }
 
-    /// The SQL of a scalar subquery. If only its keys correlate it, results are reused: comparing
+    /// A scalar subquery. If only its keys correlate it, results are reused: comparing
     /// each order with its region's average would otherwise read the region for every order.
-    pub(super) fn scalar_subquery(&mut self, query: &Relation) -> String {
-        let (sql, probes) = (format!("({})", query.sql), query.outer_probes.join(", "));
+    pub(super) fn scalar_subquery(&mut self, query: &Relation) -> Sql {
+        let (sql, probes) = (query.sql.subquery(), Sql::list(", ", query.outer_probes.clone()));
         let [Column { value: Operand { declared_type, .. }, .. }] = query.columns[..] else {
             return sql;
         };
         if !(1..100).contains(&query.outer_probes.len())
             || query.estimate.is_volatile
-            || is_volatile(&sql)
+            || sql.has(Trait::Random)
             || self.outer_uses(&sql) != self.outer_uses(&probes)
         {
             return sql;
         }
-        let mut recalls = format!("kimberlite_recalls({}, {probes})", self.next_id());
-        if probes.contains(" COLLATE ") {
+        let mut recalls = call!("kimberlite_recalls", self.next_id(), &probes);
+        if probes.has(Trait::Collation) {
             // Outside a subquery, the collation would pass on to the result.
-            recalls = format!("(SELECT {recalls})");
+            recalls = sql!("SELECT {}", recalls).subquery();
         }
-        let sql = format!("iif({recalls}, kimberlite_recalled(), kimberlite_remember({sql}))");
+        let remembered = call!("kimberlite_remember", sql);
+        let sql = call!("iif", recalls, call!("kimberlite_recalled"), remembered);
         // This restores the subquery's affinity.
-        if declared_type.is_empty() { sql } else { format!("CAST({sql} AS {declared_type})") }
+        if declared_type.is_empty() { sql } else { sql.cast(declared_type) }
     }
 }

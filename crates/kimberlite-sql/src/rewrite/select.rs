@@ -6,26 +6,26 @@ use sqlite3_parser::ast::{
 };
 
 use super::branches::{Choice, sort_key, unify};
+use super::decimals::decimal;
 use super::expressions::{direction, keywords, unparenthesized};
 use super::field_indexes::exported_data;
-use super::operand::{Kind, Operand, comma_separated};
+use super::operand::{Kind, Operand, trees};
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
 use super::types::ValueType;
 use crate::errors::{Result, syntax_error, unknown_table};
 use crate::interface::Index;
-use crate::planner::{ColumnFacts, Estimate, Evaluation, inline_alias};
-use crate::syntax::{LIMIT_COMMA, is_same_sql, is_volatile, quote};
-
-/// The name of every aggregate function starts with one of these.
-const AGGREGATES: &str =
-    "avg count group json_group max median min percentile stddev string_agg sum total var";
+use crate::planner::Estimate;
+use crate::syntax::{LIMIT_COMMA, quote};
+use crate::tree::{ColumnFacts, Evaluation, Shape, Sql, Trait, call, sql};
 
 /// One SELECT of a possibly compound query.
 #[derive(Default)]
 struct Arm {
-    /// The SQL before and after the result columns. Planning adds FROM and WHERE to the tail.
-    head: String,
-    tail: String,
+    /// The compound operator before it.
+    operator: String,
+    is_distinct: bool,
+    /// The clauses after the result columns. Planning adds FROM and WHERE.
+    tail: Sql,
     columns: Vec<Column>,
     /// The hidden columns of the tables in `*`.
     hidden: Vec<Column>,
@@ -35,9 +35,7 @@ struct Arm {
 impl Arm {
     /// Whether it may have groups, aggregates or windows. This is valid until it is planned.
     fn combines_rows(&self) -> bool {
-        let is_aggregate = |call: &str| AGGREGATES.split(' ').any(|name| call.starts_with(name));
-        let combines = |sql: &str| sql.contains(" OVER ") || sql.split("*/\"").any(is_aggregate);
-        !self.tail.is_empty() || self.columns.iter().any(|column| combines(&column.value.sql))
+        !self.tail.is_empty() || self.columns.iter().any(|it| it.value.sql.has(Trait::Aggregate))
     }
 }
 
@@ -59,9 +57,12 @@ impl<'a> Rewriter<'a> {
             self.ctes.push(Cte { name: name.text, syntax, visible, depth, alias: None, query });
         }
         let mut query = self.nested(|rewriter| rewriter.compound(select, usage))?;
-        query.sql += &select.limit.map_or(Ok(String::new()), |limit| self.limit(limit))?;
+        if let Some(limit) = select.limit {
+            query.sql.append(self.limit(limit)?);
+        }
         query.estimate.is_materialized |= select.limit.is_some();
-        query.estimate.is_volatile |= is_volatile(&query.sql);
+        query.estimate.has_few_rows |= select.limit.is_some();
+        query.estimate.is_volatile |= query.sql.has(Trait::Random);
         let used = self.ctes.drain(start..).filter_map(|cte| {
             self.varying_ctes.retain(|alias| Some(alias) != cte.alias.as_ref());
             let Estimate { is_projection, is_materialized, is_volatile, .. } = cte.query.estimate;
@@ -75,11 +76,11 @@ impl<'a> Rewriter<'a> {
                 Materialized::Yes => "MATERIALIZED",
                 Materialized::No => "NOT MATERIALIZED",
             };
-            Some(format!("{} AS {hint}({})", cte.alias?, cte.query.sql))
+            Some(sql!("{} AS {}({})", cte.alias?, hint, cte.query.sql))
         });
-        let used: Vec<String> = used.collect();
+        let used: Vec<Sql> = used.collect();
         if !used.is_empty() {
-            query.sql = format!("WITH {} {}", used.join(", "), query.sql);
+            query.sql = sql!("WITH {} {}", Sql::list(", ", used), query.sql);
         }
         self.collation = collation;
         Ok(query)
@@ -90,18 +91,7 @@ impl<'a> Rewriter<'a> {
         self.queries += others.len();
         let mut arms = vec![self.arm(&select.body.select, usage)?];
         if let Usage::Table(Some(index)) = usage {
-            // A recursive reference has the first SELECT's columns, but any values.
-            let column = |column: &Column| {
-                let sql = if column.is_hidden { String::new() } else { column.alias.clone() };
-                let value = Operand::new(sql, column.value.kind.or(Kind::Any));
-                Column {
-                    value: value.scaled_like([&column.value]),
-                    facts: ColumnFacts::default(),
-                    ..column.clone()
-                }
-            };
-            let all = arms[0].columns.iter().chain(&arms[0].hidden);
-            self.ctes[index].query.columns = all.map(column).collect();
+            self.ctes[index].query.columns = recursive_columns(&arms[0]);
         }
         for other in others {
             let word = keywords(&other.operator);
@@ -110,7 +100,7 @@ impl<'a> Rewriter<'a> {
                 let message = format!("the SELECTs of {word} have different numbers of columns");
                 return Err(syntax_error(&message, None));
             }
-            arms.push(Arm { head: format!(" {word} {}", arm.head), ..arm });
+            arms.push(Arm { operator: format!(" {word} "), ..arm });
         }
         let terms = select.order_by.unwrap_or_default().iter();
         let (mut order, positions): (Vec<_>, Vec<_>) =
@@ -121,7 +111,7 @@ impl<'a> Rewriter<'a> {
             && !arm.combines_rows()
             && self.narrow_to_sought(&mut arm.scope, &arm.columns, is_negated)?
         {
-            arm.tail += " LIMIT 1";
+            arm.tail.append(" LIMIT 1");
         }
         let mut planned = self.plan_arm(&mut arms[0], usage, &mut order)?;
         for arm in &mut arms[1..] {
@@ -132,6 +122,7 @@ impl<'a> Rewriter<'a> {
             all.is_volatile |= other.is_volatile;
             all.is_materialized |= other.is_materialized || !keeps_duplicates;
             all.is_projection = false;
+            all.has_few_rows &= other.has_few_rows;
         }
         if usage == Usage::Result
             || self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select))
@@ -141,26 +132,30 @@ impl<'a> Rewriter<'a> {
             self.scopes.pop();
         }
         self.unify_arms(&mut arms)?;
+        let is_recursive = match usage {
+            Usage::Table(Some(index)) => check_recursion(&self.ctes[index], &arms)?,
+            _ => false,
+        };
         let mut query = self.combine(arms, usage, keeps_duplicates)?;
         let terms = select.order_by.unwrap_or_default().iter().zip(positions);
         let mut has_keys = false;
         for (sql, (term, position)) in order.iter_mut().zip(terms).filter(|_| !others.is_empty()) {
             if let Some(key) = position.and_then(|index| sort_key(&query.columns[index].value)) {
-                *sql = format!("{key}{}, {sql}", direction(term));
+                *sql = sql!("{}{}, {}", key, direction(term), &*sql);
                 has_keys = true;
             }
         }
         if has_keys {
             // A compound query cannot sort by an expression, and a recursive one cannot be nested.
-            if matches!(usage, Usage::Table(Some(_))) {
-                let message = "ORDER BY would rank times below strings; convert the other SELECTs \
-                    with unixepoch(x), or sort outside the WITH clause";
+            if is_recursive {
+                let message = "a recursive query cannot be ordered by decimals, or by times mixed \
+                    with strings; sort outside the WITH clause";
                 return Err(syntax_error(message, None));
             }
-            query.sql = format!("SELECT * FROM ({})", query.sql);
+            query.sql = sql!("SELECT * FROM ({})", query.sql);
         }
         if !order.is_empty() {
-            query.sql += &format!(" ORDER BY {}", order.join(", "));
+            query.sql.append(sql!(" ORDER BY {}", Sql::list(", ", order)));
         }
         Ok(Relation { sql: query.sql, columns: query.columns, ..planned })
     }
@@ -178,12 +173,13 @@ impl<'a> Rewriter<'a> {
                     // In the SELECT's own clauses, the alias still means the original value. GROUP
                     // BY would take a bare integer for a position.
                     let original = match column.value.is_constant {
-                        true => format!("ifnull({}, NULL)", column.value.sql),
+                        true => call!("ifnull", &column.value.sql, "NULL"),
                         false => column.value.sql.clone(),
                     };
-                    let uses = arm.tail.len() / column.alias.len().max(1);
-                    self.charge(uses.saturating_mul(original.len()))?;
-                    arm.tail = inline_alias(&arm.tail, &column.alias, &original);
+                    let uses = arm.tail.size() / column.alias.len().max(1);
+                    self.charge(uses.saturating_mul(original.size()))?;
+                    arm.tail =
+                        arm.tail.inline(&|it| (it == column.alias).then(|| original.clone()));
                     column.facts = ColumnFacts::default();
                 }
                 column.value = value;
@@ -193,20 +189,18 @@ impl<'a> Rewriter<'a> {
     }
 
     /// Plans the joins of a SELECT once all uses of its tables are known.
-    fn plan_arm(
-        &mut self,
-        arm: &mut Arm,
-        usage: Usage,
-        order: &mut Vec<String>,
-    ) -> Result<Relation> {
+    fn plan_arm(&mut self, arm: &mut Arm, usage: Usage, order: &mut Vec<Sql>) -> Result<Relation> {
         let width = arm.columns.len();
         if let Usage::Table(_) = usage {
             arm.columns.append(&mut arm.hidden);
         }
-        let is_grouped = arm.combines_rows() || arm.head.contains("DISTINCT");
+        let is_grouped = arm.combines_rows() || arm.is_distinct;
+        let is_total =
+            |it: &Column| it.value.sql.has(Trait::Aggregate) && !it.value.sql.has(Trait::Query);
+        let is_one_row = arm.tail.is_empty() && arm.columns.iter().any(is_total);
         order.push(std::mem::take(&mut arm.tail));
         let mut planned = self.plan_scope(&arm.scope, &mut arm.columns, order)?;
-        arm.tail = std::mem::take(&mut planned.sql) + &order.pop().unwrap_or_default();
+        arm.tail = sql!("{}{}", std::mem::take(&mut planned.sql), order.pop().unwrap_or_default());
         arm.hidden = arm.columns.split_off(width);
         if is_grouped || !matches!(usage, Usage::Table(_)) {
             arm.columns.iter_mut().chain(&mut arm.hidden).for_each(|it| it.value.forget_index());
@@ -216,8 +210,9 @@ impl<'a> Rewriter<'a> {
             (estimate.read, estimate.kept) = (estimate.read / 4.0, estimate.kept / 4.0);
         }
         estimate.is_materialized |= is_grouped;
+        estimate.has_few_rows |= is_one_row;
         estimate.is_projection &=
-            order.is_empty() && !arm.columns.iter().any(|c| c.value.sql.contains("SELECT "));
+            order.is_empty() && !arm.columns.iter().any(|c| c.value.sql.has(Trait::Query));
         Ok(planned)
     }
 
@@ -229,8 +224,8 @@ impl<'a> Rewriter<'a> {
     ) -> Result<Relation> {
         let is_table = matches!(usage, Usage::Table(_));
         for column in arms.iter_mut().flat_map(|arm| &mut arm.columns) {
-            column.value.nanos_sql.take_if(|_| !keeps_duplicates);
             if !keeps_duplicates {
+                column.value.precise = None;
                 column.value.forget_index();
             }
         }
@@ -267,13 +262,13 @@ impl<'a> Rewriter<'a> {
                     false => Operand {
                         explicit_collation: parts[parts.len() - 1].value.explicit_collation,
                         is_exported: false,
-                        nanos_sql: None,
+                        precise: None,
                         ..value
                     },
                 }
             });
-            let is_literal = arms.len() == 1 && first.value.sql.starts_with('\'');
-            let literal = is_literal.then(|| first.value.sql.as_str().into());
+            let literal =
+                Some(first.value.sql.clone()).filter(|it| arms.len() == 1 && it.is_string());
             columns.push(Column { value, facts, literal, ..first.clone() });
         }
         // A name that only a later SELECT has must not resolve to an enclosing query either.
@@ -284,30 +279,32 @@ impl<'a> Rewriter<'a> {
         }
         let arms = arms.iter().zip(lists.into_iter().zip(extras));
         let sql = arms.map(|(arm, (list, extras))| {
-            format!("{}{}{}", arm.head, [list, extras].concat().join(", "), arm.tail)
+            let distinct = if arm.is_distinct { "DISTINCT " } else { "" };
+            let list = Sql::list(", ", list.into_iter().chain(extras));
+            sql!("{}SELECT {}{}{}", &arm.operator, distinct, list, &arm.tail)
         });
-        let sql: String = sql.collect();
-        self.charge(sql.len())?;
+        let sql = Sql::list("", sql);
+        self.charge(sql.size())?;
         Ok(Relation { sql, columns, ..Relation::default() })
     }
 
-    /// Adds a column to each SELECT's result list, followed by its nanoseconds if an enclosing
-    /// query needs them. Returns the column as that query sees it.
-    pub(super) fn export(&mut self, parts: &[&Column], lists: &mut [Vec<String>]) -> Operand {
+    /// Adds a column to each SELECT's result list, followed by its precise form if an enclosing
+    /// query needs that. Returns the column as that query sees it.
+    pub(super) fn export(&mut self, parts: &[&Column], lists: &mut [Vec<Sql>]) -> Operand {
         let (first, id) = (&parts[0].value, self.next_id());
         let values = || parts.iter().map(|part| &part.value);
-        let has_nanos = self.hints.needs_nanos && values().all(|value| value.nanos_sql.is_some());
-        let nanos_sql = has_nanos.then(|| quote(&format!("nanos#{id}")));
+        let has_one_kind = values().all(|value| value.kind == first.kind);
+        let is_precise = has_one_kind && values().all(|value| self.hints.needs_precise(value));
+        let precise = is_precise.then(|| Sql::from(quote(&format!("precise#{id}"))));
         for (Column { value, alias, .. }, list) in parts.iter().zip(&mut *lists) {
-            list.push(format!("{} AS {alias}", value.sql));
-            let nanos = value.nanos_sql.iter().zip(&nanos_sql);
-            list.extend(nanos.map(|(sql, alias)| format!("{sql} AS {alias}")));
+            list.push(sql!("{} AS {}", &value.sql, alias));
+            let named = value.precise.iter().zip(&precise);
+            list.extend(named.map(|(sql, alias)| sql!("{} AS {}", sql, alias)));
         }
         let operands = Vec::from_iter(values());
         let (field, data_of) = (self.export_field(&operands, lists), exported_data(&operands));
         let agrees = values().all(|value| value.declared_type == first.declared_type);
-        let merged = Operand::one_of(parts[0].alias.clone(), values());
-        let has_one_kind = values().all(|value| value.kind == first.kind);
+        let merged = Operand::one_of(Sql::from(&parts[0].alias), values());
         Operand {
             kind: if has_one_kind { first.kind } else { merged.kind },
             declared_type: if agrees { first.declared_type } else { "" },
@@ -318,18 +315,18 @@ impl<'a> Rewriter<'a> {
             is_exported: true,
             field,
             data_of,
-            nanos_sql,
+            precise,
             ..merged
         }
     }
 
     fn arm(&mut self, select: &'a OneSelect<'a>, usage: Usage) -> Result<Arm> {
-        let mut arm = Arm { head: "SELECT ".into(), ..Arm::default() };
+        let mut arm = Arm::default();
         match select {
             OneSelect::Values(rows) => {
                 self.enter(None)?;
                 let values = self.values(rows.iter().map(|row| &row[..]))?;
-                (arm.tail, arm.columns) = (format!(" FROM ({})", values.sql), values.columns);
+                (arm.tail, arm.columns) = (sql!(" FROM ({})", values.sql), values.columns);
             }
             OneSelect::Select {
                 distinctness,
@@ -365,15 +362,19 @@ impl<'a> Rewriter<'a> {
                         let results = arm.columns.iter_mut().map(|column| &mut column.value);
                         self.offer_grouping(filter, results.chain(&mut groups));
                     }
-                    arm.tail += &format!(" GROUP BY {}", comma_separated(&groups));
+                    arm.tail.append(sql!(" GROUP BY {}", Sql::list(", ", trees(&groups))));
                 }
-                arm.tail.extend(having.map(|condition| format!(" HAVING {condition}")));
-                arm.tail += &self.named_windows(window_clause.unwrap_or_default())?;
-                let is_distinct = *distinctness == Some(Distinctness::Distinct);
-                arm.head += if is_distinct { "DISTINCT " } else { "" };
+                if let Some(condition) = having {
+                    arm.tail.append(sql!(" HAVING {}", condition));
+                }
+                if let Some(windows) = window_clause {
+                    arm.tail.append(self.named_windows(windows)?);
+                }
+                arm.is_distinct = *distinctness == Some(Distinctness::Distinct);
                 // A row that stands for several events has no single time in nanoseconds.
-                for column in arm.columns.iter_mut().filter(|_| is_distinct || group_by.is_some()) {
-                    column.value.nanos_sql = None;
+                for Column { value, .. } in &mut arm.columns {
+                    let is_grouped = group_by.is_some() && value.nanos().is_some();
+                    value.precise.take_if(|_| arm.is_distinct || is_grouped);
                 }
             }
         }
@@ -395,17 +396,13 @@ impl<'a> Rewriter<'a> {
         }
         let column = |index: usize| {
             let name = format!("column{}", index + 1);
-            let mut value = Operand::one_of(name.clone(), rows.iter().map(|row| &row[index]));
+            let mut value = Operand::one_of(Sql::from(&name), rows.iter().map(|row| &row[index]));
             value.column_collation = rows[0][index].explicit_collation;
             Column { name, value, alias: self.unique_name(""), ..Column::default() }
         };
         let columns = (0..rows[0].len()).map(column).collect();
-        let rows: Vec<String> = rows.iter().map(|row| comma_separated(row)).collect();
-        Ok(Relation {
-            sql: format!("VALUES ({})", rows.join("), (")),
-            columns,
-            ..Relation::default()
-        })
+        let rows = Sql::list(", ", rows.iter().map(|row| Sql::row(trees(row))));
+        Ok(Relation { sql: sql!("VALUES {}", rows), columns, ..Relation::default() })
     }
 
     fn results(
@@ -430,7 +427,7 @@ impl<'a> Rewriter<'a> {
                     aliases.push(Alias {
                         name: name.clone(),
                         value: Operand {
-                            sql: alias.clone(),
+                            sql: Sql::name(&alias),
                             table_column: None,
                             data_of: None,
                             is_constant: false,
@@ -496,27 +493,30 @@ impl<'a> Rewriter<'a> {
         &mut self,
         term: &'a SortedColumn<'a>,
         arms: &mut [Arm],
-    ) -> Result<(String, Option<usize>)> {
+    ) -> Result<(Sql, Option<usize>)> {
         let (expr, collation) = match unparenthesized(&term.expr) {
             Expr::Collate(inner, name) => {
-                (unparenthesized(inner), format!(" COLLATE {}", self.collation_name(name)?))
+                (unparenthesized(inner), Some(self.collation_name(name)?))
             }
-            expr => (expr, String::new()),
+            expr => (expr, None),
         };
-        let suffix = collation + &direction(term);
+        let sorted = |key: Sql| {
+            let collated = collation.map(|name| key.within(Shape::Collate(name)));
+            sql!("{}{}", collated.unwrap_or(key), direction(term))
+        };
         let is_direct = arms.len() == 1 || matches!(expr, Expr::Literal(Literal::Numeric(_)));
         let is_compound = arms.len() > 1;
         let by_column = |arm: &Arm, index: usize| {
             let key = sort_key(&arm.columns[index].value).filter(|_| !is_compound);
-            (key.unwrap_or_else(|| (index + 1).to_string()) + &suffix, Some(index))
+            (sorted(key.unwrap_or_else(|| (index + 1).into())), Some(index))
         };
         for arm in arms {
-            self.charge(arm.columns.iter().map(|column| column.value.sql.len()).sum())?;
+            self.charge(arm.columns.iter().map(|column| column.value.sql.size()).sum())?;
             if let Expr::Id(name) = expr {
                 let name = self.statement.name(name.0).text;
                 let alias = arm.scope.aliases.iter().find(|a| a.name.eq_ignore_ascii_case(&name));
                 let is_named = |column: &Column| match alias {
-                    Some(alias) => column.alias == alias.value.sql,
+                    Some(alias) => Sql::name(&column.alias) == alias.value.sql,
                     None => column.name.eq_ignore_ascii_case(&name),
                 };
                 if let Some(index) = arm.columns.iter().position(is_named) {
@@ -534,36 +534,63 @@ impl<'a> Rewriter<'a> {
                     (
                         Expr::Literal(_),
                         ValueType::Constant { value: number, is_integer: true, .. },
-                    ) if !value.sql.starts_with('?') => {
+                    ) if value.sql.as_parameter().is_none() => {
                         (number as usize).checked_sub(1).filter(|index| *index < arm.columns.len())
                     }
                     _ => None,
                 };
                 return Ok(match position {
                     Some(index) => by_column(arm, index),
-                    None => (sort_key(&value).unwrap_or(value.sql) + &suffix, None),
+                    None => (sorted(sort_key(&value).unwrap_or(value.sql)), None),
                 });
             }
             let Ok(value) = value else { continue };
-            self.charge(value.sql.len() * arm.columns.len())?;
-            if let Some(index) =
-                arm.columns.iter().position(|c| is_same_sql(&c.value.sql, &value.sql))
-            {
+            self.charge(value.sql.size() * arm.columns.len())?;
+            if let Some(index) = arm.columns.iter().position(|c| c.value.sql == value.sql) {
                 return Ok(by_column(arm, index));
             }
         }
         Err(syntax_error("an ORDER BY term does not match any column in the result set", None))
     }
 
-    pub(super) fn limit(&mut self, limit: &'a Limit<'a>) -> Result<String> {
+    pub(super) fn limit(&mut self, limit: &'a Limit<'a>) -> Result<Sql> {
         let (first, separator) = match &limit.expr {
             Expr::Binary(first, Operator::Or, Expr::Id(id)) if id.0 == LIMIT_COMMA => (*first, ","),
             first => (first, " OFFSET"),
         };
-        let mut sql = format!(" LIMIT {}", self.expr(first)?.sql);
+        let mut sql = sql!(" LIMIT {}", self.expr(first)?.sql);
         if let Some(second) = &limit.offset {
-            sql += &format!("{separator} {}", self.expr(second)?.sql);
+            sql.append(sql!("{} {}", separator, self.expr(second)?.sql));
         }
         Ok(sql)
+    }
+}
+
+/// A recursive reference has the first SELECT's columns, but any values, except for decimals.
+fn recursive_columns(first: &Arm) -> Vec<Column> {
+    let column = |column: &Column| {
+        let sql = if column.is_hidden { Sql::default() } else { Sql::from(&column.alias) };
+        let value = match column.value.decimal_type() {
+            Some(own) => decimal(sql, own),
+            None => Operand::new(sql, column.value.kind.or(Kind::Any)).scaled_like([&column.value]),
+        };
+        Column { value, facts: ColumnFacts::default(), ..column.clone() }
+    };
+    first.columns.iter().chain(&first.hidden).map(column).collect()
+}
+
+/// Returns whether a common table expression reads itself. If so, its decimals must keep the scale
+/// that its [`recursive_columns`] have.
+fn check_recursion(cte: &Cte<'_>, arms: &[Arm]) -> Result<bool> {
+    let own = cte.alias.as_deref().map(Sql::name).unwrap_or_default();
+    let is_recursive = arms.iter().flat_map(|arm| &arm.scope.block.sources).any(|it| it.sql == own);
+    let scale = |column: &Column| column.value.decimal_type().map(|own| own.scale);
+    let mut pairs = cte.query.columns.iter().zip(&arms[0].columns).filter(|_| is_recursive);
+    match pairs.find(|(assumed, found)| scale(assumed).is_some_and(|it| Some(it) != scale(found))) {
+        None => Ok(is_recursive),
+        Some((Column { name, .. }, _)) => {
+            let advice = "gains digits in each step of the recursion; round it to its first scale";
+            Err(syntax_error(&format!("the decimal {name} {advice}"), None))
+        }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
-use std::rc::Rc;
 
 use kimberlite_wire::{Error, ErrorCode, Value};
 use sqlite3_parser::Bump;
@@ -12,8 +11,9 @@ use super::conversion::Conversion;
 use super::operand::Operand;
 use crate::errors::Result;
 use crate::interface::{Catalog, Condition, Plan};
-use crate::planner::{Block, ColumnFacts, Compared, Estimate, Membership, Seek};
+use crate::planner::{Block, Estimate};
 use crate::syntax::{MAX_DEPTH, Statement, quote, too_deep};
+use crate::tree::{ColumnFacts, Sql};
 
 /// Bounds time and memory. A unit is one byte copied or one name compared.
 const MAX_WORK: usize = 128 << 20;
@@ -39,8 +39,8 @@ pub(super) struct Column {
     /// The stream that a hidden column belongs to, and its name there.
     pub(super) stream: String,
     pub(super) stored: &'static str,
-    /// The SQL of the string literal that a subquery selects.
-    pub(super) literal: Option<Rc<str>>,
+    /// The string literal that a subquery selects.
+    pub(super) literal: Option<Sql>,
     /// Its SQL is empty if a compound query could not pass the hidden column on.
     pub(super) value: Operand,
     pub(super) facts: ColumnFacts,
@@ -66,11 +66,11 @@ impl Column {
 /// A table or a query.
 #[derive(Clone, Default)]
 pub(super) struct Relation {
-    pub(super) sql: String,
+    pub(super) sql: Sql,
     pub(super) columns: Vec<Column>,
     pub(super) estimate: Estimate,
     /// The expressions of enclosing queries by which it probes lookups.
-    pub(super) outer_probes: Vec<String>,
+    pub(super) outer_probes: Vec<Sql>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -105,6 +105,8 @@ pub(super) struct Scope {
     pub(super) outside_ctes: usize,
     /// Whether the walk is in an ON or WHERE clause.
     pub(super) is_filtering: bool,
+    /// The named windows, in lower case, that a RANGE frame with a distance extends.
+    pub(super) ranged_windows: HashSet<String>,
 }
 
 /// A resolved use of a column.
@@ -141,7 +143,16 @@ pub(super) struct Cte<'a> {
 pub(super) struct Hints {
     /// Whether a time from a subquery is compared with a fraction of a second.
     pub(super) needs_nanos: bool,
+    /// Whether a JSON value from a subquery becomes a decimal.
+    pub(super) needs_digits: bool,
     pub(super) names: NameHints,
+}
+
+impl Hints {
+    /// Whether a subquery must pass on this value's [`Operand::precise`] form.
+    pub(super) fn needs_precise(&self, value: &Operand) -> bool {
+        self.needs_nanos && value.nanos().is_some() || self.needs_digits && value.json().is_some()
+    }
 }
 
 #[derive(Default, PartialEq)]
@@ -193,12 +204,10 @@ pub(super) struct Rewriter<'a> {
     pub(super) collation: Option<&'static str>,
     pub(super) queries: usize,
     pub(super) table_aliases: HashSet<String>,
-    /// Every comparison so far, by its SQL.
-    pub(super) comparisons: HashMap<String, Compared>,
-    /// Every IN that may join tables, by its SQL.
-    pub(super) memberships: HashMap<String, Membership>,
-    /// The conditions that an index on a field could serve, by their SQL.
-    pub(super) seeks: HashMap<String, Vec<Seek>>,
+    /// Whether an index on a field could serve any condition so far.
+    pub(super) has_seeks: bool,
+    /// How many SELECTs have been planned.
+    pub(super) blocks: usize,
     /// The aliases of common table expressions that are correlated or still being resolved.
     pub(super) varying_ctes: Vec<String>,
     /// The current condition of ON or WHERE.
@@ -236,9 +245,8 @@ impl<'a> Rewriter<'a> {
             collation: None,
             queries: 0,
             table_aliases: HashSet::new(),
-            comparisons: HashMap::new(),
-            memberships: HashMap::new(),
-            seeks: HashMap::new(),
+            has_seeks: false,
+            blocks: 0,
             varying_ctes: Vec::new(),
             condition: None,
             sought: Vec::new(),
@@ -270,7 +278,7 @@ impl<'a> Rewriter<'a> {
 
     pub(super) fn charge_columns(&mut self, columns: &[Column]) -> Result<()> {
         let size =
-            |c: &Column| size_of::<Column>() + c.name.len() + c.table.len() + c.value.sql.len();
+            |c: &Column| size_of::<Column>() + c.name.len() + c.table.len() + c.value.sql.size();
         self.charge(columns.iter().map(size).sum())
     }
 

@@ -8,8 +8,9 @@ use super::operand::{Kind, Operand};
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
 use crate::errors::{Result, is_one_of, syntax_error, unknown_table};
 use crate::interface::ATTRIBUTE_PREFIX;
-use crate::planner::{ColumnFacts, Estimate, Evaluation};
+use crate::planner::Estimate;
 use crate::syntax::quote;
+use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, call, sql};
 
 const JSON_SCHEMA: &str =
     "(key, value, type, atom, id, parent, fullkey, path, json HIDDEN, root HIDDEN)";
@@ -29,7 +30,7 @@ impl<'a> Rewriter<'a> {
                 Default::default()
             }
             json if is_one_of(&json, "json_each json_tree jsonb_each jsonb_tree") => {
-                (json.replace('b', ""), Some(JSON_SCHEMA))
+                (call!(json.replace('b', "")), Some(JSON_SCHEMA))
             }
             folded => {
                 if self.views.open.len() == 1 && !self.plan.view_reads.contains(&folded) {
@@ -38,7 +39,7 @@ impl<'a> Rewriter<'a> {
                 if let Some(view) = self.catalog.view(&name.text) {
                     return self.view(&name.text, name.at, &view);
                 }
-                (format!("main.{}", quote(&name.text)), self.catalog.schema(&name.text, name.at)?)
+                (sql!("main.{}", quote(&name.text)), self.catalog.schema(&name.text, name.at)?)
             }
         };
         let Some(schema) = schema else {
@@ -80,13 +81,13 @@ impl<'a> Rewriter<'a> {
             let has_paths = name == "data" && schema.contains("kimberlite_0");
             let value = Operand {
                 declared_type,
-                nanos_sql,
+                precise: nanos_sql.map(Sql::from),
                 value_type: kind.own_type(),
                 column_collation: Some("BINARY"),
                 table_column: Some(name),
-                path_prefix: has_paths.then(|| "kimberlite_".to_string()),
+                paths_of: has_paths.then(|| stored.into()),
                 data_of: has_paths.then(|| [table.to_ascii_lowercase()].into()),
-                ..Operand::new(stored.to_string(), kind)
+                ..Operand::new(stored, kind)
             };
             let rank = match stored.starts_with(ATTRIBUTE_PREFIX) {
                 true => Rank::Attribute,
@@ -142,7 +143,7 @@ impl<'a> Rewriter<'a> {
         number_duplicates(&mut columns);
         let mut estimate = self.ctes[index].query.estimate;
         estimate.is_materialized |= syntax.materialized == Materialized::Yes;
-        let sql = self.ctes[index].alias.clone().unwrap_or_default();
+        let sql = self.ctes[index].alias.as_deref().map(Sql::name).unwrap_or_default();
         Ok(Relation { sql, columns, estimate, ..Relation::default() })
     }
 
@@ -155,15 +156,22 @@ impl<'a> Rewriter<'a> {
             name => self.unique_name(name),
         };
         self.charge(columns.len() * name.map_or(0, str::len))?;
-        for Column { table, value, .. } in columns.iter_mut() {
-            name.inspect(|name| *table = name.to_string());
-            let field = value.field.as_mut().map(|field| &mut field.column);
-            let optional = [value.nanos_sql.as_mut(), value.path_prefix.as_mut(), field];
-            for sql in optional.into_iter().flatten().chain([&mut value.sql]) {
-                if !sql.is_empty() {
-                    *sql = format!("{alias}.{sql}");
-                }
+        let qualify = |sql: &mut Sql, info| {
+            if let Shape::Word(name) | Shape::Name(name) = sql.shape() {
+                *sql = Sql::column(&alias, name, info);
             }
+        };
+        for Column { table, value, facts, .. } in columns.iter_mut() {
+            name.inspect(|name| *table = name.to_string());
+            let collation = value.column_collation.unwrap_or("BINARY");
+            let info = ColumnInfo { declared_type: value.declared_type, collation, facts: *facts };
+            let declared_type = if value.nanos().is_some() { "INTEGER" } else { "" };
+            value
+                .precise
+                .iter_mut()
+                .for_each(|it| qualify(it, ColumnInfo { declared_type, ..info }));
+            value.field.iter_mut().for_each(|field| qualify(&mut field.column, ColumnInfo::PLAIN));
+            value.paths_of.iter_mut().chain([&mut value.sql]).for_each(|it| qualify(it, info));
         }
         columns.iter_mut().for_each(Column::convert);
         self.charge_columns(columns)?;

@@ -4,6 +4,7 @@
 //! `coalesce(time, 0)` is compared as a time, but is not one.
 
 use crate::column_type::ColumnType;
+use crate::decimal::DecimalType;
 use crate::errors::is_one_of;
 use crate::time::TimeForm;
 
@@ -16,6 +17,9 @@ pub(super) enum ValueType {
     Unknown,
     Number,
     Integer,
+    /// An integer, unless it has overflowed to a real.
+    Whole,
+    Decimal(DecimalType),
     /// `has_time` is set if a literal in it is compared as a Unix time, unlike in `7 * 86400`.
     Constant {
         value: f64,
@@ -61,6 +65,10 @@ impl ValueType {
         }
     }
 
+    pub(super) fn is_whole(self) -> bool {
+        matches!(self.plain(), Integer | Whole | Constant { is_integer: true, .. })
+    }
+
     /// The type of a value that comes from either of two expressions.
     pub(super) fn or(self, other: ValueType) -> ValueType {
         let is_integer =
@@ -76,12 +84,13 @@ impl ValueType {
             () if absorbs(other, self) => other,
             () if self.plain() == other.plain() => self.plain(),
             () if is_integer(self) && is_integer(other) => Integer,
+            () if self.is_whole() && other.is_whole() => Whole,
             () => Unknown,
         }
     }
 
     /// The type of `self + other`, or with another of the operators `-`, `*`, `/` and `%`.
-    pub(super) fn arithmetic(self, operator: char, other: ValueType) -> ValueType {
+    pub(super) fn arithmetic(self, operator: &str, other: ValueType) -> ValueType {
         match (self.plain(), operator, other.plain()) {
             (
                 Constant { value: a, has_time: x, is_integer: i },
@@ -89,33 +98,36 @@ impl ValueType {
                 Constant { value: b, has_time: y, is_integer: j },
             ) => {
                 let value = match operator {
-                    '+' => a + b,
-                    '-' => a - b,
-                    '*' => a * b,
-                    '/' => a / b,
-                    _ => return Number,
+                    "+" => a + b,
+                    "-" => a - b,
+                    "*" => a * b,
+                    "/" => a / b,
+                    _ => return if i && j { Whole } else { Number },
                 };
                 // SQLite continues with a real where an integer would overflow.
                 Constant { value, has_time: x || y, is_integer: i && j && value.abs() < 9e18 }
             }
-            (Time { nanos: a }, '-', Time { nanos: b }) if a == b => Duration,
+            (Time { nanos: a }, "-", Time { nanos: b }) if a == b => Duration,
             // A count of nanoseconds, such as 60 * 1000000000, may look like Unix seconds.
-            (Time { nanos }, '-', Constant { value, has_time: true, .. })
+            (Time { nanos }, "-", Constant { value, has_time: true, .. })
                 if !nanos || TimeForm::of(value) == TimeForm::Nanoseconds =>
             {
                 Duration
             }
-            (time @ Time { .. }, '-', Constant { .. } | Duration)
-            | (time @ Time { .. }, '+', Constant { .. } | Duration | Number | Integer)
-            | (Constant { .. } | Duration | Number | Integer, '+', time @ Time { .. }) => time,
-            (Time { .. }, '%', _) | (Duration, '*' | '/', Constant { .. }) => Duration,
-            (Time { nanos }, '/', Constant { value, .. }) => Periods { nanos, length: value },
-            (Periods { nanos, length }, '*', Constant { value, .. })
-            | (Constant { value, .. }, '*', Periods { nanos, length })
+            (time @ Time { .. }, "-", Constant { .. } | Duration)
+            | (time @ Time { .. }, "+", Constant { .. } | Duration | Number | Integer | Whole)
+            | (Constant { .. } | Duration | Number | Integer | Whole, "+", time @ Time { .. }) => {
+                time
+            }
+            (Time { .. }, "%", _) | (Duration, "*" | "/", Constant { .. }) => Duration,
+            (Time { nanos }, "/", Constant { value, .. }) => Periods { nanos, length: value },
+            (Periods { nanos, length }, "*", Constant { value, .. })
+            | (Constant { value, .. }, "*", Periods { nanos, length })
                 if value == length =>
             {
                 Time { nanos }
             }
+            (a, _, b) if a.is_whole() && b.is_whole() => Whole,
             _ => Number,
         }
     }
@@ -138,6 +150,7 @@ impl ValueType {
             ) => kept,
             // SQLite's sum fails instead of overflowing to a real.
             ("sum", Integer) => Integer,
+            ("abs" | "sum", whole) if whole.is_whole() => Whole,
             _ if is_one_of(name, INTEGER_FUNCTIONS) => Integer,
             _ => Unknown,
         }

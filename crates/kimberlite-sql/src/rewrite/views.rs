@@ -12,7 +12,7 @@ use super::conversion::Conversion;
 use super::state::{Column, ParsedView, Relation, Rewriter, Usage};
 use crate::errors::{Result, syntax_error};
 use crate::interface::ViewDefinition;
-use crate::syntax::{Statement, parse_declarations};
+use crate::syntax::{Declaration, Statement, parse_declarations};
 
 /// How many different views one statement may use.
 pub(super) const MAX_VIEWS: usize = 64;
@@ -35,6 +35,9 @@ impl<'a> Rewriter<'a> {
             return Err(Error::limit("the nesting of views", most + 1, most));
         }
         let folded = name.to_ascii_lowercase();
+        let declarations = parse_declarations(&saved.columns)?;
+        let needed_digits = self.hints.needs_digits;
+        self.hints.needs_digits |= declarations.iter().any(|column| column.decimal.is_some());
         let expanded = self.parse_view(&folded, &saved.sql).and_then(|(statement, select)| {
             if self.views.open.iter().any(|open| std::ptr::eq(*open, select)) {
                 return Err(syntax_error("the view refers to itself", None));
@@ -44,17 +47,18 @@ impl<'a> Rewriter<'a> {
             self.views.open.pop();
             query
         });
+        self.hints.needs_digits = needed_digits;
         let mut query = expanded.map_err(|error| in_view(error, name, at))?;
         query.columns.retain(|column| !column.is_hidden);
         for (column, source) in query.columns.iter_mut().zip(take(&mut self.views.sources)) {
             column.value.table_column = source;
         }
         self.charge(query.columns.len().pow(2))?;
-        declare(name, &saved.columns, &mut query.columns)?;
+        declare(name, &declarations, &mut query.columns)?;
         if !self.plan.views.contains(&folded) {
             self.plan.views.push(folded);
         }
-        query.sql = format!("({})", query.sql);
+        query.sql = query.sql.subquery();
         Ok(query)
     }
 
@@ -104,7 +108,7 @@ impl<'a> Rewriter<'a> {
 }
 
 /// Attaches the declarations to a view's columns.
-fn declare(view: &str, declarations: &str, columns: &mut [Column]) -> Result<()> {
+fn declare(view: &str, declarations: &[Declaration], columns: &mut [Column]) -> Result<()> {
     let invalid = |name: &str, problem: &str| {
         Err(Error::invalid(format!("the column \"{name:.100}\" of view {view:?} {problem}")))
     };
@@ -113,7 +117,7 @@ fn declare(view: &str, declarations: &str, columns: &mut [Column]) -> Result<()>
             return invalid(&column.name, "is selected twice; rename one with AS");
         }
     }
-    for declared in parse_declarations(declarations)? {
+    for declared in declarations {
         match columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&declared.name)) {
             None => {
                 return invalid(&declared.name, "is declared but not selected; name it with AS");
@@ -121,7 +125,7 @@ fn declare(view: &str, declarations: &str, columns: &mut [Column]) -> Result<()>
             Some(Column { conversion: Some(_), .. }) => {
                 return invalid(&declared.name, "is declared twice");
             }
-            Some(column) => column.conversion = Some(Conversion::new(view, &declared)),
+            Some(column) => column.conversion = Some(Conversion::new(view, declared)),
         }
     }
     Ok(())

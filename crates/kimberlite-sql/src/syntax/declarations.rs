@@ -4,6 +4,7 @@ use kimberlite_wire::Error;
 
 use super::tokens::{Token, tokenize, unquote};
 use crate::column_type::ColumnType;
+use crate::decimal::DecimalType;
 use crate::errors::{Result, is_one_of};
 use crate::time::{NANOS_PER_DAY, TimeZone, is_time_pattern};
 
@@ -19,6 +20,8 @@ const UNITS: [(&str, i64); 5] = [
 pub(crate) struct Declaration {
     pub(crate) name: String,
     pub(crate) column_type: ColumnType,
+    /// If set, this replaces the type.
+    pub(crate) decimal: Option<DecimalType>,
     /// Whether a value that does not convert is NULL instead of an error.
     pub(crate) or_null: bool,
     /// The fields of its [`Notation`](crate::Notation).
@@ -30,8 +33,8 @@ pub(crate) struct Declaration {
 
 impl Declaration {
     pub(crate) fn new(name: String, column_type: ColumnType) -> Declaration {
-        let (unit_ns, format, zone) = (None, None, None);
-        Declaration { name, column_type, or_null: false, unit_ns, format, zone, is_strict: false }
+        let (decimal, or_null, unit_ns, format, zone, is_strict) = Default::default();
+        Declaration { name, column_type, decimal, or_null, unit_ns, format, zone, is_strict }
     }
 
     /// Applies the option at the start of `words`, and returns the remaining words. An error says
@@ -44,7 +47,9 @@ impl Declaration {
         let is_time = matches!(self.column_type, Date | Timestamp | TimestampNs);
         let argument = words.get(1).map(|word| unquote(word.text));
         match (&*words[0].text.to_ascii_lowercase(), argument) {
-            ("strict", _) if matches!(self.column_type, Integer | Real) => {
+            ("strict", _)
+                if matches!(self.column_type, Integer | Real) && self.decimal.is_none() =>
+            {
                 self.is_strict = true;
                 return Ok(&words[1..]);
             }
@@ -68,7 +73,7 @@ impl Declaration {
             }
             _ => {
                 return Err(
-                    "a time can have a unit, a format and a zone, a number can be strict, \
+                    "a time can have a unit, a format and a zone, an integer or real can be strict, \
                     and \"or null\" comes last",
                 );
             }
@@ -77,23 +82,48 @@ impl Declaration {
     }
 }
 
+/// Reads `(precision)` or `(precision, scale)`, and returns the remaining words.
+fn decimal_size<'w, 't>(words: &'w [Token<'t>]) -> Option<(DecimalType, &'w [Token<'t>])> {
+    let (size, rest) = words.split_at(words.iter().position(|word| word.text == ")")? + 1);
+    let (precision, scale) = match Vec::from_iter(size.iter().map(|word| word.text))[..] {
+        ["(", precision, ")"] => (precision, "0"),
+        ["(", precision, ",", scale, ")"] => (precision, scale),
+        _ => return None,
+    };
+    Some((DecimalType::new(precision.parse().ok()?, scale.parse().ok()?)?, rest))
+}
+
 pub(crate) fn parse_declarations(text: &str) -> Result<Vec<Declaration>> {
     let invalid = |at: usize| {
         let types = ColumnType::ALL.map(|(_, name)| name).join(", ");
         Error::invalid(format!(
             "columns is invalid at byte {at}; write \"amount real, born date or null\", with the \
-             types {types}"
+             types {types} and decimal(12, 2)"
         ))
     };
     let (tokens, end) = tokenize(text).map_err(|error| invalid(error.value as usize))?;
     let mut declarations = Vec::new();
-    for words in tokens.split(|token| token.text == ",").filter(|_| !tokens.is_empty()) {
+    let mut is_in_size = false;
+    let ends_column = |token: &Token<'_>| {
+        is_in_size = token.text == "(" || is_in_size && token.text != ")";
+        token.text == "," && !is_in_size
+    };
+    for words in tokens.split(ends_column).filter(|_| !tokens.is_empty()) {
         let [name, type_name, rest @ ..] = words else {
             return Err(invalid(words.first().map_or(end, |word| word.at)));
         };
-        let known = ColumnType::ALL.iter().find(|(_, name)| is_one_of(type_name.text, name));
-        let &(column_type, _) = known.ok_or_else(|| invalid(type_name.at))?;
-        let (mut declaration, mut rest) = (Declaration::new(unquote(name.text), column_type), rest);
+        let (mut declaration, mut rest) =
+            (Declaration::new(unquote(name.text), ColumnType::Real), rest);
+        if is_one_of(type_name.text, "decimal numeric") {
+            let (size, options) = decimal_size(rest).ok_or_else(|| {
+                let (at, advice) = (type_name.at, DecimalType::ADVICE);
+                Error::invalid(format!("columns is invalid at byte {at}; {advice}"))
+            })?;
+            (declaration.decimal, rest) = (Some(size), options);
+        } else {
+            let known = ColumnType::ALL.iter().find(|(_, name)| is_one_of(type_name.text, name));
+            declaration.column_type = known.ok_or_else(|| invalid(type_name.at))?.0;
+        }
         while let Some(option) = rest.first() {
             rest = declaration.take_option(rest).map_err(|advice| {
                 Error::invalid(format!("columns is invalid at byte {}; {advice}", option.at))

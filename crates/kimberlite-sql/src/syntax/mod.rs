@@ -7,6 +7,4 @@ mod tokens;
 pub(crate) use declarations::{Declaration, parse_declarations};
 pub(crate) use parser::{LIMIT_COMMA, MAX_DEPTH, Statement, too_deep};
 pub use tokens::quote;
-pub(crate) use tokens::{
-    Token, balanced, is_same_sql, is_volatile, string_literal, tokenize, unquote,
-};
+pub(crate) use tokens::{string_literal, unquote};

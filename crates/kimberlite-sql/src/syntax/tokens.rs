@@ -42,7 +42,7 @@ impl Token<'_> {
 }
 
 /// Returns the tokens of the only statement in `sql`, and the offset of its end.
-pub(crate) fn tokenize(sql: &str) -> Result<(Vec<Token<'_>>, usize)> {
+pub(super) fn tokenize(sql: &str) -> Result<(Vec<Token<'_>>, usize)> {
     let (mut tokens, mut at, mut end) = (Vec::new(), 0, None);
     while at < sql.len() {
         let rest = &sql[at..];
@@ -120,12 +120,6 @@ pub(super) fn parameter_offsets(sql: &str, end: usize) -> Result<HashMap<u16, i3
     entries.collect::<Option<_>>().ok_or_else(|| syntax_error(message, Some(end)))
 }
 
-/// Whether two texts differ only in whitespace and comments.
-pub(crate) fn is_same_sql(a: &str, b: &str) -> bool {
-    let (Ok((a, _)), Ok((b, _))) = (tokenize(a), tokenize(b)) else { return false };
-    a.iter().map(|token| token.text).eq(b.iter().map(|token| token.text))
-}
-
 pub(crate) fn unquote(text: &str) -> String {
     match text.get(..1) {
         Some("[") => text[1..text.len() - 1].to_string(),
@@ -141,18 +135,4 @@ pub(crate) fn string_literal(text: &str) -> String {
 /// Quotes an identifier.
 pub fn quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-/// Joins terms with AND or OR as a balanced tree, because SQLite limits an expression's depth.
-pub(crate) fn balanced(terms: &[String], operator: &str) -> String {
-    match terms.split_at(terms.len() / 2) {
-        ([], []) => u8::from(operator == "AND").to_string(),
-        ([], [only]) => only.clone(),
-        (a, b) => format!("({} {operator} {})", balanced(a, operator), balanced(b, operator)),
-    }
-}
-
-/// Whether evaluating generated SQL twice may give different values.
-pub(crate) fn is_volatile(sql: &str) -> bool {
-    sql.contains("*/\"random")
 }

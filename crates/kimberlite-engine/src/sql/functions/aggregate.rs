@@ -17,8 +17,8 @@ pub(super) trait Aggregate: Default {
     /// Removes a row that was added and now leaves the frame.
     fn remove(&mut self, call: &FunctionCall<'_>) -> Result<(), FunctionResult>;
 
-    /// The current result; `None` for NULL.
-    fn value(&mut self) -> Option<f64>;
+    /// Returns the current result; `None` for NULL.
+    fn value(&mut self, call: &FunctionCall<'_>) -> Option<FunctionResult>;
 
     /// Releases the memory that the state has charged to the query.
     fn release(self, _account: &MemoryAccount) {}
@@ -132,5 +132,5 @@ unsafe extern "C" fn finalize<A: Aggregate>(context: *mut ffi::sqlite3_context) 
 }
 
 fn result(call: &FunctionCall<'_>, state: &mut impl Aggregate) -> FunctionResult {
-    state.value().map_or(FunctionResult::Null, |value| call.return_real(value))
+    state.value(call).unwrap_or(FunctionResult::Null)
 }

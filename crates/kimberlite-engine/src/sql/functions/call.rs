@@ -181,6 +181,14 @@ impl<'a> FunctionCall<'a> {
         FunctionResult::Set
     }
 
+    /// Returns a copy of a blob.
+    pub(crate) fn return_blob(&self, bytes: &[u8]) -> FunctionResult {
+        self.return_written_blob(bytes.len(), |out| {
+            out.copy_from_slice(bytes);
+            Some(bytes.len())
+        })
+    }
+
     /// Returns an argument as it is.
     pub(crate) fn return_argument(&self, number: usize) -> FunctionResult {
         // SAFETY: the context and the value are those of this call; SQLite copies the value.

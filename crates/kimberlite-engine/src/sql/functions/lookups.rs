@@ -78,10 +78,7 @@ pub(super) fn return_field(call: &FunctionCall<'_>, field: Field<'_>) -> Functio
         Field::Value(Some(Scalar::Integer(value))) => FunctionResult::Integer(value),
         Field::Value(Some(Scalar::Real(value))) => call.return_real(value),
         Field::Value(Some(Scalar::Text(text))) => call.return_text(text),
-        Field::Value(Some(Scalar::Bytes(bytes))) => call.return_written_blob(bytes.len(), |out| {
-            out.copy_from_slice(bytes);
-            Some(bytes.len())
-        }),
+        Field::Value(Some(Scalar::Bytes(bytes))) => call.return_blob(bytes),
         Field::Json(text) => {
             let result = call.return_text(text);
             call.set_subtype(JSON_SUBTYPE);

@@ -14,6 +14,7 @@ mod characters;
 #[allow(unsafe_code)]
 mod compare;
 mod convert;
+mod decimals;
 #[allow(unsafe_code)]
 mod json;
 #[allow(unsafe_code)]
@@ -42,4 +43,4 @@ mod wildcards;
 pub(crate) use self::compare::operand_scalar;
 pub(crate) use self::json_result::{return_field_column, return_path_column};
 pub(crate) use self::percentile::INVALID_PERCENTILE;
-pub(crate) use self::registry::{may_call_numeric, register, register_lookups, register_numeric};
+pub(crate) use self::registry::{register, register_called, register_lookups};

@@ -54,14 +54,14 @@ impl<const SCALE: u8, const INTERPOLATES: bool> Aggregate for Percentile<SCALE, 
         input(call, STATISTIC)?.map_or(Ok(()), |number| self.0.remove(call, number.to_real()))
     }
 
-    fn value(&mut self) -> Option<f64> {
+    fn value(&mut self, call: &FunctionCall<'_>) -> Option<FunctionResult> {
         let (low, high) = self.0.neighbors()?;
-        let Some(high) = high.filter(|_| INTERPOLATES) else { return Some(low) };
+        let Some(high) = high.filter(|_| INTERPOLATES) else { return Some(call.return_real(low)) };
         let weight = self.0.position().fract();
-        Some(match (high - low).is_finite() {
+        Some(call.return_real(match (high - low).is_finite() {
             true => low + (high - low) * weight,
             false => low * (1.0 - weight) + high * weight,
-        })
+        }))
     }
 
     fn release(self, account: &MemoryAccount) {

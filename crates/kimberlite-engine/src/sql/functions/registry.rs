@@ -1,12 +1,15 @@
 //! Registers the functions on a connection.
 
-use std::ffi::{c_int, c_void};
+use std::collections::BTreeSet;
+use std::ffi::{CStr, c_int, c_void};
 use std::ptr;
 
 use rusqlite::ffi;
 
 use super::call::FunctionDefinition;
-use super::{compare, convert, json, json_patch, lookups, math, percentile, text, times, variance};
+use super::{
+    compare, convert, decimals, json, json_patch, lookups, math, percentile, text, times, variance,
+};
 use crate::sql::running::QueryState;
 
 const PLAIN: c_int = ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC | ffi::SQLITE_INNOCUOUS;
@@ -41,23 +44,19 @@ pub(crate) unsafe fn register_lookups(db: *mut ffi::sqlite3, state: &QueryState)
     }
 }
 
-/// Whether any word of a statement is the name of a math or statistics function. Every statement
-/// has its own connection, so registering these for all of them would slow down small queries.
-pub(crate) fn may_call_numeric(sql: &[u8]) -> bool {
-    let aggregates = percentile::FUNCTIONS.iter().chain(variance::FUNCTIONS);
-    let scalars = math::FUNCTIONS.iter().map(|function| function.name);
-    let names = scalars.chain(aggregates.map(|function| function.name));
-    sql.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_')
-        .filter(|word| word.len() > 1 && word[0].is_ascii_alphabetic())
-        .any(|word| names.clone().any(|name| word.eq_ignore_ascii_case(name.to_bytes())))
-}
-
-/// Registers the math and statistics functions.
+/// Registers those math, statistics and decimal functions that are `called`. Every statement has
+/// its own connection, so registering all of them would slow down small queries.
 ///
 /// # Safety
 /// As for [`register`].
-pub(crate) unsafe fn register_numeric(db: *mut ffi::sqlite3, state: &QueryState) -> c_int {
-    for function in percentile::FUNCTIONS.iter().chain(variance::FUNCTIONS) {
+pub(crate) unsafe fn register_called(
+    db: *mut ffi::sqlite3,
+    state: &QueryState,
+    called: &BTreeSet<String>,
+) -> c_int {
+    let is_called = |name: &CStr| name.to_str().is_ok_and(|name| called.contains(name));
+    let aggregates = percentile::FUNCTIONS.iter().chain(variance::FUNCTIONS);
+    for function in aggregates.chain(decimals::AGGREGATES).filter(|it| is_called(it.name)) {
         // SAFETY: see above; the name is a C string, and the callbacks take what SQLite passes.
         let code = unsafe {
             ffi::sqlite3_create_window_function(
@@ -77,8 +76,9 @@ pub(crate) unsafe fn register_numeric(db: *mut ffi::sqlite3, state: &QueryState)
             return code;
         }
     }
+    let scalars = math::FUNCTIONS.iter().chain(decimals::FUNCTIONS).filter(|it| is_called(it.name));
     // SAFETY: see above.
-    unsafe { register_scalars(db, state, math::FUNCTIONS.iter().map(|function| (function, PLAIN))) }
+    unsafe { register_scalars(db, state, scalars.map(|function| (function, PLAIN))) }
 }
 
 /// # Safety

@@ -48,7 +48,7 @@ impl<const CORRECTION: u64, const ROOT: bool> Aggregate for Variance<CORRECTION,
         self.0.update(call, -1)
     }
 
-    fn value(&mut self) -> Option<f64> {
+    fn value(&mut self, call: &FunctionCall<'_>) -> Option<FunctionResult> {
         let count = self.0.count;
         if count <= CORRECTION {
             return None;
@@ -57,7 +57,9 @@ impl<const CORRECTION: u64, const ROOT: bool> Aggregate for Variance<CORRECTION,
         let quotient = leading / (count as f64 * (count - CORRECTION) as f64);
         let exponent = shift as c_int - 2 * FRACTION_BITS as c_int;
         // The exponent is even. Scaling last avoids overflow where only the variance is too large.
-        Some(if ROOT { ldexp(quotient.sqrt(), exponent / 2) } else { ldexp(quotient, exponent) })
+        let (quotient, exponent) =
+            if ROOT { (quotient.sqrt(), exponent / 2) } else { (quotient, exponent) };
+        Some(call.return_real(ldexp(quotient, exponent)))
     }
 }
 

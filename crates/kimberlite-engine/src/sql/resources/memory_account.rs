@@ -124,13 +124,8 @@ impl MemoryAccount {
         fits
     }
 
-    /// Adds bytes that the query can do without, if it then uses at most a third of its limit. A
-    /// rejection does not fail the query.
-    pub(crate) fn charge_optional(&self, bytes: usize) -> bool {
-        self.charge_below(bytes, self.limit_bytes() / 3)
-    }
-
-    /// The same with another share of the limit.
+    /// Adds bytes that the query can do without, if it then uses at most `most_bytes`. A rejection
+    /// does not fail the query.
     pub(crate) fn charge_below(&self, bytes: usize, most_bytes: u64) -> bool {
         let wanted = self.used_bytes().saturating_add(bytes as u64);
         let refused_by = self.refused_by();

@@ -74,20 +74,14 @@ pub(crate) struct StatementTraits {
 }
 
 impl StatementTraits {
-    /// `sql` is the generated statement, which includes its views.
-    pub(crate) fn of(sql: &str, reads_all_streams: bool) -> StatementTraits {
-        let (mut literals, mut parts) = (BTreeSet::new(), sql.split('\'').skip(1));
-        while let Some(first) = parts.next() {
-            let mut literal = first.to_string();
-            // Two quotes in a row stand for one.
-            while parts.next() == Some("")
-                && let Some(rest) = parts.next()
-            {
-                literal = literal + "'" + rest;
-            }
-            literals.extend(Some(literal).filter(|text| may_be_attribute(text)));
-        }
-        StatementTraits { literals, has_collation: sql.contains(" COLLATE "), reads_all_streams }
+    /// `literals` are the strings in the statement and its views.
+    pub(crate) fn new(
+        mut literals: BTreeSet<String>,
+        has_collation: bool,
+        reads_all_streams: bool,
+    ) -> StatementTraits {
+        literals.retain(|text| may_be_attribute(text));
+        StatementTraits { literals, has_collation, reads_all_streams }
     }
 }
 
@@ -243,16 +237,5 @@ impl Scans {
         if key.kind == ScanKind::Offset && offsets == ALL_OFFSETS {
             self.whole.insert(key.clone());
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn literals_may_contain_quotes() {
-        let found = StatementTraits::of("SELECT 'a', 'it''s', '''b''', '' WHERE x = 'c'", false);
-        assert_eq!(Vec::from_iter(found.literals), ["'b'", "a", "c", "it's"]);
     }
 }

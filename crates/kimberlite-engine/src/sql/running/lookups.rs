@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kimberlite_sql::Scalar;
+use kimberlite_sql::{Lookup, Scalar};
 use kimberlite_wire::Error;
 
 use super::fields::Field;
-use super::row_index::RowIndex;
+use super::row_index::{RowIndex, RowOrder};
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::TemporaryFile;
 
@@ -18,7 +18,7 @@ const RESULT_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Default)]
 struct Slot {
-    is_sorted: bool,
+    order: RowOrder,
     /// The fields of the next row.
     row: Vec<u8>,
     filling: Option<RowIndex>,
@@ -35,18 +35,26 @@ pub(crate) struct Lookups {
 }
 
 impl Lookups {
-    /// Adds the compiled statement's next lookup.
-    pub(crate) fn declare(&mut self, is_sorted: bool) {
-        self.slots.push(Slot { is_sorted, ..Slot::default() });
+    /// Sets the compiled statement's lookups.
+    pub(crate) fn declare(&mut self, lookups: &[Lookup]) {
+        let slot = |lookup: &Lookup| {
+            let order = match (lookup.sorted_by, lookup.interval_end) {
+                (None, _) => RowOrder::Inserted,
+                (_, None) => RowOrder::FirstField,
+                _ => RowOrder::Intervals,
+            };
+            Slot { order, ..Slot::default() }
+        };
+        self.slots = lookups.iter().map(slot).collect();
     }
 
     /// Drops everything but the declarations.
     pub(super) fn clear(&mut self, account: &MemoryAccount) {
         let Lookups { slots, results, .. } = std::mem::take(self);
         let mut bytes = results.charged_bytes;
-        for Slot { is_sorted, filling, built, .. } in slots {
+        for Slot { order, filling, built, .. } in slots {
             bytes += built.as_deref().or(filling.as_ref()).map_or(0, |rows| rows.charged_bytes);
-            self.declare(is_sorted);
+            self.slots.push(Slot { order, ..Slot::default() });
         }
         account.release(bytes);
     }
@@ -70,8 +78,8 @@ impl Lookups {
         account: &MemoryAccount,
         open_file: &dyn Fn() -> Option<TemporaryFile>,
     ) -> Result<bool, Error> {
-        let Slot { is_sorted, row, filling, .. } = &mut self.slots[number];
-        let rows = filling.get_or_insert_with(|| RowIndex::new(*is_sorted));
+        let Slot { order, row, filling, .. } = &mut self.slots[number];
+        let rows = filling.get_or_insert_with(|| RowIndex::new(*order));
         let result = key.map_or(Ok(true), |key| rows.insert(key, row, account, open_file));
         row.clear();
         result

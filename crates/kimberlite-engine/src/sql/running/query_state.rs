@@ -10,6 +10,7 @@ use rusqlite::ffi;
 
 use super::current_event::CurrentEvent;
 use super::footprint::Footprint;
+use super::join_feedback::JoinFeedback;
 use super::lookups::Lookups;
 use super::value_sets::ValueSets;
 use crate::errors::overloaded;
@@ -38,6 +39,7 @@ pub(crate) struct QueryState {
     sets: Mutex<ValueSets>,
     lookups: Mutex<Lookups>,
     lookup_rows: AtomicU64,
+    feedback: Mutex<JoinFeedback>,
     selects: AtomicBool,
     /// Whether the run ends at SQLite's first check, because it is expected to be short.
     short: AtomicBool,
@@ -80,6 +82,7 @@ impl QueryState {
             sets: Mutex::default(),
             lookups: Mutex::default(),
             lookup_rows: AtomicU64::new(0),
+            feedback: Mutex::default(),
             selects: AtomicBool::new(false),
             short: AtomicBool::new(false),
             current_event: CurrentEvent::default(),
@@ -114,10 +117,20 @@ impl QueryState {
     /// Ends the query and drops everything that belongs to it.
     pub(crate) fn end(&self) {
         let query = std::mem::take(&mut *self.query());
-        self.account.release(std::mem::take(&mut *self.sets()).charged_bytes());
-        self.lookups().clear(&self.account);
+        self.restart();
         drop(query);
         self.account.end();
+    }
+
+    /// Drops what a run of the query has computed.
+    pub(crate) fn restart(&self) {
+        self.account.release(std::mem::take(&mut *self.sets()).charged_bytes());
+        self.lookups().clear(&self.account);
+    }
+
+    /// What the statement's runs have learned about its joins.
+    pub(crate) fn feedback(&self) -> MutexGuard<'_, JoinFeedback> {
+        self.feedback.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Where scans note what they read, if the query is audited.

@@ -31,27 +31,48 @@ fn sort_key(hash: i64, first: i64) -> i128 {
     i128::from(hash) << 64 | i128::from(first.cast_unsigned() ^ 1 << 63)
 }
 
+/// The order of the rows with one key.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum RowOrder {
+    #[default]
+    Inserted,
+    FirstField,
+    /// By the first field, which starts an interval that the second field ends.
+    Intervals,
+}
+
 #[derive(Default)]
 pub(crate) struct RowIndex {
-    is_sorted: bool,
+    row_order: RowOrder,
+    /// Whether the query can do without it, so that a lack of memory must not fail the query.
+    is_optional: bool,
+    /// The number of rows, including those in the file.
+    pub(crate) total_rows: u64,
     bytes: Vec<u8>,
     count: usize,
     /// The offsets of the rows, by bucket and then by sort key.
     order: Vec<u32>,
     /// Where each bucket ends in `order`.
     buckets: Vec<u32>,
+    /// For intervals, the latest end among each row of `order` and the earlier ones with its hash.
+    reach: Vec<i64>,
     /// If there is a file, a finished index has all its rows there.
     file: Option<SortedFile>,
-    pub(super) charged_bytes: usize,
+    pub(crate) charged_bytes: usize,
 }
 
 impl RowIndex {
-    pub(super) fn new(is_sorted: bool) -> RowIndex {
-        RowIndex { is_sorted, ..RowIndex::default() }
+    pub(super) fn new(row_order: RowOrder) -> RowIndex {
+        RowIndex { row_order, ..RowIndex::default() }
+    }
+
+    /// An index that only speeds a query up.
+    pub(crate) fn optional() -> RowIndex {
+        RowIndex { is_optional: true, ..RowIndex::default() }
     }
 
     /// Adds a row of encoded fields; false if the query has no memory for it.
-    pub(super) fn insert(
+    pub(crate) fn insert(
         &mut self,
         key: Scalar<'_>,
         fields: &mut Vec<u8>,
@@ -65,7 +86,8 @@ impl RowIndex {
         while self.bytes.len() + self.count * SLOT_BYTES + length > self.charged_bytes {
             let more = length.max(self.charged_bytes / 8).max(MIN_GROWTH_BYTES);
             let may_grow = self.charged_bytes < MAX_MEMORY_BYTES;
-            if !(may_grow && account.charge_below(more, account.limit_bytes() / 2)) {
+            let share = account.limit_bytes() / if self.is_optional { 3 } else { 2 };
+            if !(may_grow && account.charge_below(more, share)) {
                 // A small table stays in memory even if larger ones have used up the share.
                 let is_small = may_grow && (self.bytes.len() as u64) <= account.limit_bytes() / 256;
                 if !is_small && self.file.is_none() {
@@ -74,7 +96,12 @@ impl RowIndex {
                 if !is_small && self.file.is_some() {
                     self.spill()?;
                     continue;
-                } else if !may_grow || !account.charge(more) {
+                }
+                let is_charged = match self.is_optional {
+                    true => is_small && account.charge_below(more, account.limit_bytes() / 3 * 2),
+                    false => may_grow && account.charge(more),
+                };
+                if !is_charged {
                     return Ok(false);
                 }
             }
@@ -86,7 +113,7 @@ impl RowIndex {
         self.bytes.extend_from_slice(&(fields.len() as u32).to_le_bytes());
         self.bytes.extend_from_slice(&fields[key_at..]);
         self.bytes.extend_from_slice(&fields[..key_at]);
-        self.count += 1;
+        (self.count, self.total_rows) = (self.count + 1, self.total_rows + 1);
         Ok(true)
     }
 
@@ -110,13 +137,8 @@ impl RowIndex {
     #[inline(never)]
     fn sort_key_at(&self, offset: u32) -> i128 {
         let (hash, fields) = self.row(offset);
-        let first = self.is_sorted.then(|| values(fields).nth(1)).flatten().flatten();
-        let position = first.and_then(|first| match first {
-            Scalar::Integer(number) => Some(number),
-            Scalar::Real(_) => SortType::Real.position(first),
-            _ => SortType::Date.position(first),
-        });
-        sort_key(hash, position.unwrap_or(i64::MIN))
+        let is_sorted = self.row_order != RowOrder::Inserted;
+        sort_key(hash, if is_sorted { position(fields, 0) } else { i64::MIN })
     }
 
     fn sort(&self, offsets: &mut [u32]) {
@@ -135,7 +157,7 @@ impl RowIndex {
     }
 
     /// Makes the rows searchable. An error from `check` stops the work.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         &mut self,
         account: &MemoryAccount,
         check: &dyn Fn() -> Result<(), Error>,
@@ -162,6 +184,19 @@ impl RowIndex {
             }
         }
         (self.buckets, self.order) = (buckets, order);
+        let reach_bytes = self.count * size_of::<i64>();
+        if self.row_order == RowOrder::Intervals
+            && account.charge_below(reach_bytes, account.limit_bytes() / 8 * 5)
+        {
+            self.charged_bytes += reach_bytes;
+            let reach = self.order.iter().scan((0, i64::MIN), |latest, offset| {
+                let (hash, fields) = self.row(*offset);
+                let earlier = if latest.0 == hash { latest.1 } else { i64::MIN };
+                *latest = (hash, earlier.max(position(fields, 1)));
+                Some(latest.1)
+            });
+            self.reach = reach.collect();
+        }
         Ok(())
     }
 
@@ -172,6 +207,16 @@ impl RowIndex {
         let mixed = (group ^ group >> 29).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         ((mixed * self.count as u64) >> 32) as usize + hash as usize % NEIGHBORS
     }
+}
+
+/// An integer that sorts as a row's field does.
+fn position(row: &[u8], field: usize) -> i64 {
+    let position = values(row).nth(field + 1).flatten().and_then(|value| match value {
+        Scalar::Integer(number) => Some(number),
+        Scalar::Real(_) => SortType::Real.position(value),
+        _ => SortType::Date.position(value),
+    });
+    position.unwrap_or(i64::MIN)
 }
 
 /// A position in a finished [`RowIndex`].
@@ -199,13 +244,13 @@ impl RowCursor {
         self.probe.clear();
     }
 
-    /// Selects the rows with a key, but may skip those whose first field is outside `firsts`.
-    /// Call `refill` next.
+    /// Selects the rows with a key, but may skip those whose first field is outside `firsts`, and
+    /// intervals that end before `min_end`. Call `refill` next.
     pub(crate) fn seek(
         &mut self,
         index: &RowIndex,
         key: Scalar<'_>,
-        firsts: RangeInclusive<i64>,
+        (firsts, min_end): (RangeInclusive<i64>, i64),
         backwards: bool,
     ) {
         let hash = key.key();
@@ -227,6 +272,8 @@ impl RowCursor {
             let rows = &index.order[self.rows.clone()];
             self.rows = start + rows.partition_point(|at| index.sort_key_at(*at) < low)
                 ..start + rows.partition_point(|at| index.sort_key_at(*at) <= high);
+            let reach = index.reach.get(self.rows.clone()).unwrap_or_default();
+            self.rows.start += reach.partition_point(|end| *end < min_end);
         }
         self.skip_others(index);
     }
@@ -272,6 +319,19 @@ impl RowCursor {
     pub(crate) fn advance(&mut self, index: &RowIndex) {
         take(&mut self.rows, self.backwards);
         self.skip_others(index);
+    }
+
+    /// Identifies the page of the file that was read last.
+    pub(crate) fn page(&self) -> Option<usize> {
+        self.page_number
+    }
+
+    /// The bytes that were inserted as the current row's fields.
+    #[inline]
+    pub(crate) fn fields<'a>(&'a self, index: &'a RowIndex) -> &'a [u8] {
+        let mut row = self.stored(index).1;
+        Field::take(&mut row, 0);
+        row
     }
 
     pub(crate) fn is_at_end(&self) -> bool {

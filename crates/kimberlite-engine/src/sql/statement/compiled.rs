@@ -58,6 +58,8 @@ pub(super) struct CompiledStatement {
     is_count: bool,
     /// Whether its tables count the rows of each group.
     pub(super) is_grouped: bool,
+    /// Whether it has a join that [`CompiledStatement::plan_again`] could change.
+    pub(super) is_join: bool,
     /// Whether its last run was short.
     pub(super) is_short: bool,
     // Dropped in this order: the statement, its connection, and what both use.
@@ -99,11 +101,16 @@ impl CompiledStatement {
             view_reads: plan.view_reads,
             reads_all_streams,
             reads_report,
-            traits: Arc::new(StatementTraits::of(&plan.sql, reads_all_streams)),
+            traits: Arc::new(StatementTraits::new(
+                plan.strings,
+                plan.has_collation,
+                reads_all_streams,
+            )),
             conditions: plan.conditions,
             streams,
             is_count: plan.is_count,
             is_grouped: state.may_group(),
+            is_join: plan.has_avoidable_index || plan.functions.contains("kimberlite_build"),
             is_short: false,
             statement,
             connection,
@@ -123,6 +130,22 @@ impl CompiledStatement {
         let Some(statement) = self.connection.compile_again(&self.statement) else { return false };
         self.statement = statement;
         self.statement.bind(params).is_ok()
+    }
+
+    /// After a run that stopped because a join key matched many rows: plans the statement with that
+    /// knowledge. False if that was not the reason.
+    pub(super) fn plan_again(&mut self, params: &[Value]) -> Result<bool, Error> {
+        if !self.state.feedback().take_news() {
+            return Ok(false);
+        }
+        let _scope = QueryScope::enter(&self.state);
+        // SQLite replaces tables and functions only while no statement uses them.
+        self.statement = SqliteStatement(std::ptr::null_mut());
+        self.state.restart();
+        let mut compiler = Compiler::new(&self.state);
+        self.statement = compiler.compile(&self.connection, &self.sql, params)?.0;
+        self.streams = compiler.streams;
+        self.statement.bind(params).map(|()| true)
     }
 
     /// Whether a query with this text and these parameters compiles to the same statement.

@@ -6,7 +6,7 @@ use std::ffi::CString;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kimberlite_sql::{Catalog, Index, Plan, ViewDefinition, not_allowed};
+use kimberlite_sql::{Catalog, Index, JoinKey, Plan, ViewDefinition, not_allowed};
 use kimberlite_wire::{Error, ErrorCode, Value};
 
 use super::authorizer::refuse_table;
@@ -57,7 +57,8 @@ impl<'a> Compiler<'a> {
     ) -> Result<(SqliteStatement, Plan), Error> {
         let mut plan = kimberlite_sql::plan(sql, params, self)?;
         self.registrations.drain(..).try_for_each(|register| register(connection))?;
-        connection.register_lookups(std::mem::take(&mut plan.lookups))?;
+        connection.register_plan(&mut plan)?;
+        self.state.feedback().has_avoidable_index = plan.has_avoidable_index;
         self.state.set_paths(std::mem::take(&mut self.paths));
         self.state.set_may_group(plan.may_group);
         self.state.set_may_search(!plan.has_row_in);
@@ -69,15 +70,9 @@ impl<'a> Compiler<'a> {
         if statement.is_empty() || !self.state.selects() || !statement.only_reads() {
             return Err(not_allowed("this statement"));
         }
-        let mut columns = statement.columns();
-        for (column, planned) in columns.iter_mut().zip(plan.columns) {
-            column.name = planned.name;
-            // SQLite does not know the types of views.
-            if column.declared_type.is_empty() || !plan.views.is_empty() {
-                column.declared_type = planned.declared_type;
-            }
+        if plan.columns.is_empty() {
+            plan.columns = statement.columns();
         }
-        plan.columns = columns;
         Ok((statement, plan))
     }
 
@@ -161,7 +156,9 @@ impl Catalog for Compiler<'_> {
     }
 
     fn index(&self, table: &str, column: &str) -> Index {
+        let is_crowded = self.state.feedback().has_crowded_table(table);
         match (table, column) {
+            (_, "subject" | "type") if is_crowded => Index::None,
             (ALL_EVENTS | ACCESS_TABLE, "subject") | (ALL_EVENTS, "position") => Index::Selective,
             (ACCESS_TABLE, "principal" | "fingerprint" | "acting_for") => Index::Selective,
             (ALL_EVENTS, "stream" | "id" | "type" | "timestamp" | "timestamp_ns") => Index::Coarse,
@@ -171,6 +168,10 @@ impl Catalog for Compiler<'_> {
             (_, "type" | "timestamp" | "timestamp_ns") => Index::Coarse,
             _ => Index::None,
         }
+    }
+
+    fn is_crowded(&self, key: JoinKey) -> bool {
+        self.state.feedback().has_crowded_key(key)
     }
 
     fn path_column(&mut self, path: &str) -> Option<usize> {

@@ -1,12 +1,11 @@
 //! A SQLite connection for one query at a time: in memory, read-only, with limits.
 
-use std::cell::Cell;
 use std::ffi::{CStr, CString, c_int, c_void};
 use std::ptr::{self, NonNull};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kimberlite_sql::Lookup;
+use kimberlite_sql::Plan;
 use kimberlite_wire::{Error, ErrorCode, limit};
 use rusqlite::ffi;
 
@@ -59,7 +58,6 @@ pub(crate) struct SqliteConnection {
     db: NonNull<ffi::sqlite3>,
     // The connection's callbacks point to the state, so it must live as long.
     state: Arc<QueryState>,
-    has_numeric_functions: Cell<bool>,
 }
 
 // SAFETY: SQLite is compiled thread-safe, and a connection without a mutex of its own may be used
@@ -78,7 +76,7 @@ impl SqliteConnection {
         let Some(db) = NonNull::new(db) else {
             return Err(not_opened(&state, code));
         };
-        let connection = SqliteConnection { db, state, has_numeric_functions: Cell::new(false) };
+        let connection = SqliteConnection { db, state };
         if code != ffi::SQLITE_OK {
             return Err(not_opened(&connection.state, code));
         }
@@ -120,18 +118,20 @@ impl SqliteConnection {
         if code == ffi::SQLITE_OK { Ok(()) } else { Err(not_opened(&self.state, code)) }
     }
 
-    /// Registers a statement's lookups, and the functions that fill them.
-    pub(super) fn register_lookups(&self, lookups: Vec<Lookup>) -> Result<(), Error> {
-        if lookups.is_empty() {
-            return Ok(());
-        }
-        for (number, lookup) in lookups.into_iter().enumerate() {
-            self.state.lookups().declare(lookup.sorted_by.is_some());
-            let (name, state) = (lookup.name.clone(), Arc::clone(&self.state));
-            self.register(&name, LookupTable { state, number, lookup })?;
-        }
+    /// Registers the functions that a plan calls, and takes its lookups.
+    pub(super) fn register_plan(&self, plan: &mut Plan) -> Result<(), Error> {
+        let (db, lookups) = (self.db.as_ptr(), std::mem::take(&mut plan.lookups));
         // SAFETY: the connection is open, only this thread uses it, and the state outlives it.
-        let code = unsafe { functions::register_lookups(self.db.as_ptr(), &self.state) };
+        let mut code = unsafe { functions::register_called(db, &self.state, &plan.functions) };
+        if code == ffi::SQLITE_OK && !lookups.is_empty() {
+            // SAFETY: as above.
+            code = unsafe { functions::register_lookups(db, &self.state) };
+        }
+        self.state.lookups().declare(&lookups);
+        for (number, lookup) in lookups.into_iter().enumerate() {
+            let (name, state) = (lookup.name.clone(), Arc::clone(&self.state));
+            self.register(&name, LookupTable { state, number, lookup: Arc::new(lookup) })?;
+        }
         if code == ffi::SQLITE_OK { Ok(()) } else { Err(not_opened(&self.state, code)) }
     }
 
@@ -156,13 +156,6 @@ impl SqliteConnection {
 
     /// Compiles a statement.
     pub(crate) fn compile(&self, sql: &CStr) -> Result<SqliteStatement, SqliteFailure> {
-        if !self.has_numeric_functions.get() && functions::may_call_numeric(sql.to_bytes()) {
-            // SAFETY: the connection is open, only this thread uses it, and the state outlives it.
-            match unsafe { functions::register_numeric(self.db.as_ptr(), &self.state) } {
-                ffi::SQLITE_OK => self.has_numeric_functions.set(true),
-                code => return Err(self.failure(code)),
-            }
-        }
         let mut statement = ptr::null_mut();
         let length = c_int::try_from(sql.count_bytes() + 1).unwrap_or(c_int::MAX);
         // SAFETY: the connection is open, the text is a C string of this length with its NUL.

@@ -66,7 +66,8 @@ impl PreparedStatement {
             compiled.statement.bind(params)?;
         }
         let count = compiled.count_of(params);
-        let params = if compiled.is_grouped { params.to_vec() } else { Vec::new() };
+        let may_recompile = compiled.is_grouped || compiled.is_join;
+        let params = if may_recompile { params.to_vec() } else { Vec::new() };
         Ok(PreparedStatement { compiled, max_rows: limits.rows, count, params, cache })
     }
 
@@ -124,13 +125,21 @@ impl PreparedStatement {
         cancelled: &AtomicBool,
     ) -> Result<(), Error> {
         let started = Instant::now();
-        match self.run_once(sink, cancelled, RUN_STEPS) {
-            // No batch was passed on before this error.
-            Err(_) if self.compiled.compile_without_groups(&self.params) => {
-                self.run_once(sink, cancelled, RUN_STEPS)?;
+        let state = Arc::clone(&self.compiled.state);
+        let mut sink = |batch| {
+            state.feedback().may_restart = false;
+            sink(batch)
+        };
+        state.feedback().may_restart = self.compiled.is_join;
+        // No batch is passed on before an error that leads to another attempt.
+        while let Err(error) = self.run_once(&mut sink, cancelled, RUN_STEPS) {
+            if !self.compiled.compile_without_groups(&self.params)
+                && !self.compiled.plan_again(&self.params)?
+            {
+                return Err(error);
             }
-            result => result?,
         }
+        state.feedback().may_restart = false;
         self.return_to_cache(started.elapsed());
         Ok(())
     }

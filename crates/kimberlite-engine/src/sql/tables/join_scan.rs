@@ -22,7 +22,7 @@ use super::scan_audit::ScanAudit;
 use super::virtual_table::ColumnOutput;
 use super::wanted::{EventMatcher, WantedValues};
 use crate::sql::EventTable;
-use crate::sql::running::QueryState;
+use crate::sql::running::{Crowded, JoinFeedback, QueryState};
 
 /// Fewer probes than this may just be the branches of an OR.
 const MIN_PROBES: u64 = 4;
@@ -104,7 +104,7 @@ struct Join<Scope> {
 /// Where the current rows come from.
 enum Mode<Scope> {
     Source,
-    Table { hash: u32, scope: Scope, has_row: bool },
+    Table { scope: Scope, has_row: bool },
     Empty,
 }
 
@@ -122,6 +122,11 @@ pub(super) struct JoinScan<S: RowSource> {
     is_unchecked: bool,
     /// Whether SQLite has rows of a run whose end the audit does not know.
     is_in_run: bool,
+    /// How often it has been started, how many rows that has returned, and the table's size when
+    /// it was last estimated.
+    probes: u64,
+    returned: u64,
+    size: u64,
 }
 
 impl<S: RowSource> JoinScan<S> {
@@ -138,6 +143,9 @@ impl<S: RowSource> JoinScan<S> {
             checks_rows: false,
             is_unchecked: false,
             is_in_run: false,
+            probes: 0,
+            returned: 0,
+            size: 0,
         }
     }
 
@@ -157,18 +165,37 @@ impl<S: RowSource> JoinScan<S> {
             }
             self.checks_rows = self.audit.as_ref().is_some_and(ScanAudit::checks_rows);
         }
+        // A lookup would read, and therefore audit, subjects that the query does not need.
+        if self.audit.is_none() && wanted.subjects.len() + wanted.types.len() > 0 {
+            self.count_probe(&request.scope)?;
+        }
         if let [subject] = &wanted.subjects[..]
             && let Some(table) = self.table_for(&request, may_continue)?
         {
-            let hash = AttributeFilter::hash_subject(subject);
-            table.probe(hash);
-            self.mode = Mode::Table { hash, scope: request.scope, has_row: false };
+            table.probe(AttributeFilter::hash_subject(subject));
+            self.mode = Mode::Table { scope: request.scope, has_row: false };
             return self.find_more(may_continue);
         }
         self.mode = Mode::Source;
         let matcher = wanted.matcher().map(Arc::new);
         self.source.start(&request.scope, matcher, request.backwards, may_continue)?;
         self.find_admitted_row(may_continue)
+    }
+
+    /// Stops the run if probes match so many rows that a lookup with more keys would be better.
+    fn count_probe(&mut self, scope: &S::Scope) -> Result<(), Error> {
+        self.probes += 1;
+        let is_excessive = |size| JoinFeedback::is_excessive(self.returned, self.probes, size);
+        if !is_excessive(self.size) || !self.state.feedback().has_avoidable_index {
+            return Ok(());
+        }
+        self.size = self.source.estimate_rows(scope)?;
+        if !is_excessive(self.size) {
+            return Ok(());
+        }
+        self.returned = 0;
+        let table = self.source.extent(scope).0.to_ascii_lowercase();
+        self.state.feedback().report(Crowded::Table(table))
     }
 
     /// Audits offsets that the cursor reads without returning their rows.
@@ -264,13 +291,12 @@ impl<S: RowSource> JoinScan<S> {
             // The index also uses the other conditions, which can be the more selective ones.
             self.is_abandoned = table.cost / probes > 2 * join.index_cost / join.index_probes;
             join.table.take_if(|_| self.is_abandoned);
-        } else if let Some(rows) = join.rows_worth_copying(source)? {
-            let columns = columns | S::SCOPE_COLUMNS;
-            let table = JoinTable::new(&self.state, columns, rows);
-            join.table = match table.map(|table| join.fill(table, source, may_continue)) {
+        } else if join.is_worth_copying(source)? {
+            let table = JoinTable::new(&self.state, columns | S::SCOPE_COLUMNS);
+            join.table = match join.fill(table, source, may_continue) {
                 // The probes may never need the corrupt block.
-                Some(Err(error)) if error.code == ErrorCode::Corruption => None,
-                filled => filled.transpose()?.flatten(),
+                Err(error) if error.code == ErrorCode::Corruption => None,
+                filled => filled?,
             };
             source.reset();
             self.is_abandoned = join.table.is_none();
@@ -285,6 +311,7 @@ impl<S: RowSource> JoinScan<S> {
     #[inline]
     pub(super) fn advance(&mut self) {
         self.step();
+        self.returned += 1;
         self.is_unchecked = self.checks_rows;
     }
 
@@ -322,12 +349,12 @@ impl<S: RowSource> JoinScan<S> {
 
     fn find_row(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
         let table = self.join.as_mut().and_then(|join| join.table.as_mut());
-        let (Mode::Table { hash, scope, has_row }, Some(table)) = (&mut self.mode, table) else {
+        let (Mode::Table { scope, has_row }, Some(table)) = (&mut self.mode, table) else {
             return self.source.find_more(may_continue);
         };
         let mut skipped = 0;
-        while let Some(is_match) = table.next_row(*hash)? {
-            if is_match && self.source.accepts(scope, table)? {
+        while table.next_row()? {
+            if self.source.accepts(scope, table)? {
                 *has_row = true;
                 return Ok(());
             }
@@ -381,14 +408,14 @@ impl<Scope> Join<Scope> {
         Join { scope, backwards, rows, cost_before, index_probes, index_cost, table_probes, table }
     }
 
-    /// Counts a probe of the index. Returns the number of rows once a table is worth building.
-    fn rows_worth_copying(
+    /// Counts a probe of the index. Returns whether a table is worth building.
+    fn is_worth_copying(
         &mut self,
         source: &mut impl RowSource<Scope = Scope>,
-    ) -> Result<Option<u64>, Error> {
+    ) -> Result<bool, Error> {
         self.index_probes += 1;
         if self.index_probes <= MIN_PROBES {
-            return Ok(None);
+            return Ok(false);
         }
         let rows = match self.rows {
             Some(rows) => rows,
@@ -397,7 +424,7 @@ impl<Scope> Join<Scope> {
         let effort = source.effort();
         self.index_cost = effort.cost - self.cost_before;
         let row_cost = (effort.block_bytes / effort.block_events.max(1)).max(MIN_ROW_COST);
-        Ok((self.index_cost >= rows.saturating_mul(row_cost)).then_some(rows))
+        Ok(self.index_cost >= rows.saturating_mul(row_cost))
     }
 
     /// Copies the rows that have a subject; `None` if there is no space for them.
@@ -409,18 +436,18 @@ impl<Scope> Join<Scope> {
     ) -> Result<Option<JoinTable>, Error> {
         let columns = table.columns();
         let (mut cells, mut count) = (Vec::new(), 0);
-        // The table reverses the order.
-        source.start(&self.scope, None, !self.backwards, may_continue)?;
+        source.start(&self.scope, None, self.backwards, may_continue)?;
         while !source.is_at_end() {
             count += 1;
             check(count % ROWS_BETWEEN_CHECKS != 0 || may_continue())?;
             if let Cell::Text(subject) = source.cell(S::SUBJECT_COLUMN)? {
                 let hash = AttributeFilter::hash_subject(subject);
                 cells.clear();
+                cells.extend(source.id().to_le_bytes());
                 for column in &columns {
                     source.cell(*column)?.encode(&mut cells);
                 }
-                if table.insert(hash, source.id(), &cells).is_none() {
+                if !table.insert(hash, &mut cells) {
                     return Ok(None);
                 }
             }
@@ -429,6 +456,7 @@ impl<Scope> Join<Scope> {
                 source.find_more(may_continue)?;
             }
         }
-        Ok(table.finish().map(|()| table))
+        // If the query may not continue, its state has the reason, which the next check reports.
+        Ok(table.finish(&|| check(may_continue())).ok().map(|()| table))
     }
 }

@@ -10,7 +10,7 @@ use super::bounds::Comparison::{Above, AtLeast, AtMost, Below, Equal};
 use super::operands::Operands;
 use super::scan_plan::comparison_of;
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
-use crate::sql::running::{Field, QueryState, RowCursor, RowIndex};
+use crate::sql::running::{Crowded, Field, JoinFeedback, QueryState, RowCursor, RowIndex};
 
 /// The table function's argument, whose evaluation builds the lookup.
 const COLUMN_BUILT: c_int = 0;
@@ -22,12 +22,13 @@ const BUILT: c_int = 1;
 const KEY: c_int = 2;
 const LOW: c_int = 4;
 const HIGH: c_int = 8;
-const BACKWARDS: c_int = 16;
+const END: c_int = 16;
+const BACKWARDS: c_int = 32;
 
 pub(crate) struct LookupTable {
     pub(crate) state: Arc<QueryState>,
     pub(crate) number: usize,
-    pub(crate) lookup: Lookup,
+    pub(crate) lookup: Arc<Lookup>,
 }
 
 impl VirtualTable for LookupTable {
@@ -53,16 +54,20 @@ impl VirtualTable for LookupTable {
             (KEY, COLUMN_KEY, [Equal, Equal]),
             (LOW, FIRST_FIELD, [Above, AtLeast]),
             (HIGH, FIRST_FIELD, [Below, AtMost]),
+            (END, FIRST_FIELD + 1, [Above, AtLeast]),
         ] {
             let found = conditions.iter().position(|&(column, operator, usable)| {
                 let comparison = comparison_of(operator).filter(|_| usable && column == wanted);
                 comparison.is_some_and(|comparison| comparisons.contains(&comparison))
             });
             let (Some(index), operand) = (found, plan.count_ones().cast_signed()) else { continue };
-            if wanted != FIRST_FIELD {
+            if wanted < FIRST_FIELD {
                 request.consume(index, operand);
                 plan |= bit;
-            } else if is_sorted(plan) && request.observe(index, operand) {
+            } else if is_sorted(plan)
+                && (bit != END || self.lookup.interval_end.is_some())
+                && request.observe(index, operand)
+            {
                 plan |= bit;
             }
         }
@@ -74,7 +79,10 @@ impl VirtualTable for LookupTable {
         let (rows, cost) = match (plan & BUILT, plan & KEY) {
             (0, _) => (1 << 40, 1e50),
             (_, 0) => (1 << 20, 1e30),
-            _ => (64 >> (plan & (LOW | HIGH)).count_ones(), 16.0 / f64::from(plan.count_ones())),
+            _ => (
+                64 >> (plan & (LOW | HIGH | END)).count_ones(),
+                16.0 / f64::from(plan.count_ones()),
+            ),
         };
         request.respond(plan, rows, cost, false);
     }
@@ -84,8 +92,9 @@ impl VirtualTable for LookupTable {
         LookupCursor {
             state,
             number,
-            is_hashed: self.lookup.is_hashed,
-            sorted_by: self.lookup.sorted_by,
+            lookup: Arc::clone(&self.lookup),
+            probes: 0,
+            returned: 0,
             index: None,
             rows: RowCursor::default(),
         }
@@ -95,8 +104,10 @@ impl VirtualTable for LookupTable {
 pub(crate) struct LookupCursor {
     state: Arc<QueryState>,
     number: usize,
-    is_hashed: bool,
-    sorted_by: Option<SortType>,
+    lookup: Arc<Lookup>,
+    /// How often it has been started, and how many rows that has returned.
+    probes: u64,
+    returned: u64,
     index: Option<Arc<RowIndex>>,
     rows: RowCursor,
 }
@@ -120,14 +131,22 @@ impl TableCursor for LookupCursor {
             (plan & bit != 0).then(|| operands.scalar((plan & (bit - 1)).count_ones() as usize))
         };
         // SQLite checks the bounds again, so they may include too much.
-        let sorted_by = self.sorted_by;
-        let bound = |bit, default| {
-            let bound = operand(bit).flatten().zip(sorted_by);
+        let bound = |bit, sort_type: Option<SortType>, default| {
+            let bound = operand(bit).flatten().zip(sort_type);
             bound.and_then(|(value, sort_type)| sort_type.position(value)).unwrap_or(default)
         };
-        let firsts = bound(LOW, i64::MIN)..=bound(HIGH, i64::MAX);
+        let Lookup { sorted_by, interval_end, ref avoidable_keys, .. } = *self.lookup;
+        let firsts = bound(LOW, sorted_by, i64::MIN)..=bound(HIGH, sorted_by, i64::MAX);
+        let bounds = (firsts, bound(END, interval_end, i64::MIN));
+        if !avoidable_keys.is_empty()
+            && JoinFeedback::is_excessive(self.returned, self.probes, index.total_rows)
+        {
+            self.returned = 0;
+            self.state.feedback().report(Crowded::Keys(avoidable_keys.clone()))?;
+        }
+        self.probes += 1;
         match operand(KEY) {
-            Some(Some(key)) => self.rows.seek(index, key, firsts, plan & BACKWARDS != 0),
+            Some(Some(key)) => self.rows.seek(index, key, bounds, plan & BACKWARDS != 0),
             Some(None) => self.rows.clear(),
             None => self.rows.rewind(index),
         }
@@ -136,6 +155,7 @@ impl TableCursor for LookupCursor {
 
     fn advance(&mut self) {
         self.state.count_lookup_row();
+        self.returned += 1;
         if let Some(index) = &self.index {
             self.rows.advance(index);
         }
@@ -158,7 +178,7 @@ impl TableCursor for LookupCursor {
         let field = match column {
             COLUMN_BUILT => Some(Field::Value(Some(Scalar::Integer(self.number as i64)))),
             // SQLite's own operator would miss other keys that are equal by value.
-            COLUMN_KEY => self.is_hashed.then(|| Field::Value(Some(self.rows.key(index)))),
+            COLUMN_KEY => self.lookup.is_hashed.then(|| Field::Value(Some(self.rows.key(index)))),
             _ => self.rows.field(index, (column - FIRST_FIELD) as usize),
         };
         // An error about this value must not name another table's event.

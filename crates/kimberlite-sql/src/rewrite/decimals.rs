@@ -1,0 +1,172 @@
+//! Expressions with a decimal operand. Their result is a decimal of a known scale, unless another
+//! operand is declared or cast as a real.
+
+use super::operand::{Kind, NUMBER, Operand};
+use super::types::ValueType;
+use crate::column_type::ColumnType;
+use crate::decimal::{Decimal, DecimalType};
+use crate::errors::Result;
+use crate::scalar::Scalar;
+use crate::tree::{Sql, call};
+
+const ADVICE: &str = "use a number such as 12.50, or convert the decimal with CAST(x AS TEXT)";
+
+pub(super) fn decimal(sql: Sql, own: DecimalType) -> Operand {
+    Operand { value_type: ValueType::Decimal(own), ..Operand::new(sql, Kind::Decimal) }
+}
+
+fn is_real(value: &Operand) -> bool {
+    value.declared_type == "REAL" || value.value_type == ValueType::Declared(ColumnType::Real)
+}
+
+/// A decimal as a real, or any other operand as it is.
+fn to_real(value: &Operand) -> Operand {
+    let real = || Operand { declared_type: "REAL", ..Operand::new(value.sql.cast("REAL"), NUMBER) };
+    if value.kind == Kind::Decimal { real() } else { value.clone() }
+}
+
+/// An operand with all the digits that it has, and the type that holds them. `None` if it cannot
+/// be a number.
+pub(super) fn digits(value: &Operand) -> Option<(Sql, DecimalType)> {
+    let spelled = value.string.as_ref().map(|text| Decimal::of(Scalar::Text(text.as_bytes()), 0));
+    if let Some(constant) = value.exact.map(Ok).or(spelled) {
+        let constant = constant.ok()?;
+        return Some((format!("'{constant}'").into(), constant.own_type()));
+    }
+    Some(match value.kind {
+        Kind::Decimal => (value.sql.clone(), value.decimal_type()?),
+        Kind::Null => (value.sql.clone(), DecimalType::new(1, 0)?),
+        _ if value.numeric_type().is_whole() => (value.sql.clone(), DecimalType::new(19, 0)?),
+        Kind::Formatted(_) => return None,
+        kind => {
+            let is_computed = kind.is_numeric() && value.sql.as_parameter().is_none();
+            let source = value.json().or((is_computed || kind == Kind::Json).then_some(&value.sql));
+            let sql = source.map_or(value.sql.clone(), |source| call!("kimberlite_digits", source));
+            (sql, DecimalType::UNSIZED)
+        }
+    })
+}
+
+/// The digits of an operand that is used with `other`.
+fn number(value: &Operand, other: &Operand) -> Result<(Sql, DecimalType)> {
+    digits(value).ok_or_else(|| value.rejected("is not a number, unlike", &other.label, ADVICE))
+}
+
+/// Converts digits to a type. With a column's `label`, a value that would be rounded is an error.
+/// If the label is NULL, a value that is not a number becomes NULL.
+pub(super) fn converted(digits: Sql, to: DecimalType, label: Option<&str>) -> Operand {
+    let mut arguments = vec![digits, to.precision.into(), to.scale.into()];
+    arguments.extend(label.map(Sql::from));
+    decimal(Sql::call("kimberlite_to_decimal", arguments), to)
+}
+
+/// `CAST(value AS DECIMAL(…))`
+pub(super) fn cast(value: &Operand, to: DecimalType) -> Result<Operand> {
+    let rejected = || value.rejected("is not a number, unlike", "a decimal", "write '12.50'");
+    Ok(converted(digits(value).ok_or_else(rejected)?.0, to, None))
+}
+
+/// The bytes by which a decimal is compared and sorted.
+pub(super) fn key(digits: &Sql) -> Sql {
+    call!("kimberlite_decimal_key", digits)
+}
+
+/// Both operands of a comparison, in a form that SQLite's operators compare correctly.
+pub(super) fn comparable(left: &Operand, right: &Operand) -> Result<[Sql; 2]> {
+    if is_real(left) || is_real(right) {
+        return Ok([to_real(left).sql, to_real(right).sql]);
+    }
+    Ok([key(&number(left, right)?.0), key(&number(right, left)?.0)])
+}
+
+fn apply(operation: &str, left: impl Into<Sql>, right: impl Into<Sql>, to: DecimalType) -> Operand {
+    decimal(call!("kimberlite_decimal", format!("'{operation}'"), left, right, to.scale), to)
+}
+
+/// `left + right`, or with another of the operators `-`, `*`, `/` and `%`.
+pub(super) fn arithmetic(left: &Operand, symbol: &'static str, right: &Operand) -> Result<Operand> {
+    if is_real(left) || is_real(right) {
+        let [a, b] = [left, right].map(|operand| to_real(operand).sql);
+        // SQLite's operator would first truncate both operands to integers.
+        let sql = if symbol == "%" { call!("mod", a, b) } else { a.infix(symbol, b) };
+        return Ok(Operand::new(sql, NUMBER));
+    }
+    let ((a, a_type), (b, b_type)) = (number(left, right)?, number(right, left)?);
+    let Some(to) = a_type.arithmetic(symbol, b_type) else {
+        let problem = "would give a product with over 38 digits after the point when multiplied by";
+        return Err(right.rejected(problem, &left.label, "round one of them, as in round(x, 8)"));
+    };
+    Ok(apply(symbol, a, b, to))
+}
+
+pub(super) fn negated(value: &Operand, own: DecimalType) -> Operand {
+    apply("-", 0_u8, &value.sql, own)
+}
+
+/// The exact value of arithmetic on constants, which SQLite computes with reals.
+pub(super) fn folded(left: &Operand, symbol: &str, right: &Operand) -> Option<Decimal> {
+    let (a, b) = left.exact.zip(right.exact).filter(|_| !matches!(symbol, "/" | "%"))?;
+    a.apply(symbol.as_bytes(), b, a.own_type().arithmetic(symbol, b.own_type())?.scale).ok()?
+}
+
+/// Converts the branches of an expression, of which at least one is a decimal, to one type.
+pub(super) fn unify(branches: &mut [&mut Operand]) -> Result<()> {
+    if branches.iter().any(|branch| is_real(branch)) {
+        branches.iter_mut().for_each(|branch| **branch = to_real(branch));
+        return Ok(());
+    }
+    let first = branches.iter().find(|branch| branch.kind == Kind::Decimal);
+    let Some(first) = first.map(|first| Operand::clone(first)) else { return Ok(()) };
+    let all = branches.iter().map(|it| number(it, &first)).collect::<Result<Vec<_>>>()?;
+    let Some(to) = all.iter().map(|(_, own)| *own).reduce(DecimalType::or) else { return Ok(()) };
+    for (branch, (sql, own)) in branches.iter_mut().zip(all) {
+        match branch.kind {
+            Kind::Null => {}
+            Kind::Decimal if own.scale == to.scale => branch.value_type = ValueType::Decimal(to),
+            _ => **branch = converted(sql, to, None),
+        }
+    }
+    Ok(())
+}
+
+/// The result of a scalar function that must keep a decimal exact; `None` for other functions.
+pub(super) fn scalar_call(name: &str, arguments: &[Operand]) -> Result<Option<Operand>> {
+    if let ("mod", [left, right]) = (name, arguments) {
+        return arithmetic(left, "%", right).map(Some);
+    }
+    let Some(own) = arguments[0].decimal_type() else { return Ok(None) };
+    let (places, to) = match (name, &arguments[1..]) {
+        ("abs", []) => (Sql::from(0_u8), own),
+        ("round" | "ceil" | "ceiling" | "floor" | "trunc", []) => {
+            (0_u8.into(), DecimalType::widest(0))
+        }
+        ("round" | "trunc", [places]) => match places.exact.map(Decimal::to_integer) {
+            Some(Ok(count)) => (count.into(), DecimalType::widest(count.clamp(0, 38) as u8)),
+            _ => (places.sql.clone(), DecimalType::widest(own.scale)),
+        },
+        _ => return Ok(None),
+    };
+    Ok(Some(apply(name.trim_end_matches("ing"), &arguments[0].sql, places, to)))
+}
+
+/// Adapts the name and the arguments of a function that ranks or sums decimals. Returns what turns
+/// the whole call, with its window, into the result.
+pub(super) fn aggregate_call(
+    name: &mut String,
+    arguments: &mut [Operand],
+) -> Option<impl FnOnce(Sql) -> Operand + use<>> {
+    let own = arguments.iter().find_map(Operand::decimal_type)?;
+    let original = name.clone();
+    match &**name {
+        "min" | "max" => arguments.iter_mut().for_each(|value| value.sql = key(&value.sql)),
+        "sum" | "total" => *name = "kimberlite_decimal_sum".into(),
+        "avg" => *name = "kimberlite_decimal_avg".into(),
+        _ => return None,
+    }
+    Some(move |call: Sql| match &*original {
+        "sum" => decimal(call, DecimalType { precision: 38, ..own }),
+        "avg" => decimal(call, own.or(DecimalType::UNSIZED)),
+        "total" => Operand::new(call!("ifnull", call.cast("REAL"), "0.0"), NUMBER),
+        _ => decimal(call!("kimberlite_from_key", call, own.scale), own),
+    })
+}
