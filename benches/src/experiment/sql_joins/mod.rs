@@ -8,7 +8,7 @@ use kimberlite_client::{
 };
 use rusqlite::{Connection, types};
 
-use self::shop::{QUERIES, STREAMS, counts, event, expand};
+use self::shop::{QUERIES, SHAPES, STREAMS, TYPED, counts, event, expand};
 use crate::context::{BenchContext, remove};
 use crate::figures::{Figures, short};
 use crate::report::Report;
@@ -49,6 +49,21 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         let [small, ours, theirs, large] = times.map(|times| times.median());
         let ratios = [ours / theirs, ours / small, large / ours].map(short).join(" × | ");
         table += &format!("| {name} | {ours:.0} | {theirs:.0} | {ratios} × |\n");
+    }
+    for (name, sql) in SHAPES.map(|(name, sql)| (name, expand(&format!("{TYPED} {sql}")))) {
+        let mut times: [Figures; 3] = Default::default();
+        for (size, rounds) in
+            [context.arguments.rounds, context.arguments.rounds, 1].into_iter().enumerate()
+        {
+            for round in 0..rounds {
+                // A cached statement would already have learned its best plan.
+                let sql = format!("{sql} -- {round}");
+                timed(&mut times[size], || query(&shops[size], &sql))?;
+            }
+        }
+        let [small, ours, large] = times.map(|times| times.median());
+        let ratios = [ours / small, large / ours].map(short).join(" × | ");
+        table += &format!("| {name} | {ours:.0} | | | {ratios} × |\n");
     }
     let mut report = Report::default();
     report.text(&format!("CPU milliseconds with {medium} events. The largest size runs once."));

@@ -63,6 +63,30 @@ pub const QUERIES: [(&str, &str); 10] = [
     ("2 tables: count only", "SELECT count(*) FROM orders o JOIN items i ON i:order = o:order"),
 ];
 
+/// Orders with typed columns. Each is valid for ten order numbers.
+pub const TYPED: &str = "WITH t AS (SELECT o:status AS status, CAST(o:order AS INTEGER) AS n, \
+    CAST(o:order + 9 AS INTEGER) AS until FROM orders o)";
+
+/// Queries that SQLite cannot run, or only in quadratic time. They follow [`TYPED`].
+pub const SHAPES: [(&str, &str); 4] = [
+    (
+        "a cycle with a key of two values",
+        "SELECT count(*) FROM customers c, items i, orders o \
+         WHERE c:city % 2 = i:quantity % 2 AND c:customer = o:customer AND o:order = i:order",
+    ),
+    (
+        "the previous order with the same status",
+        "SELECT sum(n - (SELECT b.n FROM t b WHERE b.status = a.status AND b.n < a.n \
+         ORDER BY b.n DESC LIMIT 1)) FROM t a",
+    ),
+    (
+        "intervals with the same status",
+        "SELECT count(b.n) FROM t a LEFT JOIN t b \
+         ON b.status = a.status AND a.n BETWEEN b.n AND b.until",
+    ),
+    ("an exact sum of products", "SELECT sum(CAST(i:cents AS DECIMAL(9, 2)) * 1.19) FROM items i"),
+];
+
 /// Expands the abbreviated fields.
 pub fn expand(query: &str) -> String {
     let mut parts = query.split(':');
