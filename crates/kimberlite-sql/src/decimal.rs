@@ -25,27 +25,46 @@ pub struct DecimalType {
     pub scale: u8,
     /// Whether its values were rounded to this scale, so that a product need not keep all digits.
     pub(crate) is_rounded: bool,
+    pub(crate) returned: Returned,
+}
+
+/// How a result column returns a decimal. `CAST(x AS DECIMAL(9, 2))` has always returned a number,
+/// and programs depend on that. Of two operands, the later variant applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Returned {
+    /// As an integer or real that has the same digits, or else it fails.
+    AsNumber,
+    /// As the nearest real, because its scale is not one that the statement chose.
+    AsNearestReal,
+    AsDecimal,
 }
 
 impl DecimalType {
     pub(crate) const ADVICE: &str = "write decimal(12, 2) for 12 digits, of which 2 follow the \
         point; the most is 38";
     /// The type of a number whose scale is unknown.
-    pub(crate) const UNSIZED: DecimalType =
-        DecimalType { precision: MAX_DIGITS, scale: QUOTIENT_SCALE, is_rounded: true };
+    pub(crate) const UNSIZED: DecimalType = DecimalType {
+        precision: MAX_DIGITS,
+        scale: QUOTIENT_SCALE,
+        is_rounded: true,
+        returned: Returned::AsNearestReal,
+    };
 
     /// `None` unless the precision is from 1 to 38, and the scale is at most that.
     pub fn new(precision: u8, scale: u8) -> Option<DecimalType> {
-        ((1..=MAX_DIGITS).contains(&precision) && scale <= precision).then_some(DecimalType {
-            precision,
-            scale,
-            is_rounded: false,
-        })
+        ((1..=MAX_DIGITS).contains(&precision) && scale <= precision)
+            .then_some(DecimalType { precision, ..DecimalType::widest(scale) })
     }
 
     /// The widest type with this scale.
     pub(crate) fn widest(scale: u8) -> DecimalType {
-        DecimalType { precision: MAX_DIGITS, scale: scale.min(MAX_DIGITS), is_rounded: false }
+        let (scale, returned) = (scale.min(MAX_DIGITS), Returned::AsNumber);
+        DecimalType { precision: MAX_DIGITS, scale, is_rounded: false, returned }
+    }
+
+    /// The same type, which is returned at least as precisely as `returned` says.
+    pub(crate) fn at_least(self, returned: Returned) -> DecimalType {
+        DecimalType { returned: self.returned.max(returned), ..self }
     }
 
     /// A type for the values of both.
@@ -53,7 +72,8 @@ impl DecimalType {
         let scale = self.scale.max(other.scale);
         let whole = (self.precision - self.scale).max(other.precision - other.scale);
         let is_rounded = self.is_rounded || other.is_rounded;
-        DecimalType { precision: MAX_DIGITS.min(whole + scale), scale, is_rounded }
+        let returned = self.returned.max(other.returned);
+        DecimalType { precision: MAX_DIGITS.min(whole + scale), scale, is_rounded, returned }
     }
 
     /// The type of `self + other`, or with `-`, `*`, `/` or `%`. `None` if a product needs more than
@@ -62,7 +82,12 @@ impl DecimalType {
         let common = DecimalType { precision: MAX_DIGITS, ..self.or(other) };
         match operator {
             "/" => Some(common.or(DecimalType::UNSIZED)),
-            "*" if !common.is_rounded => DecimalType::new(MAX_DIGITS, self.scale + other.scale),
+            "*" if !common.is_rounded => {
+                let product = DecimalType::new(MAX_DIGITS, self.scale + other.scale)?;
+                let is_longer = product.scale > common.scale;
+                let own = if is_longer { Returned::AsNearestReal } else { Returned::AsNumber };
+                Some(product.at_least(own).at_least(common.returned))
+            }
             _ => Some(common),
         }
     }
@@ -214,7 +239,7 @@ impl Decimal {
     /// The narrowest type that holds it as it was written.
     pub fn own_type(self) -> DecimalType {
         let digits = self.units.unsigned_abs().checked_ilog10().unwrap_or(0) as u8 + 1;
-        DecimalType { precision: digits.max(self.scale), scale: self.scale, is_rounded: false }
+        DecimalType { precision: digits.max(self.scale), ..DecimalType::widest(self.scale) }
     }
 
     pub(crate) fn negated(self) -> Decimal {
@@ -265,6 +290,19 @@ impl Decimal {
     /// The part before the point.
     pub fn to_integer(self) -> Result<i64, DecimalError> {
         (self.units / 10_i128.pow(self.scale.into())).try_into().or(Err(DecimalError::TooLarge))
+    }
+
+    /// The integer or real with the same value. If it `may_round`, the nearest real also counts.
+    pub fn to_number(self, may_round: bool) -> Option<Scalar<'static>> {
+        let is_whole = self.units % 10_i128.pow(self.scale.into()) == 0;
+        if let (Ok(integer), true) =
+            (self.to_integer(), is_whole && (!may_round || self.scale == 0))
+        {
+            return Some(Scalar::Integer(integer));
+        }
+        let real = Scalar::Real(self.to_string().parse().ok()?);
+        let is_same = || Decimal::read(real, MAX_DIGITS).is_ok_and(|it| it.0.key() == self.key());
+        (may_round || is_same()).then_some(real)
     }
 
     /// Bytes that sort as the numbers do, and are equal for equal numbers of any scale.

@@ -48,8 +48,14 @@ fn expressions_are_exact() {
         ("CASE WHEN id = 0 THEN rate ELSE amount END", "decimal(13,3)", "0.200"),
         ("max(amount, '10', 9)", "decimal(12,2)", "10.00"),
         ("nullif(amount, 0.2)", "decimal(12,2)", "-"),
-        ("CAST(raw AS DECIMAL(3, 1))", "decimal(3,1)", "0.3"),
-        ("CAST(id AS DECIMAL) / 2", "decimal(38,16)", "0.5000000000000000"),
+        ("decimal(raw, 3, 1)", "decimal(3,1)", "0.3"),
+        ("CAST(rate AS DECIMAL(3, 1))", "decimal(3,1)", "0.3"),
+        ("json_array(amount)", "-", "[0.20]"),
+        // Without a view's decimal, a CAST computes exactly, but returns a number.
+        ("CAST(raw AS DECIMAL(3, 1)) - 0.1", "number", "Float64(0.2)"),
+        ("CAST(raw AS NUMERIC(9, 2)) * 4", "number", "1"),
+        ("coalesce(CAST(raw AS DECIMAL(9, 2)), 'none')", "-", "Float64(0.25)"),
+        ("CAST(id AS DECIMAL) / 2", "number", "Float64(0.5)"),
         ("CAST(amount * 100 AS INTEGER)", "integer", "20"),
         ("amount * r = 0.05", "number", "1"),
     ] {
@@ -137,12 +143,14 @@ fn long_numbers_keep_their_digits() {
     for sql in [
         "SELECT x FROM v",
         "SELECT b.x FROM v a JOIN v b USING (x)",
-        "SELECT CAST(data ->> 'x' AS DECIMAL(20, 2)) FROM t",
-        "SELECT CAST(x AS DECIMAL(20, 2)) FROM raw",
+        "SELECT decimal(data ->> 'x', 20, 2) FROM t",
+        "SELECT CAST(x AS DECIMAL(20, 2)) || '' FROM raw",
     ] {
         assert_eq!(run(&admin, sql, &[]), ["12345678901234500.01"], "{sql}");
     }
     assert!(admin.query("SELECT y FROM v").unwrap_err().detail.contains("may have lost digits"));
+    let rounded = admin.query("SELECT CAST(x AS DECIMAL(20, 2)) FROM raw").unwrap_err();
+    assert!(rounded.detail.contains("write decimal("), "{rounded}");
 }
 
 /// Overflow, excess digits and operands that are not numbers are errors that quote no value.
@@ -150,7 +158,7 @@ fn long_numbers_keep_their_digits() {
 fn inexact_results_are_errors() {
     use ErrorCode::{QueryExecution, QuerySyntax};
     let admin = ledger();
-    let most = "CAST('99999999999999999999999999999999999999' AS DECIMAL(38))";
+    let most = "decimal('99999999999999999999999999999999999999', 38)";
     for (result, expected) in [
         (&*format!("{most} + id"), QueryExecution),
         (&format!("sum({most})"), QueryExecution),

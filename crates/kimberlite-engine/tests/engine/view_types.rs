@@ -364,7 +364,7 @@ fn ranges_of_typed_columns_are_sought() {
                     "{declared}: {sql}"
                 );
                 let plan = run(&admin, &format!("EXPLAIN QUERY PLAN {sql}"), &[]).concat();
-                let operands = if shape.contains("DESC") { operands + 16 } else { operands };
+                let operands = if shape.contains("DESC") { operands + 32 } else { operands };
                 assert!(plan.contains(&format!("INDEX {operands}:")), "{declared}: {sql}: {plan}");
                 assert!(shape.contains("JOIN") || !plan.contains("B-TREE"), "{sql}: {plan}");
             }

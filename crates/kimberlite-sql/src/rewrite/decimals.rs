@@ -4,8 +4,8 @@
 use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType;
 use crate::column_type::ColumnType;
-use crate::decimal::{Decimal, DecimalType};
-use crate::errors::Result;
+use crate::decimal::{Decimal, DecimalType, Returned};
+use crate::errors::{Result, syntax_error};
 use crate::scalar::Scalar;
 use crate::tree::{Sql, call};
 
@@ -63,7 +63,27 @@ pub(super) fn converted(digits: Sql, to: DecimalType, label: Option<&str>) -> Op
 /// `CAST(value AS DECIMAL(…))`
 pub(super) fn cast(value: &Operand, to: DecimalType) -> Result<Operand> {
     let rejected = || value.rejected("is not a number, unlike", "a decimal", "write '12.50'");
+    let stays = value.decimal_type().is_some_and(|own| own.returned == Returned::AsDecimal);
+    let to = if stays { to.at_least(Returned::AsDecimal) } else { to };
     Ok(converted(digits(value).ok_or_else(rejected)?.0, to, None))
+}
+
+/// The type that a precision and an optional scale denote.
+pub(super) fn sized(precision: &Operand, scale: Option<&Operand>) -> Result<DecimalType> {
+    let digits = |size: &Operand| size.sql.as_literal()?.parse::<u8>().ok();
+    let size = digits(precision).zip(scale.map_or(Some(0), digits));
+    // Other dialects allow more digits. A value that needs them overflows.
+    size.and_then(|(precision, scale)| DecimalType::new(precision.min(38), scale))
+        .ok_or_else(|| syntax_error(DecimalType::ADVICE, Some(precision.at)))
+}
+
+/// The number that stands for a decimal which only a CAST has made one; see [`Returned`].
+pub(super) fn as_number(value: &Operand) -> Option<Operand> {
+    let returned = value.decimal_type()?.returned;
+    let may_round = u8::from(returned == Returned::AsNearestReal);
+    let sql = call!("kimberlite_from_decimal", &value.sql, may_round);
+    let number = Operand { declared_type: "NUMERIC", ..Operand::new(sql, NUMBER) };
+    (returned != Returned::AsDecimal).then_some(number)
 }
 
 /// The bytes by which a decimal is compared and sorted.
@@ -115,6 +135,12 @@ pub(super) fn unify(branches: &mut [&mut Operand]) -> Result<()> {
         branches.iter_mut().for_each(|branch| **branch = to_real(branch));
         return Ok(());
     }
+    if branches.iter().any(|branch| branch.is_text() || digits(branch).is_none()) {
+        // With a branch such as 'none', the result has no type.
+        for branch in branches.iter_mut() {
+            as_number(branch).into_iter().for_each(|number| **branch = number);
+        }
+    }
     let first = branches.iter().find(|branch| branch.kind == Kind::Decimal);
     let Some(first) = first.map(|first| Operand::clone(first)) else { return Ok(()) };
     let all = branches.iter().map(|it| number(it, &first)).collect::<Result<Vec<_>>>()?;
@@ -146,7 +172,12 @@ pub(super) fn scalar_call(name: &str, arguments: &[Operand]) -> Result<Option<Op
         },
         _ => return Ok(None),
     };
-    Ok(Some(apply(name.trim_end_matches("ing"), &arguments[0].sql, places, to)))
+    Ok(Some(apply(
+        name.trim_end_matches("ing"),
+        &arguments[0].sql,
+        places,
+        to.at_least(own.returned),
+    )))
 }
 
 /// Adapts the name and the arguments of a function that ranks or sums decimals. Returns what turns

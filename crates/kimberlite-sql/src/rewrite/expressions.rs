@@ -314,11 +314,7 @@ impl<'a> Rewriter<'a> {
                 (self.expr(precision)?, Some(self.expr(scale)?))
             }
         };
-        let digits = |size: &Operand| size.sql.as_literal()?.parse::<u8>().ok();
-        let size = digits(&precision).zip(scale.as_ref().map_or(Some(0), digits));
-        // Other dialects allow more digits. A value that needs them overflows.
-        size.and_then(|(precision, scale)| DecimalType::new(precision.min(38), scale))
-            .ok_or_else(|| syntax_error(DecimalType::ADVICE, Some(precision.at)))
+        decimals::sized(&precision, scale.as_ref())
     }
 
     fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand> {

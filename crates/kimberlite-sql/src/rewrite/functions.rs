@@ -12,6 +12,7 @@ use super::expressions::{direction, keywords};
 use super::operand::{Kind, NUMBER, Operand, trees};
 use super::state::{Reference, Rewriter};
 use super::types::ValueType;
+use crate::decimal::Returned;
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::time::{Period, TimeZone};
 use crate::tree::{Shape, Sql, call, sql};
@@ -49,7 +50,15 @@ impl<'a> Rewriter<'a> {
             complete_truncation(&mut values, at)?;
         }
         let is_plain = distinctness.is_none() && order.is_none() && tail.is_none();
-        if is_plain
+        if let (true, "decimal", [value, precision, scale @ ..]) = (is_plain, &*name, &values[..])
+            && scale.len() < 2
+        {
+            self.learned.needs_digits |= value.is_exported && value.kind == Kind::Any;
+            let to = decimals::sized(precision, scale.first())?.at_least(Returned::AsDecimal);
+            return decimals::cast(value, to);
+        } else if name == "decimal" {
+            return Err(syntax_error("write decimal(x, precision, scale)", Some(at)));
+        } else if is_plain
             && values.iter().any(|value| value.kind == Kind::Decimal)
             && let Some(result) = decimals::scalar_call(&name, &values)?
         {
@@ -82,7 +91,7 @@ impl<'a> Rewriter<'a> {
             _ => list,
         };
         if let Some(FunctionCallOrder::SortList(terms)) = order {
-            list = vec![sql!("{}{}", Sql::list(", ", list), self.order_by(terms)?.0)];
+            list = vec![sql!("{}{}", Sql::list(", ", list), self.order_by(terms, false)?)];
         }
         let sql = self.call_tail(Sql::user_call(called, list, at), tail)?;
         self.collation = collation;
@@ -109,13 +118,23 @@ impl<'a> Rewriter<'a> {
         Ok(Sql::new(Shape::Over, vec![call, window]))
     }
 
-    /// The clause, and its first term.
-    fn order_by(&mut self, terms: &'a [SortedColumn<'a>]) -> Result<(Sql, Operand)> {
-        let mut values = terms.iter().map(|it| self.expr(&it.expr)).collect::<Result<Vec<_>>>()?;
-        let keys = values.iter().zip(terms).map(|(value, term)| {
-            sql!("{}{}", sort_key(value).unwrap_or_else(|| value.sql.clone()), direction(term))
+    /// `is_ranged` says whether a RANGE frame measures distances in the sorted values.
+    fn order_by(&mut self, terms: &'a [SortedColumn<'a>], is_ranged: bool) -> Result<Sql> {
+        let keys = terms.iter().map(|term| {
+            let value = self.expr(&term.expr)?;
+            let value = decimals::as_number(&value).filter(|_| is_ranged).unwrap_or(value);
+            // SQLite would ignore the distance.
+            if is_ranged && matches!(value.kind, Kind::Decimal | Kind::Formatted(_)) {
+                let advice = "order by julianday(x) for a date, or by CAST(x * 100 AS INTEGER)";
+                return Err(value.rejected(
+                    "must be an integer or real in",
+                    "a RANGE frame",
+                    advice,
+                ));
+            }
+            Ok(sql!("{}{}", sort_key(&value).unwrap_or(value.sql), direction(term)))
         });
-        Ok((sql!(" ORDER BY {}", Sql::list(", ", keys)), values.swap_remove(0)))
+        Ok(sql!(" ORDER BY {}", Sql::list(", ", keys.collect::<Result<Vec<_>>>()?)))
     }
 
     pub(super) fn named_windows(&mut self, windows: &'a [WindowDef<'a>]) -> Result<Sql> {
@@ -148,18 +167,7 @@ impl<'a> Rewriter<'a> {
         if let Some(terms) = window.partition_by {
             parts.push(sql!(" PARTITION BY {}", Sql::list(", ", trees(&self.exprs(terms)?))));
         }
-        if let Some((clause, first)) = window.order_by.map(|it| self.order_by(it)).transpose()? {
-            // SQLite would ignore the distance.
-            if is_ranged && matches!(first.kind, Kind::Decimal | Kind::Formatted(_)) {
-                let advice = "order by julianday(x) for a date, or by CAST(x * 100 AS INTEGER)";
-                return Err(first.rejected(
-                    "must be an integer or real in",
-                    "a RANGE frame",
-                    advice,
-                ));
-            }
-            parts.push(clause);
-        }
+        parts.extend(window.order_by.map(|terms| self.order_by(terms, is_ranged)).transpose()?);
         if let Some(frame) = &window.frame_clause {
             let start = self.frame_bound(&frame.start)?;
             let end =
@@ -252,6 +260,11 @@ fn nanos_of_date(name: &str, arguments: &[Operand]) -> Option<Sql> {
 
 fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
     let time = usize::from(name == "strftime");
+    if name.starts_with("json") {
+        // JSON holds a decimal as a number with all its digits.
+        let decimals = arguments.iter_mut().filter(|value| value.kind == Kind::Decimal);
+        decimals.for_each(|value| value.sql = call!("json", &value.sql));
+    }
     if name.starts_with("json_group_") {
         arguments.iter_mut().for_each(|value| value.sql = call!("kimberlite_value", &value.sql));
     } else if let ("strftime", [_, format]) = (name, &arguments[..])

@@ -6,7 +6,7 @@ use sqlite3_parser::ast::{
 };
 
 use super::branches::{Choice, sort_key, unify};
-use super::decimals::decimal;
+use super::decimals::{as_number, decimal};
 use super::expressions::{direction, keywords, unparenthesized};
 use super::field_indexes::exported_data;
 use super::operand::{Kind, Operand, trees};
@@ -131,7 +131,7 @@ impl<'a> Rewriter<'a> {
             self.analyze(select, &arms[0].columns);
             self.scopes.pop();
         }
-        self.unify_arms(&mut arms)?;
+        self.unify_arms(&mut arms, usage)?;
         let is_recursive = match usage {
             Usage::Table(Some(index)) => check_recursion(&self.ctes[index], &arms)?,
             _ => false,
@@ -161,13 +161,16 @@ impl<'a> Rewriter<'a> {
     }
 
     /// Converts the corresponding columns of planned SELECTs to one type.
-    fn unify_arms(&mut self, arms: &mut [Arm]) -> Result<()> {
-        let width = if arms.len() > 1 { arms[0].columns.len() } else { 0 };
-        for index in 0..width {
+    fn unify_arms(&mut self, arms: &mut [Arm], usage: Usage) -> Result<()> {
+        for index in 0..arms[0].columns.len() {
+            if arms.len() == 1 && arms[0].columns[index].value.kind != Kind::Decimal {
+                continue;
+            }
             let mut values =
                 Vec::from_iter(arms.iter().map(|arm| arm.columns[index].value.clone()));
             unify(&mut Vec::from_iter(&mut values), Choice::Conditional)?;
             for (arm, value) in arms.iter_mut().zip(values) {
+                let value = as_number(&value).filter(|_| usage == Usage::Result).unwrap_or(value);
                 let column = &mut arm.columns[index];
                 if value.sql != column.value.sql {
                     // In the SELECT's own clauses, the alias still means the original value. GROUP
@@ -566,11 +569,13 @@ impl<'a> Rewriter<'a> {
     }
 }
 
-/// A recursive reference has the first SELECT's columns, but any values, except for decimals.
+/// A recursive reference has the first SELECT's columns, but any values, except for the decimals
+/// of views.
 fn recursive_columns(first: &Arm) -> Vec<Column> {
     let column = |column: &Column| {
         let sql = if column.is_hidden { Sql::default() } else { Sql::from(&column.alias) };
-        let value = match column.value.decimal_type() {
+        let value = match column.value.decimal_type().filter(|_| as_number(&column.value).is_none())
+        {
             Some(own) => decimal(sql, own),
             None => Operand::new(sql, column.value.kind.or(Kind::Any)).scaled_like([&column.value]),
         };

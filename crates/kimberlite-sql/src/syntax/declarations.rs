@@ -4,7 +4,7 @@ use kimberlite_wire::Error;
 
 use super::tokens::{Token, tokenize, unquote};
 use crate::column_type::ColumnType;
-use crate::decimal::DecimalType;
+use crate::decimal::{DecimalType, Returned};
 use crate::errors::{Result, is_one_of};
 use crate::time::{NANOS_PER_DAY, TimeZone, is_time_pattern};
 
@@ -119,7 +119,7 @@ pub(crate) fn parse_declarations(text: &str) -> Result<Vec<Declaration>> {
                 let (at, advice) = (type_name.at, DecimalType::ADVICE);
                 Error::invalid(format!("columns is invalid at byte {at}; {advice}"))
             })?;
-            (declaration.decimal, rest) = (Some(size), options);
+            (declaration.decimal, rest) = (Some(size.at_least(Returned::AsDecimal)), options);
         } else {
             let known = ColumnType::ALL.iter().find(|(_, name)| is_one_of(type_name.text, name));
             declaration.column_type = known.ok_or_else(|| invalid(type_name.at))?.0;

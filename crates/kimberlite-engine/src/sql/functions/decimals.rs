@@ -17,6 +17,17 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
         let integer = operand(call, 0, 0).and_then(|number| number.to_integer().map_err(failure));
         integer.map_or_else(|result| result, FunctionResult::Integer)
     }),
+    function(c"kimberlite_from_decimal", 2, |call| {
+        match operand(call, 0, 0).map(|number| number.to_number(call.integer(1) == 1)) {
+            Ok(Some(Scalar::Integer(integer))) => FunctionResult::Integer(integer),
+            Ok(Some(Scalar::Real(real))) => call.return_real(real),
+            Ok(_) => FunctionResult::refused(
+                "a result has more digits than a number can return (write decimal(x, 38, 2) \
+                 instead of CAST, which returns a decimal)",
+            ),
+            Err(result) => result,
+        }
+    }),
     function(c"kimberlite_decimal_key", 1, |call| match operand(call, 0, 0) {
         Ok(number) => call.return_blob(&number.key()),
         Err(result) => result,
