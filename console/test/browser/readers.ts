@@ -16,7 +16,7 @@ test('parked events are viewed, replayed and discarded, and their group is rewou
   assert.deepEqual(parked, ['invoices,4,UnknownAddress,1', 'invoices,9,UnknownAddress,1']);
   assert.equal((await user.rows('Partitions')).length, 4);
   await user.press('View event 4 of invoices');
-  await user.sees('patient/5');
+  await user.sees('patient/4');
   await user.press('Close', 'Replay event 4 of invoices');
   await user.sees('Awaiting replay');
   await user.screenshot('group');
@@ -31,7 +31,7 @@ test('parked events are viewed, replayed and discarded, and their group is rewou
   await user.press('Rewind…');
   await user.enter('Position', '0');
   await user.page.getByRole('dialog').waitFor({ state: 'detached' });
-  assert.equal((await client.groupStatus('invoice-mailer')).lagEvents, 15);
+  assert.equal((await client.groupStatus('invoice-mailer')).lagEvents, 53);
 });
 
 test('an auditor sees the reader that blocks an erasure, and cannot change it', async () => {

@@ -17,21 +17,23 @@ test('the demo has streams, subjects, accesses, a hold and a reader', async () =
   await user.enter('Token', server.token);
   const streams = (await user.rows('Streams')).map((row) => row.slice(0, 3).join());
   assert.deepEqual(streams, [
-    'invoices,PHI,15',
-    'observations,PHI,33',
-    'patients,PHI,24',
-    'visits,PHI,42',
+    'invoices,PHI,53',
+    'observations,PHI,119',
+    'patients,PHI,60',
+    'payments,PHI,39',
+    'visits,PHI,114',
     'wards,NonPHI,3',
   ]);
   await user.screenshot('streams');
   await user.press('visits');
   await user.enter('Type', 'visit.closed');
-  assert.equal((await user.rows('Events')).length, 18);
   await user.screenshot('events');
+  await user.enter('Subject', 'patient/7');
+  assert.equal((await user.rows('Events')).length, 1);
   await user.press('patient/7');
-  assert.equal((await user.rows('Timeline')).length, 6);
+  assert.equal((await user.rows('Timeline')).length, 7);
   await user.screenshot('timeline');
-  await user.press('View event 6 of visits');
+  await user.page.getByRole('row', { name: 'visit.started' }).getByText('View').press('Enter');
   assert.match(await user.download('Download data'), /^{"reason":"hypertension"/);
   await user.screenshot('event');
   await user.press('Close', 'Who saw it');
@@ -54,11 +56,11 @@ test('the demo has streams, subjects, accesses, a hold and a reader', async () =
   assert.equal(await user.page.getByRole('alert').count(), 0);
   await user.press('Erasure');
   await user.enter('Reference', 'ticket-1');
-  await user.sees('keeps 6 events');
+  await user.sees('keeps 7 events');
   assert.equal(await user.page.getByText('Erase permanently').count(), 0);
 
   await user.press('Health', 'Verify streams');
-  await user.sees(/intact: \d+ events in 6 streams/);
+  await user.sees(/intact: \d+ events in 7 streams/);
   const reader = (await user.rows('Named readers')).find(([name]) => name === 'ward-dashboard');
   assert.equal(reader?.[3], '3');
   await user.sees('None reported');

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kimberlite::{Config, ErrorReason, Role};
 use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, new_token};
 
-use super::{dev_cluster, dev_demo};
+use super::{dev_cluster, dev_demo, dev_history};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, note};
 use crate::signals::Signals;
@@ -55,7 +55,7 @@ pub(crate) struct Args {
     #[arg(long)]
     allow_removal: bool,
 
-    /// Loads a small synthetic clinic, and enables signing and erasure
+    /// Loads five months of a synthetic clinic, and enables signing and erasure
     #[arg(long, conflicts_with = "data_dir")]
     demo: bool,
 }
@@ -69,7 +69,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let folder = DataFolder::new(args.data_dir.as_deref())?;
     let config = config(args, &folder, &token)?;
     let servers = match args.members {
-        None => vec![start_single(args, config)?],
+        None => {
+            signals.interruptible(create_history(args, &config)).await?;
+            vec![start_single(args, config)?]
+        }
         Some(count) => signals.interruptible(start_members(args, config, count, &token)).await?,
     };
     let demo = signals.interruptible(load_demo(args, &servers, &token)).await?;
@@ -120,15 +123,25 @@ async fn start_members(
     if !first.ip().is_loopback() {
         return Err(beyond_loopback(&args.listen));
     }
-    let configs = dev_cluster::configs(&config, first, count.into())?.into_iter();
-    let servers =
-        dev_cluster::start(configs.map(|config| settings(args, config)).collect()).await?;
+    let configs = dev_cluster::configs(&config, first, count.into())?;
+    // The other members copy the first one's database.
+    create_history(args, &configs[0]).await?;
+    let configs = configs.into_iter().map(|config| settings(args, config));
+    let servers = dev_cluster::start(configs.collect()).await?;
     let client = Config::new(addresses(&servers)).tenant(args.tenant).token(token);
     dev_cluster::wait_until_formed(client).await?;
     Ok(servers)
 }
 
-/// Loads the demo if it was requested. Returns its lines of the greeting.
+/// Creates the demo's database if it was requested.
+async fn create_history(args: &Args, config: &ServerConfig) -> CliResult<()> {
+    if args.demo {
+        dev_history::create(&config.data_dir, args.tenant).await?;
+    }
+    Ok(())
+}
+
+/// Completes the demo if it was requested. Returns its lines of the greeting.
 async fn load_demo(args: &Args, servers: &[Server], token: &str) -> CliResult<String> {
     if !args.demo {
         return Ok(String::new());

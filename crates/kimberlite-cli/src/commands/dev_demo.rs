@@ -1,78 +1,43 @@
-//! The synthetic clinic of `kimberlite dev --demo`.
-
-use std::time::{SystemTime, UNIX_EPOCH};
+//! The views and recent activity of the synthetic clinic of `kimberlite dev --demo`.
 
 use kimberlite::{
-    CallOptions, Client, Config, DataClass, Error, EventFilter, NewEvent, PlaceHoldOptions,
-    ReadOptions, SubscribeOptions,
+    CallOptions, Client, Config, CreateViewOptions, DataClass, Error, EventFilter,
+    PlaceHoldOptions, ReadOptions, SubscribeOptions,
 };
 use kimberlite_proof::Signer;
 use kimberlite_server::Server;
-use serde_json::{Value, json};
 
-const PATIENTS: usize = 24;
-const INVOICES: usize = 15;
-const HOUR_NS: i64 = 3_600_000_000_000;
-const WARDS: [&str; 3] = ["north", "south", "day clinic"];
-const REASONS: [&str; 5] = ["check-up", "back pain", "hypertension", "check-up", "migraine"];
-
-/// One step of a patient's stay.
-struct Step {
-    stream: &'static str,
-    event_type: &'static str,
-    /// Who records it, and for which purpose.
-    actor: (&'static str, &'static str),
-    /// The patients from 1 to this number have reached it.
-    patients: usize,
-    data: fn(usize) -> Value,
-}
-
-const STEPS: [Step; 6] = [
-    Step {
-        stream: "patients",
-        event_type: "patient.registered",
-        actor: ("reception", "registration"),
-        patients: PATIENTS,
-        data: |n| json!({ "name": format!("Demo Patient {n}"), "born": 1940 + n * 37 % 70 }),
-    },
-    Step {
-        stream: "visits",
-        event_type: "visit.started",
-        actor: ("reception", "treatment"),
-        patients: PATIENTS,
-        data: |n| json!({ "reason": REASONS[n % REASONS.len()], "ward": WARDS[n % WARDS.len()] }),
-    },
-    Step {
-        stream: "observations",
-        event_type: "vitals.measured",
-        actor: ("nurse-1", "treatment"),
-        patients: 21,
-        data: |n| json!({ "pulse": 58 + n * 11 % 35, "systolic": 108 + n * 13 % 50 }),
-    },
-    Step {
-        stream: "observations",
-        event_type: "lab.reported",
-        actor: ("laboratory", "treatment"),
-        patients: 12,
-        data: |n| json!({ "test": "glucose", "value": 74 + n * 17 % 60, "unit": "mg/dL" }),
-    },
-    Step {
-        stream: "visits",
-        event_type: "visit.closed",
-        actor: ("doctor-1", "treatment"),
-        patients: 18,
-        data: |n| json!({ "minutes": 15 + n * 7 % 40, "follow_up": n % 3 == 1 }),
-    },
-    Step {
-        stream: "invoices",
-        event_type: "invoice.issued",
-        actor: ("billing", "payment"),
-        patients: INVOICES,
-        data: |n| json!({ "amount": 60 + n * 45 % 200, "currency": "USD" }),
-    },
+/// The name, column types and query of each view. The console's sample queries use them.
+const VIEWS: [(&str, &str, &str); 4] = [
+    (
+        "people",
+        "name text, born date",
+        "SELECT subject, data ->> 'name' AS name, data ->> 'born' AS born FROM patients",
+    ),
+    (
+        "stays",
+        "ward text, reason text, nights integer, follow_up boolean",
+        "SELECT s.subject, s.data ->> 'ward' AS ward, s.data ->> 'reason' AS reason, \
+         s.time AS admitted, c.time AS discharged, c.data ->> 'nights' AS nights, \
+         c.data ->> 'follow_up' AS follow_up FROM visits s \
+         LEFT JOIN visits c ON c.subject = s.subject AND c.type = 'visit.closed' \
+         WHERE s.type = 'visit.started'",
+    ),
+    (
+        "vitals",
+        "pulse integer, systolic integer",
+        "SELECT subject, time, data ->> 'pulse' AS pulse, data ->> 'systolic' AS systolic \
+         FROM observations WHERE type = 'vitals.measured'",
+    ),
+    (
+        "bills",
+        "amount real",
+        "SELECT i.subject, i.data ->> 'amount' AS amount, i.time AS issued, p.time AS paid \
+         FROM invoices i LEFT JOIN payments p ON p.subject = i.subject",
+    ),
 ];
 
-/// Gives the servers a temporary signing key and loads the clinic. Returns the public key.
+/// Gives the servers a temporary signing key and completes the clinic. Returns the public key.
 pub(super) async fn load(servers: &[Server], config: Config) -> Result<String, Error> {
     let mut seed = [0; 32];
     kimberlite_crypto::fill_random(&mut seed)?;
@@ -81,31 +46,14 @@ pub(super) async fn load(servers: &[Server], config: Config) -> Result<String, E
         server.engine().set_signing_keys(Signer::parse_list(&key)?);
     }
     let client = Client::connect(config).await?;
-    append_events(&client).await?;
+    for (name, columns, sql) in VIEWS {
+        client.create_view(name, sql, &CreateViewOptions::default().columns(columns)).await?;
+    }
     add_activity(&client).await?;
     add_group(&client).await?;
     client.signed_checkpoint(&Default::default()).await?;
     client.close().await?;
     Ok(Signer::parse_list(&key)?[0].public_key().to_string())
-}
-
-async fn append_events(client: &Client) -> Result<(), Error> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let first_day = (now.as_secs() / 86_400) as i64 - PATIENTS as i64 - 1;
-    for (step, hour) in STEPS.iter().zip(9_i64..) {
-        let stream = client.create_stream(step.stream, DataClass::Phi).await?;
-        let events = (1..=step.patients).map(|n| {
-            NewEvent::new((step.data)(n).to_string())
-                .event_type(step.event_type)
-                .subject(format!("patient/{n}"))
-                .time_ns(((first_day + n as i64) * 24 + hour) * HOUR_NS)
-        });
-        client.acting_for(step.actor.0, step.actor.1)?.append(stream, events).await?;
-    }
-    let wards = client.create_stream("wards", DataClass::NonPhi).await?;
-    let opened = |ward: &str| NewEvent::new(json!({ "ward": ward }).to_string());
-    client.append(wards, WARDS.map(|ward| opened(ward).event_type("ward.opened"))).await?;
-    Ok(())
 }
 
 /// Adds audited reads, a legal hold and a named reader that lags.
@@ -130,7 +78,8 @@ async fn add_group(client: &Client) -> Result<(), Error> {
     let options = options.filter(EventFilter::default().stream_prefix("invoices"));
     let billing = client.acting_for("billing", "payment")?;
     let worker = billing.subscribe_with(options).await?;
-    for _ in 0..INVOICES {
+    let invoices = client.create_stream("invoices", DataClass::Phi).await?;
+    for _ in 0..client.stream_info(invoices).await?.next_offset {
         let page = worker.next(None).await?;
         let fails = page.is_some_and(|page| page.events().any(|e| [4, 9].contains(&e.offset)));
         worker.settle(fails.then_some("UnknownAddress"))?;

@@ -15,6 +15,7 @@ pub(crate) mod compress;
 pub(crate) mod dev;
 mod dev_cluster;
 mod dev_demo;
+mod dev_history;
 pub(crate) mod erase;
 pub(crate) mod expire;
 pub(crate) mod export;
