@@ -11,7 +11,18 @@ export function download(name: string, parts: BlobPart[]): void {
   setTimeout(() => URL.revokeObjectURL(link.href), URL_LIFETIME_MS);
 }
 
-export type CsvValue = string | number | bigint | boolean | null;
+/** An exact number, such as `-12.50`. */
+export class Decimal {
+  static readonly PATTERN = /^-?\d+(\.\d+)?$/;
+
+  constructor(private readonly digits: string) {}
+
+  toString(): string {
+    return this.digits;
+  }
+}
+
+export type CsvValue = string | number | bigint | Decimal | boolean | null;
 
 // The CLI has the same rule. Both are tested with test-fixtures/spreadsheet-cells.json.
 const FORMULA = /^[\t\r\n]|^[\s\p{Cc}]*[=+\-@＝＋－＠]/u;

@@ -76,20 +76,50 @@ export function bytesText(bytes: Uint8Array, maxBytes = Infinity): string {
 }
 
 const MAX_INDENT = 20;
+const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g;
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 /** Indents JSON. Serializing the parsed value would round numbers and drop repeated keys. */
 export function indented(text: string): string {
-  try {
-    JSON.parse(text);
-  } catch {
-    return text;
-  }
+  if (!isJson(text)) return text;
   let depth = 0;
   const line = (step: number): string => `\n${'  '.repeat(Math.min((depth += step), MAX_INDENT))}`;
-  return text.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+  return text.replace(JSON_TOKEN, (token) => {
     if (token === '{' || token === '[') return token + line(1);
     if (token === '}' || token === ']') return line(-1) + token;
     if (token === ',') return token + line(0);
     return token === ':' ? ': ' : token.trim();
   });
+}
+
+/**
+ * Returns the JSON text of each field of an object, or undefined for other or larger data. Numbers
+ * keep their digits, and a repeated key keeps its first value, as in SQL.
+ */
+export function jsonFields(data: Uint8Array, maxBytes: number): Map<string, string> | undefined {
+  const text = data.length <= maxBytes ? utf8(data) : undefined;
+  if (!text?.trimStart().startsWith('{') || !isJson(text)) return undefined;
+  const fields = new Map<string, string>();
+  let depth = 0;
+  let keyAt = 0;
+  let valueAt = 0;
+  for (const { 0: token, index } of text.matchAll(JSON_TOKEN)) {
+    if (depth === 1 && token === ':') valueAt = index + 1;
+    if (depth === 1 && (token === ',' || token === '}') && valueAt > keyAt) {
+      const key = JSON.parse(text.slice(keyAt, valueAt - 1)) as string;
+      if (!fields.has(key)) fields.set(key, text.slice(valueAt, index).trim());
+    }
+    if (token === '{' || token === '[') depth += 1;
+    if (token === '}' || token === ']') depth -= 1;
+    if (depth === 1 && (token === '{' || token === ',')) keyAt = index + 1;
+  }
+  return fields;
 }

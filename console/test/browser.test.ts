@@ -3,6 +3,8 @@
 import './browser/identity.js';
 import './browser/screens.js';
 import './browser/editor.js';
+import './browser/exploring.js';
+import './browser/accessibility.js';
 import './browser/navigation.js';
 import './browser/reports.js';
 import './browser/requests.js';

@@ -56,8 +56,12 @@ export class User implements AsyncDisposable {
     return user;
   }
 
-  static async signIn({ url, token }: Pick<Server, 'url' | 'token'>): Promise<User> {
+  static async signIn({ url, token }: Pick<Server, 'url' | 'token'>, name = ''): Promise<User> {
     const user = await User.open(url);
+    if (name) {
+      await user.page.getByText('Record your name').press('Enter');
+      await user.page.getByLabel('Your name').fill(name);
+    }
     await user.enter('Token', token);
     await user.sees('Sign out');
     return user;

@@ -1,14 +1,24 @@
 /** Conversions and decisions that need no browser. */
 
+import type { Value } from '@kimberlite/wasm';
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from '../../sdks/typescript/test/harness.mjs';
 import { renewing } from '../src/auth/oidc.js';
 import { csv } from '../src/download.js';
-import { bytesText, exactTime, indented, time } from '../src/format.js';
+import { bytesText, exactTime, indented, jsonFields, time } from '../src/format.js';
 import { summarize } from '../src/health/summary.js';
 import { ticks } from '../src/sql/chart.js';
-import { errorSpan, limited, parameterNames, parameterValues } from '../src/sql/statement.js';
+import { cell, resultColumn } from '../src/sql/run.js';
+import { sorted } from '../src/sql/sort.js';
+import {
+  errorSpan,
+  fieldExpression,
+  limited,
+  parameterNames,
+  parameterValues,
+  referenceAt,
+} from '../src/sql/statement.js';
 
 test('CSV quotes text, disables formulas and keeps numbers exact', () => {
   const path = new URL('../../test-fixtures/spreadsheet-cells.json', import.meta.url);
@@ -117,4 +127,60 @@ test('an error marks a token only if its position is known', () => {
   assert.equal(errorSpan('', 0), undefined);
   assert.equal(errorSpan('SELCT 1', 0)?.to, 5);
   assert.equal(errorSpan('SELECT 1 FROM ', 14)?.from, 9);
+});
+
+test('JSON fields keep their text, and only an object has fields', () => {
+  const fields = (text: string): unknown => [...(jsonFields(Buffer.from(text), 99) ?? ['none'])];
+  assert.deepEqual(fields(' {"a" : 1.10e400,"b":{"c":[{},1],"d":{ }}, "\\u0061":2,"":"\\",:}"} '), [
+    ['a', '1.10e400'],
+    ['b', '{"c":[{},1],"d":{ }}'],
+    ['', '"\\",:}"'],
+  ]);
+  assert.deepEqual(['{}', '{ }'].map(fields), [[], []]);
+  for (const text of ['', '[{"a":1}]', '{"a":', '7', `{"a":"${'x'.repeat(99)}"}`]) {
+    assert.deepEqual(fields(text), ['none']);
+  }
+});
+
+test('results are sorted by value, with NULL last', () => {
+  const check = (type: string | null, ascending: Value[]): void => {
+    const rows = [null, ...ascending.slice(2), ...ascending.slice(0, 2).reverse()].map((v) => [v]);
+    const columns = [resultColumn('x', 0, type, rows)];
+    const result = { columns, rows, isTruncated: false, position: 0 };
+    const sort = (isDescending: boolean): Value[] =>
+      sorted(result, { index: 0, isDescending }).flat();
+    assert.deepEqual(sort(false), [...ascending, null]);
+    assert.deepEqual(sort(true), [...ascending.toReversed(), null]);
+  };
+  const bytes = [[], [0], [0, 0], [2], [10]].map((list) => Buffer.from(list));
+  check(null, [-Infinity, -1.5, 9, 10, 2 ** 53, 2n ** 53n + 1n, 1e19, '', '10', '9', ...bytes]);
+  check('text', ['B', 'a', 'ab', '\uff21', '😀']);
+  check('timestamp_ns', [-1, 999, 1_800_000_000_000_000_001n, 1_800_000_000_000_000_002n]);
+  const huge = ['12345678901234567890.01', '12345678901234567890.02'];
+  for (const type of ['decimal', 'DECIMAL(38,2)']) {
+    check(type, ['-100', '-12.50', '-0.5', '-0.05', '0', '1.25', '1.5', '9', '10.00', ...huge]);
+  }
+});
+
+test('decimals are numbers in tables, charts and CSV, and other strings are not', () => {
+  const exported = (type: string, text: string): unknown => {
+    const column = resultColumn('x', 0, type, [[text], [null]]);
+    return [column.isNumeric, csv([[cell([text], column), cell([null], column)]]).trim()];
+  };
+  assert.deepEqual(exported('DECIMAL(10,2)', '-12.50'), [true, '-12.50,']);
+  assert.deepEqual(exported('text', '-12.50'), [false, '"-12.50",']);
+  assert.deepEqual(exported('decimal', '=1+1'), [false, `"'=1+1",`]);
+});
+
+test('a field replaces a name with its qualifier and precedence', () => {
+  const hint = (sql: string, name: string): unknown => {
+    const at = referenceAt(sql, sql.indexOf(name));
+    return at && [sql.slice(at.from, at.to), fieldExpression(at, at.name), at.tables.join()];
+  };
+  const join = 'FROM "a b" AS x JOIN visits v';
+  assert.deepEqual(hint(`SELECT -v.n ${join}`, 'v.n'), ['v.n', "(v.data ->> 'n')", 'visits']);
+  assert.deepEqual(hint(`SELECT [n] ${join}`, '[n]'), ['[n]', "data ->> 'n'", 'a b,visits']);
+  for (const name of ['"it\'s"', 'f(1)', '$x', '7']) {
+    assert.equal(hint(`SELECT ${name} FROM t`, name), undefined);
+  }
 });

@@ -7,9 +7,9 @@ import { Select } from '../ui/parts.js';
 import { type Result, type ResultColumn, cell } from './run.js';
 
 const MAX_BARS = 400;
-const MAX_LABELS = 8;
+const LABEL_WIDTH = 125;
 const LABEL_CHARACTERS = 19;
-const PLOT = { left: 70, top: 12, width: 1000, height: 260 };
+const PLOT = { left: 50, top: 12, height: 260 };
 const AXIS_FORMAT = new Intl.NumberFormat('en-US', {
   notation: 'compact',
   maximumSignificantDigits: 3,
@@ -37,6 +37,7 @@ export function Chart({ columns, rows }: Result): VNode {
   const bars = rows.slice(0, MAX_BARS).map((row) => ({
     label: visible(String(cell(row, x, 100) ?? 'NULL').slice(0, 100)),
     value: Number(row[y.index] ?? NaN),
+    exact: String(row[y.index]),
   }));
   return (
     <div class="card stack">
@@ -52,14 +53,23 @@ export function Chart({ columns, rows }: Result): VNode {
   );
 }
 
-function Bars({ title, bars }: { title: string; bars: { label: string; value: number }[] }): VNode {
-  const { left, top, width, height } = PLOT;
+interface Bar {
+  label: string;
+  value: number;
+  /** The value with all of its digits. */
+  exact: string;
+}
+
+function Bars({ title, bars }: { title: string; bars: Bar[] }): VNode {
+  const { left, top, height } = PLOT;
+  // The picture is scaled to its card, so a wide one would have illegible text on a phone.
+  const width = Math.max(Math.min(innerWidth - 130, 1000), 2 * LABEL_WIDTH);
   const axis = ticks(bars.map((bar) => bar.value).filter(Number.isFinite));
   const [low, high] = [Math.min(...axis), Math.max(...axis)];
   const y = (value: number): number => top + (height * (high - value)) / (high - low);
   const slot = width / bars.length;
   const barWidth = Math.min(slot * 0.75, 80);
-  const labelEvery = Math.ceil(bars.length / MAX_LABELS);
+  const labelEvery = Math.ceil(bars.length / Math.floor(width / LABEL_WIDTH));
   return (
     <svg
       class="chart"
@@ -75,7 +85,7 @@ function Bars({ title, bars }: { title: string; bars: { label: string; value: nu
           </text>
         </g>
       ))}
-      {bars.map(({ label, value }, index) => (
+      {bars.map(({ label, value, exact }, index) => (
         <g transform={`translate(${left + slot * (index + 0.5)})`}>
           {Number.isFinite(value) && (
             <rect
@@ -84,7 +94,7 @@ function Bars({ title, bars }: { title: string; bars: { label: string; value: nu
               y={y(Math.max(value, 0))}
               height={Math.abs(y(value) - y(0))}
             >
-              <title>{`${label}: ${value}`}</title>
+              <title>{`${label}: ${exact}`}</title>
             </rect>
           )}
           {index % labelEvery === 0 && (

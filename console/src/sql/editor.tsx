@@ -16,7 +16,7 @@ const APPEARANCE = [
   EditorView.contentAttributes.of({ 'aria-label': 'SQL statement' }),
   EditorView.theme({
     '&.cm-focused': { outline: 'none' },
-    '.cm-scroller': { font: '13px/1.6 var(--mono)', maxHeight: '40vh' },
+    '.cm-scroller': { font: '1em/1.6 var(--mono)', maxHeight: '40vh' },
     '.cm-content': { minHeight: '120px', padding: '10px 6px', caretColor: 'var(--text)' },
     '.cm-error': {
       background: 'color-mix(in srgb, var(--bad) 15%, transparent)',

@@ -7,7 +7,7 @@ import {
   QuerySyntaxError,
   type Value,
 } from '@kimberlite/wasm';
-import type { CsvValue } from '../download.js';
+import { type CsvValue, Decimal } from '../download.js';
 import { bytesText, exactTime, time } from '../format.js';
 import { limited } from './statement.js';
 
@@ -20,6 +20,8 @@ export interface ResultColumn {
   readonly type: string | null;
   /** Whether it has numbers that are not times or booleans, and no other values except NULL. */
   readonly isNumeric: boolean;
+  /** For a column of decimals, which arrive as strings: the most digits after a point. */
+  readonly scale: number | undefined;
 }
 
 export interface Result {
@@ -29,8 +31,24 @@ export interface Result {
   readonly position: number;
 }
 
-export function isNumber(value: Value | undefined): value is number | bigint {
+export function isNumber(value: unknown): value is number | bigint {
   return typeof value === 'number' || typeof value === 'bigint';
+}
+
+export function resultColumn(
+  name: string,
+  index: number,
+  type: string | null,
+  rows: readonly Value[][],
+): ResultColumn {
+  const values = rows.map((row) => row[index]).filter((value) => value !== null);
+  const digits = /^decimal\b/i.test(type ?? '') ? values.map(String) : undefined;
+  const scale = digits?.every((text) => Decimal.PATTERN.test(text))
+    ? Math.max(0, ...digits.map((text) => text.split('.')[1]?.length ?? 0))
+    : undefined;
+  const hasNumbers = scale !== undefined || values.every(isNumber);
+  const isNumeric = !/^(timestamp|boolean)/.test(type ?? '') && values.length > 0 && hasNumbers;
+  return { name, index, type, isNumeric, scale };
 }
 
 export async function run(
@@ -52,20 +70,18 @@ export async function run(
     ? client.queryAt(statement, params, moment, { signal })
     : client.query(statement, params, { signal }));
   const rows = result.tuples.slice(0, MAX_ROWS);
-  const columns = result.columns.map(({ name }, index) => {
-    const type = types?.[index]?.type ?? null;
-    const values = rows.map((row) => row[index]).filter((value) => value !== null);
-    const isNumeric =
-      !/^(timestamp|boolean)/.test(type ?? '') && values.length > 0 && values.every(isNumber);
-    return { name, index, type, isNumeric };
-  });
+  const columns = result.columns.map(({ name }, index) =>
+    resultColumn(name, index, types?.[index]?.type ?? null, rows),
+  );
   return { columns, rows, isTruncated: result.length > MAX_ROWS, position: result.position };
 }
 
 /** Returns a cell, with bytes, booleans and times as strings. */
-export function cell(row: Value[], { index, type }: ResultColumn, maxBytes?: number): CsvValue {
+export function cell(row: Value[], column: ResultColumn, maxBytes?: number): CsvValue {
+  const { index, type, scale } = column;
   const value = row[index] ?? null;
   if (value instanceof Uint8Array) return bytesText(value, maxBytes);
+  if (scale !== undefined && value !== null) return new Decimal(String(value));
   if (!isNumber(value)) return value;
   if (type === 'boolean') return String(Boolean(value));
   if (type === 'timestamp') return time(Number(value));

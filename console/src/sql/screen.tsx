@@ -1,18 +1,21 @@
 import type { EditorView } from '@codemirror/view';
-import { type Moment, QuerySyntaxError, type Value } from '@kimberlite/wasm';
+import { type Moment, type Params, QuerySyntaxError, type Value } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useMemo, useRef, useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { csv, download } from '../download.js';
 import { count, plural } from '../format.js';
 import { Choices, useChoice } from '../routes.js';
 import { useAction } from '../ui/hooks.js';
 import { Field, Form, Loaded, Select, Tabs } from '../ui/parts.js';
-import { type Column, ListTable } from '../ui/table.js';
+import { type Column, ListTable, type Order } from '../ui/table.js';
 import { Chart } from './chart.js';
 import { Editor, insertName } from './editor.js';
+import { FieldHint } from './field-hint.js';
 import { Parameters } from './parameters.js';
 import { MAX_ROWS, type Result, cell, run } from './run.js';
+import { type Sample, Samples } from './samples.js';
+import { sorted } from './sort.js';
 import { type Inputs, errorSpan, parameterValues } from './statement.js';
 import { TableList } from './table-list.js';
 
@@ -36,6 +39,9 @@ function momentOf({ kind, time, position }: AsOf): Moment | undefined {
   return kind === 'A time' ? { timestamp: new Date(Date.parse(`${time}Z`) + 999) } : undefined;
 }
 
+const timeField = (daysAgo: number): string =>
+  new Date(Date.now() - daysAgo * 86_400_000).toISOString().slice(0, 19);
+
 export function SqlScreen(): VNode {
   const editor = useRef<EditorView>(null);
   return (
@@ -53,22 +59,44 @@ function Query({ editor }: { editor: { current: EditorView | null } }): VNode {
   const { client } = useSession();
   const [sql, setSql] = useChoice('statement', EXAMPLE);
   const [inputs, setInputs] = useChoice<Inputs>('parameters', {});
-  const now = new Date().toISOString().slice(0, 19);
-  const [asOf, setAsOf] = useChoice<AsOf>('as of', { kind: 'Now', time: now, position: '' });
+  const [asOf, setAsOf] = useChoice<AsOf>('as of', {
+    kind: 'Now',
+    time: timeField(0),
+    position: '',
+  });
   const [view, setView] = useChoice<(typeof VIEWS)[number]>('view', 'Table');
-  const [submitted, setSubmitted] = useState('');
+  const [submitted, setSubmitted] = useState({ sql: '', params: [] as Params });
   const query = useAction<Result>();
-  const submit = (signal: AbortSignal): Promise<Result> => {
-    setSubmitted(sql);
-    return run(client, sql, parameterValues(sql, inputs), momentOf(asOf), signal);
+  const submit = (text: string, moment: AsOf): void =>
+    query.run((signal) => {
+      const params = parameterValues(text, inputs);
+      setSubmitted({ sql: text, params });
+      return run(client, text, params, momentOf(moment), signal);
+    });
+  const runSample = (sample: Sample): void => {
+    const { daysAgo = 0 } = sample;
+    const moment: AsOf = { ...asOf, kind: daysAgo ? 'A time' : 'Now', time: timeField(daysAgo) };
+    editor.current?.dispatch({
+      changes: { from: 0, to: editor.current.state.doc.length, insert: sample.sql },
+    });
+    setAsOf(moment);
+    setView(sample.view);
+    query.reset();
+    submit(sample.sql, moment);
+  };
+  const fix = (from: number, to: number, insert: string): void => {
+    editor.current?.dispatch({ changes: { from, to, insert } });
+    editor.current?.focus();
+    query.reset();
   };
   const error =
-    query.error instanceof QuerySyntaxError && sql === submitted
+    query.error instanceof QuerySyntaxError && sql === submitted.sql
       ? errorSpan(sql, Number(query.error.value))
       : undefined;
   return (
     <div class="stack">
-      <Form class="stack" onSubmit={() => query.run(submit)}>
+      <Samples onChoose={runSample} />
+      <Form class="stack" onSubmit={() => submit(sql, asOf)}>
         <Editor initial={sql} error={error} viewRef={editor} onChange={setSql} />
         <Parameters sql={sql} inputs={inputs} onInputs={setInputs} />
         <div class="toolbar">
@@ -81,7 +109,7 @@ function Query({ editor }: { editor: { current: EditorView | null } }): VNode {
               Cancel
             </button>
           )}
-          <span class="muted hint">or Ctrl+Enter</span>
+          <span class="muted hint shortcut">or Ctrl+Enter</span>
         </div>
         <small>
           The audit trail can record the statement, so pass personal data in parameters, such as{' '}
@@ -92,11 +120,11 @@ function Query({ editor }: { editor: { current: EditorView | null } }): VNode {
         {(result) => (
           <>
             <Tabs label="Views" options={VIEWS} value={view} onValue={setView} />
-            <Summary {...result} />
-            {view === 'Table' ? <Rows {...result} /> : <Chart {...result} />}
+            <Output result={result} hasChart={view === 'Chart'} />
           </>
         )}
       </Loaded>
+      {error && <FieldHint {...submitted} errorAt={error.from} onFix={fix} />}
     </div>
   );
 }
@@ -149,21 +177,39 @@ function Summary({ columns, rows, position, isTruncated }: Result): VNode {
       </div>
       {isTruncated && (
         <p class="notice warn">
-          Only the first {count(MAX_ROWS)} rows are shown and downloaded. Narrow the query, or use{' '}
-          <code>kimberlite query</code> for the full result.
+          Only the first {count(MAX_ROWS)} rows are shown and downloaded, so they cannot be sorted
+          here. Add <code>ORDER BY</code>, narrow the query, or use <code>kimberlite query</code>{' '}
+          for the full result.
         </p>
       )}
     </>
   );
 }
 
-function Rows({ columns, rows }: Result): VNode {
-  const layout = columns.map((column): Column<Value[]> => [
+/** The table, the chart and the download have the same order. */
+function Output({ result, hasChart }: { result: Result; hasChart: boolean }): VNode {
+  const [order, onOrder] = useState<Order>();
+  const rows = useMemo(() => (order ? sorted(result, order) : result.rows), [result, order]);
+  const layout = result.columns.map((column): Column<Value[]> => [
     column.name,
     (row) => cell(row, column, CELL_BYTES)?.toString() ?? <i class="muted">NULL</i>,
     column.isNumeric ? 'number' : 'wrap',
   ]);
   return (
-    <ListTable label="Result" columns={layout} rows={rows} empty="The query returned no rows." />
+    <>
+      <Summary {...result} rows={rows} />
+      {hasChart ? (
+        <Chart {...result} rows={rows} />
+      ) : (
+        <ListTable
+          label="Result"
+          columns={layout}
+          rows={rows}
+          // The largest of the first rows would look like the largest of all.
+          sorting={result.isTruncated ? undefined : { order, onOrder }}
+          empty="The query returned no rows."
+        />
+      )}
+    </>
   );
 }

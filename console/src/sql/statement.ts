@@ -40,6 +40,46 @@ export function errorSpan(sql: string, byte: number): Span | undefined {
   return all.find(({ to }) => to > length) ?? all.at(-1);
 }
 
+/** A name in the place of a column. The span includes its qualifier. */
+export interface Reference extends Span {
+  readonly name: string;
+  /** The table's alias and a dot, or nothing. */
+  readonly qualifier: string;
+  /** The names of the tables that it may refer to. */
+  readonly tables: readonly string[];
+  /** Whether the operator before it binds at least as tightly as `->>`. */
+  readonly needsParentheses: boolean;
+}
+
+function unquoted(text: string): string {
+  return /^["`[]/.test(text) ? text.slice(1, -1).replaceAll('""', '"') : text;
+}
+
+/** Returns the name that starts at an index, if it could be a JSON key without escapes. */
+export function referenceAt(sql: string, from: number): Reference | undefined {
+  const all = tokens(sql);
+  const text = (index: number): string => all[index]?.text ?? '';
+  const first = all.findIndex((token) => token.from === from);
+  const last = text(first + 1) === '.' ? first + 2 : first;
+  const name = unquoted(text(last));
+  if (!/^[\p{L}_][\p{L}\w -]*$/u.test(name) || text(last + 1) === '(') return undefined;
+  const qualifier = last > first ? `${text(first)}.` : '';
+  const isQualifier = (index: number): boolean =>
+    unquoted(text(index)).toLowerCase() === unquoted(text(first)).toLowerCase();
+  const tables = all.flatMap((token, index) => {
+    const alias = /^as$/i.test(text(index + 1)) ? index + 2 : index + 1;
+    const matches = !qualifier || isQualifier(index) || isQualifier(alias);
+    return matches && /^(from|join|,)$/i.test(text(index - 1)) ? unquoted(token.text) : [];
+  });
+  const needsParentheses = /^[|~+-]$/.test(text(first - 1));
+  return { from, to: all[last]?.to ?? from, name, qualifier, tables, needsParentheses };
+}
+
+export function fieldExpression({ qualifier, needsParentheses }: Reference, key: string): string {
+  const expression = `${qualifier}data ->> '${key}'`;
+  return needsParentheses ? `(${expression})` : expression;
+}
+
 /** Returns each parameter once, as `?1` or `:name`, numbered as in SQLite. */
 export function parameterNames(sql: string): string[] {
   const names = new Set<string>();

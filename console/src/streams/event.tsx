@@ -14,7 +14,7 @@ import { useAction, useLoad } from '../ui/hooks.js';
 import { Dialog, Facts, Failure, Loaded } from '../ui/parts.js';
 
 export const PREVIEW_BYTES = 200;
-const DETAIL_BYTES = 64_000;
+export const DETAIL_BYTES = 64_000;
 
 export interface EventAddress {
   readonly stream: string;

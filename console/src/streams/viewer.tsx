@@ -9,19 +9,23 @@ import {
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { bytesText, time, visible } from '../format.js';
+import { time, visible } from '../format.js';
 import { useChoice } from '../routes.js';
 import { useLoad } from '../ui/hooks.js';
 import { Badge, Failure, Field, Form, Link, Loaded, Tabs } from '../ui/parts.js';
-import { type Column, PAGE_ROWS, type Page, PagedTable, Table } from '../ui/table.js';
-import { type EventAddress, EventDialog, OpenEvent, PREVIEW_BYTES } from './event.js';
-import { NEWEST_FIRST, tail } from './reads.js';
+import { ALL_TIMES, PeriodFields } from '../ui/period.js';
+import { type Column, PAGE_ROWS, PagedTable, Table } from '../ui/table.js';
+import { type EventAddress, EventDialog, OpenEvent } from './event.js';
+import { fieldColumns } from './fields.js';
+import { type Filter, readHistory } from './history.js';
+import { tail } from './reads.js';
 
 const VIEWS = ['History', 'Live tail'] as const;
+const NO_FILTER = { type: '', subject: '', offset: '', ...ALL_TIMES, round: 0 };
 
 interface ViewProps {
   stream: StreamId;
-  columns: Column<StreamEvent>[];
+  columns: (events: readonly StreamEvent[]) => Column<StreamEvent>[];
 }
 
 export function StreamViewer({ name }: { name: string }): VNode {
@@ -29,7 +33,7 @@ export function StreamViewer({ name }: { name: string }): VNode {
   const [view, setView] = useChoice<(typeof VIEWS)[number]>('view', 'History');
   const [opened, setOpened] = useState<EventAddress>();
   const info = useLoad((signal) => client.streamInfo(name, { signal }), [name]);
-  const columns: Column<StreamEvent>[] = [
+  const columns: ViewProps['columns'] = (events) => [
     ['Offset', (event) => event.offset, 'number'],
     ['Recorded (UTC)', (event) => time(Math.floor(event.timestamp.getTime() / 1000))],
     [
@@ -37,8 +41,12 @@ export function StreamViewer({ name }: { name: string }): VNode {
       ({ type }) => (type === SystemEventType.Erased ? <Badge tone="plain">Erased</Badge> : type),
     ],
     ['Subject', ({ subject }) => subject && <Link section="subjects" name={subject} />],
-    ['Data', (event) => bytesText(event.data, PREVIEW_BYTES), 'data'],
-    ['Details', (event) => <OpenEvent stream={name} offset={event.offset} onOpen={setOpened} />],
+    ...fieldColumns(events),
+    [
+      'Details',
+      (event) => <OpenEvent stream={name} offset={event.offset} onOpen={setOpened} />,
+      'pinned',
+    ],
   ];
   const View = view === 'History' ? History : LiveTail;
   return (
@@ -56,36 +64,32 @@ export function StreamViewer({ name }: { name: string }): VNode {
 
 function History({ stream, columns }: ViewProps): VNode {
   const { client } = useSession();
-  const [filter, setFilter] = useChoice('filter', { type: '', subject: '', offset: '', round: 0 });
-  const [type, setType] = useState(filter.type);
-  const [subject, setSubject] = useState(filter.subject);
-  const [offset, setOffset] = useState(filter.offset);
-  const load = async (
-    before: number | undefined,
-    signal: AbortSignal,
-  ): Promise<Page<StreamEvent>> => {
-    if (before === undefined && filter.offset) {
-      const { nextOffset } = await client.streamInfo(stream, { signal });
-      before = Math.min(Number(filter.offset) + 1, nextOffset);
-    }
-    const page = await client.readPage(stream, {
-      ...NEWEST_FIRST,
-      beforeOffset: before,
-      types: filter.type ? [filter.type] : undefined,
-      subjects: filter.subject ? [filter.subject] : undefined,
-      signal,
-    });
-    return { rows: page.events, hasMore: page.length > 0 && page.resumeOffset > 0 };
-  };
+  const [filter, setFilter] = useChoice('filter', NO_FILTER);
+  const [form, setForm] = useState(filter);
+  const edit = (change: Partial<Filter>): void => setForm((last) => ({ ...last, ...change }));
   return (
     <>
-      <Form onSubmit={() => setFilter({ type, subject, offset, round: filter.round + 1 })}>
-        <Field label="Type" value={type} onValue={setType} placeholder="Any" />
-        <Field label="Subject" value={subject} onValue={setSubject} placeholder="Any" />
+      <Form
+        class="toolbar filters"
+        onSubmit={() => setFilter({ ...form, round: filter.round + 1 })}
+      >
+        <Field
+          label="Type"
+          value={form.type}
+          onValue={(type) => edit({ type })}
+          placeholder="Any"
+        />
+        <Field
+          label="Subject"
+          value={form.subject}
+          onValue={(subject) => edit({ subject })}
+          placeholder="Any"
+        />
+        <PeriodFields value={form} onChange={edit} />
         <Field
           label="Up to offset"
-          value={offset}
-          onValue={setOffset}
+          value={form.offset}
+          onValue={(offset) => edit({ offset })}
           placeholder="Newest"
           pattern="[0-9]*"
         />
@@ -98,7 +102,7 @@ function History({ stream, columns }: ViewProps): VNode {
         columns={columns}
         empty="No events found."
         keyOf={(event) => event.offset}
-        load={load}
+        load={(before, signal) => readHistory(client, stream, filter, before, signal)}
       />
     </>
   );

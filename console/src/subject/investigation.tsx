@@ -9,6 +9,7 @@ import { count, quoted } from '../format.js';
 import { SUBJECTS } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Field, Form, Link, Loaded, Select } from '../ui/parts.js';
+import { ALL_TIMES, PeriodFields, bounds } from '../ui/period.js';
 import { type Column, ListTable } from '../ui/table.js';
 import { Seen } from './access.js';
 
@@ -40,14 +41,6 @@ const COLUMNS: Column<SubjectRow>[] = [
   ['Streams', (row) => row.streams, 'wrap'],
 ];
 
-const MAX_NS = 2n ** 63n - 1n;
-
-/** Converts the value of a time field, which is in UTC and has whole minutes, plus some minutes. */
-function nanoseconds(value: string, minutes: number): bigint {
-  const ns = BigInt(Date.parse(`${value}Z`) + minutes * 60_000) * 1_000_000n;
-  return ns < 0n ? 0n : ns > MAX_NS ? MAX_NS : ns;
-}
-
 function Report({ name, report }: { name: string; report: QueryResult<SubjectRow> }): VNode {
   const gap = report.find((row) => row.seen === 'incomplete');
   const header = report.columns.map((column) => column.name);
@@ -76,18 +69,15 @@ function Report({ name, report }: { name: string; report: QueryResult<SubjectRow
 
 export function Investigation(): VNode {
   const { client } = useSession();
-  const [form, setForm] = useState({ kind: 'Principal' as Kind, name: '', since: '', until: '' });
+  const [form, setForm] = useState({ kind: 'Principal' as Kind, name: '', ...ALL_TIMES });
   const search = useAction<QueryResult<SubjectRow>>();
   const edit = (change: Partial<typeof form>): void => {
     search.reset();
     setForm((last) => ({ ...last, ...change }));
   };
   const find = (signal: AbortSignal): Promise<QueryResult<SubjectRow>> => {
-    const since = form.since ? nanoseconds(form.since, 0) : 0n;
-    const until = form.until ? nanoseconds(form.until, 1) - 1n : MAX_NS;
-    if (until < since) throw new Error('The period ends before it starts.');
     const sql = SUBJECTS.replace('{caller}', CALLERS[form.kind]);
-    return client.query<SubjectRow>(sql, [form.name, since, until], { signal });
+    return client.query<SubjectRow>(sql, [form.name, ...bounds(form)], { signal });
   };
   return (
     <section class="card stack">
@@ -105,18 +95,7 @@ export function Investigation(): VNode {
           onValue={(name) => edit({ name })}
           required
         />
-        <Field
-          label="From (UTC)"
-          type="datetime-local"
-          value={form.since}
-          onValue={(since) => edit({ since })}
-        />
-        <Field
-          label="Until (UTC)"
-          type="datetime-local"
-          value={form.until}
-          onValue={(until) => edit({ until })}
-        />
+        <PeriodFields value={form} onChange={edit} />
         <button aria-busy={search.busy}>List subjects</button>
       </Form>
       <Loaded from={search}>{(report) => <Report name={form.name} report={report} />}</Loaded>

@@ -2,8 +2,10 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { bytesText, time, visible } from '../format.js';
+import { useChoice } from '../routes.js';
 import { type EventAddress, EventDialog, OpenEvent, PREVIEW_BYTES } from '../streams/event.js';
-import { Link } from '../ui/parts.js';
+import { Form, Link } from '../ui/parts.js';
+import { ALL_TIMES, PeriodFields, bounds } from '../ui/period.js';
 import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
 
 interface TimelineRow {
@@ -22,6 +24,7 @@ interface TimelineRow {
 const TIMELINE = `SELECT position, stream, id, timestamp, time, type, written_by, acting_for,
   substr(data, 1, ${PREVIEW_BYTES + 1}) AS preview
   FROM _events WHERE subject = ?1 AND position <= ?2 AND (position, stream, id) < (?2, ?3, ?4)
+  AND timestamp_ns >= ?5 AND timestamp_ns <= ?6
   ORDER BY position DESC, stream DESC, id DESC LIMIT ${PAGE_ROWS + 1}`;
 
 const START = [Number.MAX_SAFE_INTEGER, '', 0];
@@ -29,6 +32,9 @@ const START = [Number.MAX_SAFE_INTEGER, '', 0];
 export function Timeline({ subject }: { subject: string }): VNode {
   const { client } = useSession();
   const [opened, setOpened] = useState<EventAddress>();
+  const [period, setPeriod] = useChoice(`period of ${subject}`, ALL_TIMES);
+  const [form, setForm] = useState(period);
+  const range = `${period.since}/${period.until}`;
   const columns: Column<TimelineRow>[] = [
     [
       'Recorded (UTC)',
@@ -51,19 +57,32 @@ export function Timeline({ subject }: { subject: string }): VNode {
       ),
     ],
     ['Data', (row) => row.preview && bytesText(row.preview, PREVIEW_BYTES), 'data'],
-    ['Details', (row) => <OpenEvent stream={row.stream} offset={row.id} onOpen={setOpened} />],
+    [
+      'Details',
+      (row) => <OpenEvent stream={row.stream} offset={row.id} onOpen={setOpened} />,
+      'pinned',
+    ],
   ];
   return (
     <>
+      <Form onSubmit={() => setPeriod(form)}>
+        <PeriodFields value={form} onChange={(change) => setForm({ ...form, ...change })} />
+        <button>Apply</button>
+      </Form>
       <PagedTable
+        key={range}
         label="Timeline"
-        choice={`timeline page of ${subject}`}
+        choice={`timeline page of ${subject} in ${range}`}
         columns={columns}
-        empty="The streams that you can read have no events with exactly this subject."
+        empty={`The streams that you can read have no events with exactly this subject${range === '/' ? '' : ' in this period'}.`}
         keyOf={(row) => [row.position, row.stream, row.id]}
         load={async (after, signal) =>
           pageOf(
-            await client.query<TimelineRow>(TIMELINE, [subject, ...(after ?? START)], { signal }),
+            await client.query<TimelineRow>(
+              TIMELINE,
+              [subject, ...(after ?? START), ...bounds(period)],
+              { signal },
+            ),
           )
         }
       />

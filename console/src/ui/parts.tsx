@@ -164,7 +164,14 @@ export function Facts({ of }: { of: Record<string, string | null | undefined> })
 
 export function Dialog(props: Parent & { title: string; onClose: () => void }): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+  useLayoutEffect(() => {
+    const [element, opener] = [dialog.current, document.activeElement];
+    element?.showModal();
+    // Removing an open dialog, as a confirmed action does, would not return the focus.
+    return () => {
+      if (element?.open && opener instanceof HTMLElement) queueMicrotask(() => opener.focus());
+    };
+  }, []);
   return (
     <dialog ref={dialog} aria-label={props.title} onClose={props.onClose}>
       <div class="stack">

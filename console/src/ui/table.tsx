@@ -1,7 +1,7 @@
 /** Tables that hold one page at a time. */
 
 import type { ComponentChildren, VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { visible } from '../format.js';
 import { useChoice } from '../routes.js';
 import { useLoad } from './hooks.js';
@@ -13,12 +13,25 @@ const CELL_CHARACTERS = 500;
 export type Column<R> = readonly [
   title: string,
   cell: (row: R) => ComponentChildren,
-  style?: 'number' | 'data' | 'wrap' | undefined,
+  style?: 'number' | 'data' | 'wrap' | 'field' | 'field number' | 'pinned' | undefined,
 ];
+
+export interface Order {
+  readonly index: number;
+  readonly isDescending: boolean;
+}
+
+interface Sorting {
+  order: Order | undefined;
+  onOrder: (order: Order | undefined) => void;
+}
 
 interface Layout<R> {
   label: string;
-  columns: readonly Column<R>[];
+  /** The columns, or a function that chooses them for a page. */
+  columns: readonly Column<R>[] | ((rows: readonly R[]) => readonly Column<R>[]);
+  /** Turns the titles into buttons. The caller sorts the rows. */
+  sorting?: Sorting | undefined;
   /** The message for a table without rows. */
   empty: string;
 }
@@ -28,22 +41,39 @@ function shown(cell: ComponentChildren): ComponentChildren {
   return visible(cell.length > CELL_CHARACTERS ? `${cell.slice(0, CELL_CHARACTERS)}…` : cell);
 }
 
-export function Table<R>({
-  label,
-  columns,
-  empty,
-  rows,
-}: Layout<R> & { rows: readonly R[] }): VNode {
-  if (rows.length === 0) return <p class="empty">{empty}</p>;
+/** A title's button selects ascending, descending and the original order in turn. */
+function Header<R>(props: {
+  column: Column<R>;
+  index: number;
+  sorting: Sorting | undefined;
+}): VNode {
+  const { column, index, sorting } = props;
+  const [title, , style] = column;
+  const order = sorting?.order?.index === index ? sorting.order : undefined;
+  const next = order?.isDescending ? undefined : { index, isDescending: order !== undefined };
   return (
-    <div class="table">
+    <th scope="col" class={style} aria-sort={order && (next ? 'ascending' : 'descending')}>
+      {sorting ? (
+        <button onClick={() => sorting.onOrder(next)}>{shown(title)}</button>
+      ) : (
+        shown(title)
+      )}
+    </th>
+  );
+}
+
+export function Table<R>(props: Layout<R> & { rows: readonly R[] }): VNode {
+  const { label, empty, rows, sorting } = props;
+  if (rows.length === 0) return <p class="empty">{empty}</p>;
+  const columns = typeof props.columns === 'function' ? props.columns(rows) : props.columns;
+  // The arrow keys scroll a wide table only while it has the focus.
+  return (
+    <div class="table" role="group" aria-label={`${label} table`} tabIndex={0}>
       <table aria-label={label}>
         <thead>
           <tr>
-            {columns.map(([title, , style]) => (
-              <th scope="col" class={style}>
-                {title}
-              </th>
+            {columns.map((column, index) => (
+              <Header column={column} index={index} sorting={sorting} />
             ))}
           </tr>
         </thead>
@@ -78,17 +108,19 @@ function Pager(props: {
 }): VNode | null {
   const { index, hasMore, onStep } = props;
   if (index === 0 && !hasMore) return null;
+  // A button with `disabled` would lose the focus on the last page.
+  const button = (title: string, step: number, isEnabled: boolean): VNode => (
+    <button aria-disabled={!isEnabled} onClick={() => isEnabled && onStep(step)}>
+      {title}
+    </button>
+  );
   return (
     <div class="pager">
       <span class="muted" role="status">
         Page {index + 1}
       </span>
-      <button disabled={index === 0} onClick={() => onStep(-1)}>
-        Previous
-      </button>
-      <button disabled={!hasMore} onClick={() => onStep(1)}>
-        Next
-      </button>
+      {button('Previous', -1, index > 0)}
+      {button('Next', 1, hasMore)}
     </div>
   );
 }
@@ -126,6 +158,7 @@ export function PagedTable<R, K>({
 /** Pages through rows that are already in memory. */
 export function ListTable<R>({ rows, ...layout }: Layout<R> & { rows: readonly R[] }): VNode {
   const [wanted, setIndex] = useState(0);
+  useLayoutEffect(() => setIndex(0), [layout.sorting?.order]);
   const index = wanted * PAGE_ROWS < rows.length ? wanted : 0;
   const end = (index + 1) * PAGE_ROWS;
   return (
