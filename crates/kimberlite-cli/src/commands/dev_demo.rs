@@ -31,7 +31,7 @@ const VIEWS: [(&str, &str, &str); 4] = [
     ),
     (
         "bills",
-        "amount real",
+        "amount decimal(10, 2)",
         "SELECT i.subject, i.data ->> 'amount' AS amount, i.time AS issued, p.time AS paid \
          FROM invoices i LEFT JOIN payments p ON p.subject = i.subject",
     ),
