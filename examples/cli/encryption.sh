@@ -12,8 +12,8 @@ kimberlite append visits '{"reason": "x-ray"}' --create phi --address embedded:.
 # cut-begin existing
 kimberlite key new archive.keys
 echo plaintext >> archive.keys
-kimberlite key convert ./archive --key-file archive.keys
-kimberlite key status ./archive --key-file archive.keys
+kimberlite key convert ./archive --data-key-file archive.keys
+kimberlite key status ./archive --data-key-file archive.keys
 # cut-end
 
 head -n 1 archive.keys > final.keys
@@ -23,7 +23,7 @@ kimberlite read visits --address 'embedded:./archive?key_file=final.keys'
 kimberlite key new next.keys
 cat data.keys >> next.keys
 sync && mv next.keys data.keys
-kimberlite key convert ./clinic --key-file data.keys
+kimberlite key convert ./clinic --data-key-file data.keys
 # cut-end
 
 head -n 1 data.keys > final.keys

@@ -63,6 +63,7 @@ kimberlite import bank statement.csv --dry-run \
 # cut-begin read
 kimberlite read visits
 kimberlite read visits --from 1 --limit 1 --format ndjson
+kimberlite read visits --format table
 kimberlite tail visits -n 1
 # cut-end
 

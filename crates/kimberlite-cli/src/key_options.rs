@@ -30,23 +30,21 @@ impl DataKeyOptions {
 
 /// A data directory, and its keys if it is encrypted.
 #[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("data_key_file", |arg| arg.alias("key-file")),
+    mut_arg("data_key_command", |arg| arg.alias("key-command"))
+)]
 pub(crate) struct DataDirectory {
     /// The data directory
     pub directory: PathBuf,
 
-    /// Reads the key list from this file
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-
-    /// Runs this command, without a shell, to print the key list
-    #[arg(long, value_name = "COMMAND", value_parser = parse_command, conflicts_with = "key_file")]
-    key_command: Option<KeySource>,
+    #[command(flatten)]
+    keys: DataKeyOptions,
 }
 
 impl DataDirectory {
     pub(crate) fn keys(&self) -> CliResult<Option<KeyRing>> {
-        let source = self.key_file.clone().map(KeySource::File).or(self.key_command.clone());
-        load(source, Some(&self.directory))
+        load(self.keys.source(), Some(&self.directory))
     }
 }
 

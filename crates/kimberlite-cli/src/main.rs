@@ -7,6 +7,7 @@ mod backup_keys;
 mod commands;
 mod connect;
 mod consistency;
+mod event_writer;
 mod failure;
 mod key_options;
 mod output;
@@ -47,7 +48,11 @@ use crate::signals::Signals;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse_from(args::command_line()) {
+    let command_line = args::command_line();
+    if let Some(failure) = args::correct_guess(&command_line) {
+        return finish(None, Err(failure));
+    }
+    let arguments = match Arguments::try_parse_from(command_line) {
         Ok(arguments) => arguments,
         Err(error) => return print_clap_error(&error),
     };

@@ -212,8 +212,8 @@ impl Mover<'_> {
         let MoveOptions { tenant_id, stop_after, ref encryption, .. } = *self.options;
         let source = &mut Source::server(self.client.clone()).await?;
         if source.is_encrypted() && matches!(encryption, Encryption::Unspecified) {
-            let detail = "the database is encrypted; give the new one a key (--new-key-file), or \
-                          choose plaintext (--plaintext)";
+            let detail = "the database is encrypted; give the new one a key (--new-data-key-file), \
+                          or choose plaintext (--plaintext)";
             return Err(Error::invalid(detail));
         }
         let (DataDirectory { path, keys }, latest) = (&self.directory, RestorePoint::Latest);

@@ -15,6 +15,7 @@ use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::ConnectionOptions;
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
+use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, warn_if_inside_database, with_source};
 use crate::time;
@@ -44,10 +45,10 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "follow")]
     verify: bool,
 
-    /// The interval between writes with --follow, in milliseconds
-    #[arg(long, value_name = "MS", default_value_t = 1000, requires = "follow",
-          value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
-    interval_ms: u64,
+    /// The interval between writes with --follow, from 1ms to 1h
+    #[arg(long, alias = "interval-ms", value_name = "DURATION", default_value = "1s",
+          requires = "follow", value_parser = parse_interval)]
+    every: Duration,
 
     /// Starts a new, self-contained generation when the newest one is this old, such as 30d, or
     /// `now`. Earlier generations can then be deleted
@@ -57,6 +58,10 @@ pub(crate) struct Args {
     /// Lists the backup's generations and shows which can be deleted, without updating it
     #[arg(long, conflicts_with_all = ["follow", "verify", "renew"])]
     list: bool,
+
+    /// The output format of --list
+    #[arg(long, value_enum, default_value_t = RowFormat::Table, requires = "list")]
+    format: RowFormat,
 
     /// Does not encrypt the backup, even if the database is encrypted
     #[arg(long, conflicts_with_all = ["key_file", "key_command"])]
@@ -72,19 +77,27 @@ pub(crate) struct Args {
     connection: ConnectionOptions,
 }
 
+/// A number without a unit is in milliseconds, as the alias `--interval-ms` requires.
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    let millis = text.strip_suffix("ms").unwrap_or(text).parse().map(Duration::from_millis);
+    let interval = millis.or_else(|_| time::parse_duration(text))?;
+    let is_in_range = (1..=3_600_000).contains(&interval.as_millis());
+    is_in_range.then_some(interval).ok_or_else(|| "it must be from 1ms to 1h".to_string())
+}
+
 fn parse_renewal(text: &str) -> Result<Duration, String> {
     if text == "now" { Ok(Duration::ZERO) } else { time::parse_duration(text) }
 }
 
 /// Runs the backup and says how far it has come.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    if args.follow && args.interval_ms >= args.connection.timeout_ms {
-        return Err(Failure::usage("--interval-ms must be less than --timeout-ms")
+    if args.follow && args.every >= Duration::from_millis(args.connection.timeout_ms) {
+        return Err(Failure::usage("--every must be less than --timeout-ms")
             .hint("a server is asked to wait that long for changes; raise --timeout-ms"));
     }
     let store = args.bucket.open(&args.to)?;
     if args.list {
-        return signals.interruptible(generations::list(&store)).await;
+        return signals.interruptible(generations::list(&store, args.format)).await;
     }
     if !args.to.contains("://") {
         warn_if_inside_database(Path::new(&args.to));
@@ -96,7 +109,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         store = store.with_renewal(period);
     }
     let (connection, data_keys) = (&args.connection, data_keys.as_ref());
-    let interval = Duration::from_millis(args.interval_ms);
+    let interval = args.every;
     let options = BackupOptions { interval, ..BackupOptions::default() };
     let is_read_only = connection.config()?.is_read_only();
     let work = async |source: Source| {

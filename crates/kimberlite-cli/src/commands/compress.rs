@@ -16,7 +16,7 @@ use crate::signals::Signals;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite compress ./clinic
-  kimberlite compress ./clinic --after-hours 0 --key-file data.keys")]
+  kimberlite compress ./clinic --after-hours 0 --data-key-file data.keys")]
 pub(crate) struct Args {
     #[command(flatten)]
     target: DataDirectory,

@@ -27,7 +27,7 @@ use crate::signals::Signals;
 #[command(after_help = "Examples:
   kimberlite erase --subject patient/7 --reference request-81 --dry-run
   kimberlite erase --subject patient/7 --reference request-81 --now
-  kimberlite erase --stream visits --offsets 41,42 --reference incident-5")]
+  kimberlite erase --stream visits --offset 41,42 --reference incident-5")]
 #[command(group(ArgGroup::new("selection").required(true).multiple(true)))]
 pub(crate) struct Args {
     /// Identifies the request, such as a ticket number. It is kept permanently, so it must not name
@@ -48,7 +48,13 @@ pub(crate) struct Args {
     prefix: Option<String>,
 
     /// Erases only the events at these offsets of the stream
-    #[arg(long, requires = "stream", value_delimiter = ',', value_name = "OFFSET,...")]
+    #[arg(
+        long = "offset",
+        alias = "offsets",
+        requires = "stream",
+        value_delimiter = ',',
+        value_name = "OFFSET,..."
+    )]
     offsets: Option<Vec<u64>>,
 
     /// Writes a signed receipt to this new file, for `kimberlite verify --proof`. The database

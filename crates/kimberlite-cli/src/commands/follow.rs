@@ -7,9 +7,9 @@ use kimberlite::{Client, EventFilter, FROM_NOW, Page, SubscribeOptions, Subscrip
 use super::appender::Class;
 use super::filter_options::FilterOptions;
 use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::default_source;
-use crate::output::events::{EventFormat, EventWriter};
 use crate::output::{self, Output};
 use crate::signals::Signals;
 use crate::time;
@@ -42,7 +42,7 @@ pub(crate) struct Args {
     reader: Option<String>,
 
     /// Exits after this many events
-    #[arg(short, long, value_name = "COUNT")]
+    #[arg(short = 'n', long, short_alias = 'l', value_name = "COUNT")]
     limit: Option<u64>,
 
     /// Skips expired events instead of failing
@@ -87,10 +87,12 @@ fn parse_from(text: &str) -> Result<u64, &'static str> {
 
 /// Follows the streams. Closing the client releases a named reader, however this ends.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    if args.format == EventFormat::Json && args.limit.is_none() {
-        return Err(Failure::usage("--format json needs --limit, or its array would never end")
-            .hint("use --format ndjson"));
-    }
+    args.format.check(match (args.limit, &args.reader) {
+        (None, _) => Some("needs --limit, or its output would never end"),
+        // The reader would commit events that have not been written yet.
+        (_, Some(_)) if args.format != EventFormat::Json => Some("cannot be used with --reader"),
+        _ => None,
+    })?;
     let filter = args.filter.filter()?.unwrap_or_default();
     let filter = filter.stream_prefix(args.prefix.clone().unwrap_or_default());
     let filter = args.class.iter().fold(filter, |filter, class| filter.data_class((*class).into()));
@@ -113,7 +115,7 @@ async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Su
 
 async fn follow(args: &Args, subscription: &Subscription, signals: &Signals) -> CliResult<()> {
     let (mut out, tenant) = (Output::stdout(), args.connection.tenant()?);
-    let mut writer = EventWriter::new(args.format, args.raw, String::new());
+    let mut writer = EventWriter::new(args.format, args.raw, String::new(), true);
     let mut output_closed = std::pin::pin!(output::reader_closed());
     let mut left = args.limit.unwrap_or(u64::MAX);
     while left > 0 {
@@ -133,7 +135,7 @@ async fn follow(args: &Args, subscription: &Subscription, signals: &Signals) -> 
             writer.event(&mut out, &event, &attributes, Some(&origin))?;
             (written, left) = (Some(origin.next_place), left - 1);
         }
-        out.flush()?;
+        writer.flush(&mut out)?;
         if let (Some(place), Some(_)) = (written, &args.reader) {
             output::sync_stdout()?;
             let committed = subscription.commit(place).await;

@@ -39,10 +39,10 @@ pub(crate) struct Args {
 pub(super) struct ListArgs {
     /// The output format
     #[arg(short, long, value_enum, default_value_t = RowFormat::Table)]
-    format: RowFormat,
+    pub(super) format: RowFormat,
 
     #[command(flatten)]
-    connection: ConnectionOptions,
+    pub(super) connection: ConnectionOptions,
 }
 
 impl ListArgs {

@@ -39,6 +39,7 @@ enum Action {
     /// Indexes a field; existing events are indexed in the background
     Create(IndexArgs),
     /// Drops an index; no events are affected
+    #[command(alias = "delete")]
     Drop(IndexArgs),
 }
 

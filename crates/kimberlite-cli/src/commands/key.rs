@@ -26,8 +26,8 @@ use crate::signals::Signals;
 #[command(after_help = "Examples:
   kimberlite key new data.keys
   kimberlite key new --signing clinic.example/db sign.key > sign.pub
-  kimberlite key status ./clinic --key-file data.keys
-  kimberlite key convert ./clinic --key-file data.keys")]
+  kimberlite key status ./clinic --data-key-file data.keys
+  kimberlite key convert ./clinic --data-key-file data.keys")]
 pub(crate) struct Args {
     #[command(subcommand)]
     action: Action,
@@ -183,9 +183,9 @@ fn lock_compacted(
 }
 
 fn convert(target: &DataDirectory, signals: &Signals) -> CliResult<()> {
-    let keys = target
-        .keys()?
-        .ok_or_else(|| Failure::usage("a conversion needs --key-file or --key-command"))?;
+    let keys = target.keys()?.ok_or_else(|| {
+        Failure::usage("a conversion needs --data-key-file or --data-key-command")
+    })?;
     // Locking would create a directory that has no database.
     status_of(target)?;
     let (disk, _lock) = lock_compacted(&target.directory, &keys)?;

@@ -24,11 +24,11 @@ pub(crate) struct Completions {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite man | man -l -
-  kimberlite man --dir ~/.local/share/man/man1")]
+  kimberlite man --output ~/.local/share/man/man1")]
 pub(crate) struct Man {
     /// Writes pages for every subcommand and for kimberlite-server to this directory
-    #[arg(long, value_name = "DIRECTORY")]
-    dir: Option<PathBuf>,
+    #[arg(short, long, alias = "dir", value_name = "DIRECTORY")]
+    output: Option<PathBuf>,
 }
 
 /// Prints the completions for `command`.
@@ -43,7 +43,7 @@ pub(crate) fn completions(args: &Completions, mut command: clap::Command) -> Cli
 /// Prints or writes the pages of `command`.
 pub(crate) fn man(args: &Man, command: clap::Command) -> CliResult<()> {
     let [command, server] = [command, kimberlite_server::command_line()].map(prepare);
-    if let Some(folder) = &args.dir {
+    if let Some(folder) = &args.output {
         std::fs::create_dir_all(folder).map_err(|e| Failure::file(folder, &e))?;
         write_pages(&command, folder)?;
         return write_pages(&server, folder);

@@ -4,12 +4,13 @@ use kimberlite::{At, Client, ErrorCode, EventFilter, ReadOptions, StreamId, Stre
 
 use super::filter_options::FilterOptions;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
+use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::Output;
 use crate::output::cloud_events::SourceOption;
-use crate::output::events::{EventFormat, EventWriter};
 use crate::rows::integer;
 use crate::signals::Signals;
+use crate::statements::quoted;
 use crate::time;
 
 /// Events per page: as many as one append may have.
@@ -45,7 +46,7 @@ pub(crate) struct Args {
     to: Option<u64>,
 
     /// Maximum number of events
-    #[arg(short, long, value_name = "COUNT")]
+    #[arg(short = 'n', long, short_alias = 'l', value_name = "COUNT")]
     limit: Option<u64>,
 
     /// Skips expired events instead of failing
@@ -72,6 +73,7 @@ pub(crate) struct Args {
 
 /// Reads the events and prints them.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    args.format.check(None)?;
     args.source.check(args.format == EventFormat::CloudEvents)?;
     let filter = args.filter.filter()?;
     let work = async |client: Client| signals.interruptible(read(args, filter, &client)).await;
@@ -91,7 +93,7 @@ async fn read(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
     };
     let range = checked_range(from, args.to, info.next_offset, "--from")?;
     let source = args.source.of(args.connection.tenant()?, &info.name);
-    let writer = EventWriter::new(args.format, args.raw, source);
+    let writer = EventWriter::new(args.format, args.raw, source, false);
     let pages = Pages::new(client, StreamId(info.stream_id), range)
         .filter(filter)
         .skip_expired(args.skip_expired);
@@ -109,7 +111,7 @@ pub(super) async fn print(mut pages: Pages<'_>, mut writer: EventWriter) -> CliR
 
 /// A stream's name in SQL.
 pub(super) fn table_name(info: &StreamInfo) -> String {
-    format!("\"{}\"", info.name.replace('"', "\"\""))
+    quoted(&info.name)
 }
 
 /// The offset of the first event that has not expired.

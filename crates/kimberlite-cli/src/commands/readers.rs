@@ -25,7 +25,7 @@ const COLUMNS: [&str; 6] = ["name", "principal", "active", "position", "lag_even
   kimberlite readers --format ndjson | jq 'select(.lag_ms > 60000)'
   kimberlite readers blocking billing
   kimberlite readers skip billing --stream orders --offset 40
-  kimberlite readers replay billing --stream orders --offsets 41
+  kimberlite readers replay billing --stream orders --offset 41
   kimberlite readers rewind billing --to 0
   kimberlite readers delete billing"
 )]

@@ -42,6 +42,7 @@ enum Action {
     /// Replaces the rule of a stream or a prefix; existing events are not checked
     Set(SetArgs),
     /// Drops a rule
+    #[command(alias = "delete")]
     Drop(ScopeArgs),
 }
 

@@ -2,36 +2,37 @@
 
 use std::collections::HashMap;
 
-use clap::{Subcommand, ValueEnum};
-use kimberlite::{CallOptions, Client, DataClass, DeleteStreamOptions, ErrorCode, StreamInfo};
+use clap::Subcommand;
+use kimberlite::{
+    CallOptions, Client, DataClass, DeleteStreamOptions, ErrorCode, QueryResult, StreamInfo,
+};
 
 use super::appender::Class;
+use super::holds::ListArgs;
 use super::read::first_retained;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::CliResult;
 use crate::output::confirm::confirm;
-use crate::output::events::json_string;
 use crate::output::{Output, escape, note};
+use crate::rows::{self, RowFormat, integer, text};
 use crate::signals::Signals;
 use crate::time;
 
 /// Lists, creates, describes and deletes streams
 #[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
-    action: Action,
+    action: Option<Action>,
+
+    #[command(flatten)]
+    list: ListArgs,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Lists the tenant's streams
-    List {
-        /// The output format
-        #[arg(short, long, value_enum, default_value_t = ListFormat::Text)]
-        format: ListFormat,
-        #[command(flatten)]
-        connection: ConnectionOptions,
-    },
+    /// Lists the tenant's streams; the default
+    List(ListArgs),
     /// Creates a stream; an existing one with the same data class is left unchanged
     Create {
         /// The stream's name
@@ -43,6 +44,7 @@ enum Action {
         connection: ConnectionOptions,
     },
     /// Deletes a stream whose events have all expired or been erased; needs allow_removal
+    #[command(alias = "drop")]
     Delete {
         /// The stream's name
         stream: String,
@@ -53,38 +55,21 @@ enum Action {
         connection: ConnectionOptions,
     },
     /// Shows the details of a stream
+    #[command(alias = "show")]
     Info {
         /// The stream's name
         stream: String,
-        /// The output format
-        #[arg(short, long, value_enum, default_value_t = ListFormat::Text)]
-        format: ListFormat,
         #[command(flatten)]
-        connection: ConnectionOptions,
+        list: ListArgs,
     },
-}
-
-/// The output format of streams, and of the result of a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum ListFormat {
-    /// Human-readable text
-    Text,
-    /// One JSON object per line
-    Ndjson,
 }
 
 /// Runs the action.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     match &args.action {
-        Action::List { format, connection } => {
-            let work = async |client: Client| {
-                let streams =
-                    signals.interruptible(async { Ok(client.list_streams().await?) }).await?;
-                list(&streams, &signals.interruptible(first_offsets(&client)).await?, *format)
-            };
-            connection.with_client(DatabaseMode::MustExist, signals, work).await
-        }
-        Action::Create { stream, class, connection } => {
+        None => list(&args.list, signals).await,
+        Some(Action::List(args)) => list(args, signals).await,
+        Some(Action::Create { stream, class, connection }) => {
             let work = async |client: Client| {
                 let core = client.as_core();
                 let options = CallOptions::default();
@@ -102,20 +87,21 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             };
             connection.with_client(DatabaseMode::CreateIfMissing, signals, work).await
         }
-        Action::Delete { stream, yes, connection } => {
+        Some(Action::Delete { stream, yes, connection }) => {
             let work =
                 async |client: Client| signals.interruptible(delete(&client, stream, *yes)).await;
             connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
-        Action::Info { stream: name, format, connection } => {
+        Some(Action::Info { stream: name, list: ListArgs { format, connection } }) => {
+            rows::check_printable(*format)?;
             let work = async |client: Client| {
                 let info = signals.interruptible(find_stream(&client, name)).await?;
                 let first = signals.interruptible(first_retained(&client, &info)).await?;
-                let mut out = Output::stdout();
-                match format {
-                    ListFormat::Text => out.text(&describe(&info, first))?,
-                    ListFormat::Ndjson => out.line(&json(&info, first))?,
+                if *format != RowFormat::Table {
+                    return print_rows(&[(info, first)], *format);
                 }
+                let mut out = Output::stdout();
+                out.text(&describe(&info, first))?;
                 out.flush()
             };
             connection.with_client(DatabaseMode::MustExist, signals, work).await
@@ -148,28 +134,36 @@ pub(super) async fn first_offsets(client: &Client) -> CliResult<HashMap<u64, u64
     Ok(found.into_iter().collect())
 }
 
-fn list(
-    streams: &[StreamInfo],
-    first_offsets: &HashMap<u64, u64>,
-    format: ListFormat,
-) -> CliResult<()> {
-    let first = |info: &StreamInfo| {
-        first_offsets.get(&info.stream_id).map_or(0, |first| info.next_offset.min(*first))
+async fn list(ListArgs { format, connection }: &ListArgs, signals: &Signals) -> CliResult<()> {
+    rows::check_printable(*format)?;
+    let print = async |client: Client| {
+        let (streams, firsts) = (client.list_streams().await?, first_offsets(&client).await?);
+        let with_first = |info: StreamInfo| {
+            let first = firsts.get(&info.stream_id).map_or(0, |first| info.next_offset.min(*first));
+            (info, first)
+        };
+        let streams: Vec<_> = streams.into_iter().map(with_first).collect();
+        match format {
+            RowFormat::Table => print_table(&streams),
+            _ => print_rows(&streams, *format),
+        }
     };
+    let work = async |client: Client| signals.interruptible(print(client)).await;
+    connection.with_client(DatabaseMode::MustExist, signals, work).await
+}
+
+/// Prints streams, each with its first retained offset, for people.
+fn print_table(streams: &[(StreamInfo, u64)]) -> CliResult<()> {
     let mut out = Output::stdout();
-    if format == ListFormat::Ndjson {
-        streams.iter().try_for_each(|info| out.line(&json(info, first(info))))?;
-        return out.flush();
-    }
     let head = format!("{:>6}  {:>12}  {:>14}  {:<12}  name", "id", "events", "bytes", "class");
     out.line(&out.styled("1", &head))?;
-    for info in streams {
-        let (id, events, bytes) = (info.stream_id, info.next_offset - first(info), info.data_bytes);
+    for (info, first) in streams {
+        let (id, events, bytes) = (info.stream_id, info.next_offset - first, info.data_bytes);
         let (class, name) = (class_name(info), escape::text(&info.name));
         out.line(&format!("{id:>6}  {events:>12}  {bytes:>14}  {class:<12}  {name}"))?;
     }
     out.flush()?;
-    if !first_offsets.is_empty() {
+    if streams.iter().any(|(_, first)| *first > 0) {
         note("expired events are not counted, but the bytes still include them");
     }
     Ok(())
@@ -197,26 +191,27 @@ fn describe(info: &StreamInfo, first_offset: u64) -> String {
     )
 }
 
-fn json(info: &StreamInfo, first_offset: u64) -> String {
-    let first = match first_offset {
-        0 => String::new(),
-        offset => format!(",\"first_offset\":{offset}"),
+/// The column `first_offset` appears only if events have expired.
+fn print_rows(streams: &[(StreamInfo, u64)], format: RowFormat) -> CliResult<()> {
+    let mut names = vec!["id", "name", "class", "next_offset", "data_bytes", "created", "last"];
+    names.push("head");
+    names.extend(streams.iter().any(|(_, first)| *first > 0).then_some("first_offset"));
+    let row = |(info, first): &(StreamInfo, u64)| {
+        let cells = [
+            integer(info.stream_id),
+            text(Some(&info.name)),
+            text(Some(class_name(info))),
+            integer(info.next_offset),
+            integer(info.data_bytes),
+            text(Some(time::rfc3339(info.created_ns))),
+            text((info.last_timestamp_ns > 0).then(|| time::rfc3339(info.last_timestamp_ns))),
+            text(Some(hex(&info.head))),
+            integer(*first),
+        ];
+        cells[..names.len()].to_vec()
     };
-    let last = match info.last_timestamp_ns {
-        0 => "null".to_string(),
-        last => format!("\"{}\"", time::rfc3339(last)),
-    };
-    format!(
-        "{{\"id\":{},\"name\":{},\"class\":\"{}\",\"next_offset\":{},\"data_bytes\":{},\
-         \"created\":\"{}\",\"last\":{last},\"head\":\"{}\"{first}}}",
-        info.stream_id,
-        json_string(&info.name),
-        class_name(info),
-        info.next_offset,
-        info.data_bytes,
-        time::rfc3339(info.created_ns),
-        hex(&info.head),
-    )
+    let cells: Vec<_> = streams.iter().map(row).collect();
+    rows::print(format, &QueryResult::from_rows(&names, &cells)?)
 }
 
 /// The data class's name, or its number if it is unknown.

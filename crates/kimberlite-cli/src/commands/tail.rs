@@ -5,9 +5,9 @@ use kimberlite::{Client, EventFilter, StreamId, StreamInfo, SubscribeOptions, Va
 use super::filter_options::FilterOptions;
 use super::read::{Pages, first_retained, offset_at, print, table_name};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
+use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::SourceOption;
-use crate::output::events::{EventFormat, EventWriter};
 use crate::output::{self, Output};
 use crate::rows::integer;
 use crate::signals::Signals;
@@ -30,12 +30,19 @@ pub(crate) struct Args {
     #[arg(short = 'f', long)]
     follow: bool,
 
-    /// Number of recent events to show first
-    #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 10)]
-    lines: u64,
+    /// Number of recent events to show; -f then continues without a limit
+    #[arg(
+        short = 'n',
+        long,
+        short_alias = 'l',
+        alias = "lines",
+        value_name = "COUNT",
+        default_value_t = 10
+    )]
+    limit: u64,
 
     /// Shows the events since this time instead: RFC 3339, Unix seconds, or an age such as 2h
-    #[arg(long, value_name = "TIME", value_parser = time::parse_since, conflicts_with = "lines")]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_since, conflicts_with = "limit")]
     since: Option<u64>,
 
     /// Skips events that expire while the command runs, instead of failing
@@ -62,10 +69,7 @@ pub(crate) struct Args {
 
 /// Shows the last events and follows the stream.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    if args.follow && args.format == EventFormat::Json {
-        return Err(Failure::usage("--format json cannot be used with -f, which never ends")
-            .hint("use --format ndjson"));
-    }
+    args.format.check(args.follow.then_some("cannot be used with -f, which never ends"))?;
     args.source.check(args.format == EventFormat::CloudEvents)?;
     let filter = args.filter.filter()?;
     let work = async |client: Client| signals.interruptible(tail(args, filter, &client)).await;
@@ -78,16 +82,16 @@ async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
     let retained = first_retained(client, &info).await?;
     let first = match (args.since, &filter) {
         (Some(since), _) => offset_at(client, &info, since).await?.max(retained),
-        (None, Some(filter)) if args.lines > 0 => {
-            first_of_last(client, &info, filter, args.lines).await?.unwrap_or(retained)
+        (None, Some(filter)) if args.limit > 0 => {
+            first_of_last(client, &info, filter, args.limit).await?.unwrap_or(retained)
         }
-        (None, _) => info.next_offset.saturating_sub(args.lines).max(retained),
+        (None, _) => info.next_offset.saturating_sub(args.limit).max(retained),
     };
-    if first == retained && retained > 0 && args.lines > 0 && !args.skip_expired {
+    if first == retained && retained > 0 && args.limit > 0 && !args.skip_expired {
         output::note(&format!("the events before offset {retained} have expired"));
     }
     let source = args.source.of(args.connection.tenant()?, &info.name);
-    let mut writer = EventWriter::new(args.format, args.raw, source);
+    let mut writer = EventWriter::new(args.format, args.raw, source, false);
     if !args.follow {
         let pages = Pages::new(client, id, first..info.next_offset).filter(filter);
         return print(pages.skip_expired(args.skip_expired), writer).await;

@@ -80,15 +80,16 @@ struct MoveArgs {
     new_signing_key_command: Option<KeySource>,
 
     /// Encrypts the new database with the keys in this file
-    #[arg(long, value_name = "FILE", conflicts_with = "new_key_command")]
-    new_key_file: Option<PathBuf>,
+    #[arg(long, alias = "new-key-file", value_name = "FILE")]
+    #[arg(conflicts_with = "new_data_key_command")]
+    new_data_key_file: Option<PathBuf>,
 
     /// Runs this command, without a shell, to print the keys that encrypt the new database
-    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
-    new_key_command: Option<KeySource>,
+    #[arg(long, alias = "new-key-command", value_name = "COMMAND", value_parser = parse_command)]
+    new_data_key_command: Option<KeySource>,
 
     /// Does not encrypt the new database, even if this one is encrypted
-    #[arg(long, conflicts_with_all = ["new_key_file", "new_key_command"])]
+    #[arg(long, conflicts_with_all = ["new_data_key_file", "new_data_key_command"])]
     plaintext: bool,
 
     /// Stops after this step, while the move can still be cancelled
@@ -176,7 +177,7 @@ fn options(args: &MoveArgs) -> CliResult<MoveOptions> {
         ))
         .hint("name a tenant that stays with --tenant; its audit trail records the removal"));
     }
-    check_no_key(&args.directory.to_string_lossy(), "--new-key-file")?;
+    check_no_key(&args.directory.to_string_lossy(), "--new-data-key-file")?;
     args.directory.parent().into_iter().for_each(warn_if_inside_database);
     let source = |file: &Option<PathBuf>, command: &Option<KeySource>| {
         file.clone().map(KeySource::File).or(command.clone())
@@ -187,7 +188,8 @@ fn options(args: &MoveArgs) -> CliResult<MoveOptions> {
             .hint("`kimberlite key new --signing NAME FILE` creates a key")
     })?;
     let mut options = MoveOptions::new(args.moving, &args.to.join(","), signing_keys);
-    let keys = load(source(&args.new_key_file, &args.new_key_command), Some(&args.directory))?;
+    let keys =
+        load(source(&args.new_data_key_file, &args.new_data_key_command), Some(&args.directory))?;
     options.encryption = encryption(keys, args.plaintext);
     options.stop_after = match args.stop_after {
         Some(Stop::Copy) => MoveStage::Copied,

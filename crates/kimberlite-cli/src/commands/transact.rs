@@ -11,7 +11,6 @@ use kimberlite::{
 use super::append::refuse_file_name;
 use super::appender::{Class, open_stream};
 use super::attribute_options::{AttributeOptions, check_count};
-use super::streams::ListFormat;
 use crate::connect::{ConnectionOptions, DatabaseMode, check_stream_name};
 use crate::failure::{CliResult, Failure};
 use crate::output::events::json_string;
@@ -63,8 +62,8 @@ pub(crate) struct Args {
     create: Option<Class>,
 
     /// The format of the result
-    #[arg(short, long, value_enum, default_value_t = ListFormat::Text)]
-    format: ListFormat,
+    #[arg(short, long, value_enum, default_value_t = ResultFormat::Text)]
+    format: ResultFormat,
 
     /// Does not print the result
     #[arg(short, long)]
@@ -238,13 +237,22 @@ fn explain(mut error: Error, names: &[(StreamId, &str)]) -> Failure {
     Failure::from(error).during("nothing was appended")
 }
 
-fn report(format: ListFormat, named: &NamedTransaction, done: &Transacted) -> CliResult<()> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum ResultFormat {
+    /// Human-readable text
+    Text,
+    /// One JSON object
+    #[value(alias = "json")]
+    Ndjson,
+}
+
+fn report(format: ResultFormat, named: &NamedTransaction, done: &Transacted) -> CliResult<()> {
     let appends = named.appends.iter().zip(&done.first_offsets);
     let appends =
         appends.map(|(append, first)| (&append.stream, first, append.events.len() as u64));
     let committed = format!("committed at position {}", done.position);
     let text = match format {
-        ListFormat::Text => {
+        ResultFormat::Text => {
             let lines = appends.map(|(stream, first, count)| {
                 let (stream, last) = (escape::text(stream), first + count - 1);
                 match count {
@@ -254,7 +262,7 @@ fn report(format: ListFormat, named: &NamedTransaction, done: &Transacted) -> Cl
             });
             lines.collect::<String>() + &committed
         }
-        ListFormat::Ndjson => {
+        ResultFormat::Ndjson => {
             let objects = appends.map(|(stream, first, count)| {
                 let stream = json_string(stream);
                 format!("{{\"stream\":{stream},\"first_offset\":{first},\"count\":{count}}}")

@@ -51,6 +51,7 @@ enum Action {
     /// Prints the command that creates an existing view
     Show(ViewArgs),
     /// Drops a view; no events are affected
+    #[command(alias = "delete")]
     Drop(ViewArgs),
 }
 

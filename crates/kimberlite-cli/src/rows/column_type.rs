@@ -116,7 +116,7 @@ impl ColumnType {
 }
 
 /// A cell as the text formats show it, if its column is declared as a boolean or a timestamp.
-pub(super) fn displayed<'a>(
+pub(crate) fn displayed<'a>(
     value: ValueRef<'a>,
     column: &Column,
     buffer: &'a mut String,

@@ -12,13 +12,14 @@ use crate::output::Output;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RowFormat {
     /// Aligned columns; control characters are escaped
+    #[value(alias = "text")]
     Table,
     /// One JSON array of objects
     Json,
     /// One JSON object per line
     Ndjson,
-    /// Comma-separated values with a header line, as in RFC 4180. Except in `query`, a string that
-    /// a spreadsheet would run as a formula gets an apostrophe
+    /// Comma-separated values with a header line, as in RFC 4180. In reports and listings, a string
+    /// that a spreadsheet would run as a formula gets an apostrophe
     Csv,
     /// CSV whose strings are unchanged; see [`RowFormat::for_data`].
     #[value(skip)]

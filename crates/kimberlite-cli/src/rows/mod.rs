@@ -17,7 +17,7 @@ use std::io::{self, IsTerminal};
 use kimberlite::{Column, QueryResult, Value};
 
 use self::arrow::ArrowFile;
-pub(crate) use self::column_type::ColumnType;
+pub(crate) use self::column_type::{ColumnType, displayed};
 pub(crate) use self::columnar::ColumnarFile;
 use self::columnar::ColumnarWriter;
 pub(crate) use self::format::{RowFormat, RowWriter};
@@ -68,4 +68,9 @@ pub(crate) fn print(format: RowFormat, table: &QueryResult) -> CliResult<()> {
 /// A number as a cell or a parameter; one that is too large becomes the largest.
 pub(crate) fn integer(number: u64) -> Value {
     Value::Int64(i64::try_from(number).unwrap_or(i64::MAX))
+}
+
+/// A string as a cell, or NULL.
+pub(crate) fn text(value: Option<impl ToString>) -> Value {
+    value.map_or(Value::Null, |value| Value::String(value.to_string()))
 }

@@ -1,5 +1,6 @@
 //! Running SQL statements and writing their rows, for the command `query` and the shell.
 
+mod fields;
 mod split;
 
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -11,6 +12,7 @@ use crate::failure::{CliResult, Failure};
 use crate::output::{self, Output};
 use crate::rows::{self, ColumnType, RowFormat};
 
+pub(crate) use fields::{STREAM_COLUMNS, field_hint, json_fields, quoted};
 pub(crate) use split::{is_complete, split};
 
 /// How statements are run and their rows written.
@@ -63,8 +65,13 @@ pub(crate) async fn inspect_statement_rows(
         }
         _ => Vec::new(),
     };
-    let cursor = core.query_cursor(statement, &params, style.at, &options).await;
-    let mut cursor = cursor.map_err(explained)?;
+    let mut cursor = match core.query_cursor(statement, &params, style.at, &options).await {
+        Ok(cursor) => cursor,
+        Err(error) => {
+            let hint = field_hint(client, statement, &params, &error).await;
+            return Err(hint.iter().fold(explained(error), |it, hint| output::add_hint(it, hint)));
+        }
+    };
     let mut writer = rows::writer(style.format, style.raw, cursor.columns(), &described);
     while let Some(batch) = cursor.next_batch().await.map_err(explained)? {
         inspect(&batch);

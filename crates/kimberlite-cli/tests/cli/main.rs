@@ -25,6 +25,7 @@ mod files;
 mod filters;
 mod follow;
 mod groups;
+mod guesses;
 mod guide;
 mod healthcare;
 mod identities;

@@ -35,7 +35,7 @@ fn bad_values_are_named() {
         (&["append", "s", "--file", "."], &["is a directory"]),
         (&["append", "s", "-f", "ndjson", "-F", "text"], &["text, line 1", "JSON"]),
         (&["append", "_s", "--create", "phi", "e"], &["INVALID_ARGUMENT"]),
-        (&["tail", "s", "-n", "many"], &["--lines", "many"]),
+        (&["tail", "s", "-n", "many"], &["--limit", "many"]),
         (&["tail", "-f", "s", "--format", "json"], &["--format ndjson"]),
         (&["read", "s", "--acting-for", ""], &["--acting-for"]),
         (&["read", "s", "--acting-for", "a\nb"], &["--acting-for", "control character"]),
