@@ -134,17 +134,17 @@ pub fn test(root: &Path) -> Result<(), String> {
     run_tests(root, &mut cmd!("node"))?;
     run_examples(root)?;
     if !has_node(20) {
-        println!("skipped the MCP example, which needs Node 20");
+        println!("skipped the test of `kimberlite mcp`, whose client needs Node 20");
         return Ok(());
     }
-    let addon = build_addon(root, PROFILE)?;
-    run(script(&mcp_example(root)?, "test").env("KIMBERLITE_NODE_ADDON", addon))
+    let cli = native::build_all(root)?.join("kimberlite");
+    run(script(&mcp_test(root)?, "test").env("KIMBERLITE_CLI", cli))
 }
 
-/// Installs the packages of the MCP example; returns its directory.
-fn mcp_example(root: &Path) -> Result<PathBuf, String> {
-    let folder = root.join("examples/typescript/mcp");
-    once("mcp example", || install(&folder))?;
+/// Installs the official MCP client for the test of `kimberlite mcp`; returns its directory.
+fn mcp_test(root: &Path) -> Result<PathBuf, String> {
+    let folder = package(root).join("test/mcp");
+    once("mcp client", || install(&folder))?;
     Ok(folder)
 }
 
@@ -187,7 +187,7 @@ fn has_node(oldest: u32) -> bool {
 /// Checks the types and style of the package, its tests and examples, and the API reference.
 pub fn lint(root: &Path) -> Result<(), String> {
     compile(root)?;
-    run(script(&mcp_example(root)?, "types"))?;
+    run(script(&mcp_test(root)?, "types"))?;
     ["types", "format", "lint", "docs"]
         .into_iter()
         .try_for_each(|name| run(script(&package(root), name)))

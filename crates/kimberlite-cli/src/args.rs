@@ -10,6 +10,7 @@ use crate::commands::{
     repair, restore, rules, sign, streams, subject_request, tail, tenants, transact, verify, views,
 };
 use crate::failure::Failure;
+use crate::mcp;
 
 /// Kimberlite, a database of immutable events.
 #[derive(Debug, Parser)]
@@ -48,6 +49,7 @@ pub(crate) enum Command {
     Follow(follow::Args),
     Readers(readers::Args),
     Query(query::Args),
+    Mcp(mcp::Args),
     Views(views::Args),
     Indexes(indexes::Args),
     Rules(rules::Args),

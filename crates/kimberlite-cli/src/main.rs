@@ -10,6 +10,7 @@ mod consistency;
 mod event_writer;
 mod failure;
 mod key_options;
+mod mcp;
 mod output;
 mod proof_files;
 mod reports;
@@ -106,6 +107,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
             shell::run(&args.connection, args.style(), runtime, signals)
         }
         Command::Query(args) => runtime.block_on(query::run(&args, signals)),
+        Command::Mcp(args) => runtime.block_on(mcp::run(&args, signals)),
         Command::Indexes(args) => runtime.block_on(indexes::run(&args, signals)),
         Command::Rules(args) => runtime.block_on(rules::run(&args, signals)),
         Command::Views(args) => runtime.block_on(views::run(&args, signals)),

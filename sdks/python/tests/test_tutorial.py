@@ -26,6 +26,7 @@ GUIDE_SCRIPTS = {
     "audit.md": "audit.sh",
     "backup.md": "backup.sh",
     "erasure.md": "erasure.sh",
+    "mcp.md": "mcp.sh",
     "moving-tenants.md": "move.sh",
     "proofs.md": "proofs.sh",
     "retention.md": "retention.sh",

@@ -30,6 +30,7 @@ mod guide;
 mod healthcare;
 mod identities;
 mod mapping;
+mod mcp;
 #[cfg(unix)]
 mod mock_store;
 mod options;

@@ -1,0 +1,300 @@
+//! The command `mcp`. The TypeScript tests also run it with the official client.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, ChildStdout};
+
+use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use serde_json::{Value, json};
+
+use crate::common::{Home, TOKEN, failed, json_lines, with_removal, words};
+
+const WITHOUT_PHI: &str = "grants = ['read@NonPHI,Deidentified:*']";
+const WITH_PHI: &str = "--allow-phi --purpose care";
+const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
+
+/// A running `kimberlite mcp`.
+struct Assistant {
+    child: Child,
+    responses: BufReader<ChildStdout>,
+}
+
+impl Assistant {
+    fn start(home: &Home, options: &str) -> Assistant {
+        let mut child = home.spawn(&words(&format!("mcp --acting-for dr-lee {options}")));
+        Assistant { responses: BufReader::new(child.stdout.take().unwrap()), child }
+    }
+
+    fn send(&mut self, message: &Value) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{message}").unwrap();
+    }
+
+    fn receive(&mut self) -> Value {
+        let mut line = String::new();
+        self.responses.read_line(&mut line).unwrap();
+        serde_json::from_str(&line).expect("a response")
+    }
+
+    /// The result of a tool, or the text of its error.
+    fn call(&mut self, tool: &str, arguments: Value) -> Result<Value, String> {
+        self.send(&call(1, tool, &arguments));
+        let response = self.receive();
+        let text = response["result"]["content"][0]["text"].as_str();
+        let text = text.ok_or_else(|| response.to_string())?;
+        assert!(text.len() <= 32 << 10);
+        match response["result"]["isError"] == true {
+            true => Err(text.to_string()),
+            false => Ok(serde_json::from_str(text).unwrap()),
+        }
+    }
+
+    fn query(&mut self, sql: &str) -> Result<Value, String> {
+        self.call("query", json!({"sql": sql}))
+    }
+
+    /// One column of a tool's rows.
+    fn column(&mut self, tool: &str, arguments: Value, index: usize) -> Value {
+        let result = self.call(tool, arguments).unwrap();
+        result["rows"].as_array().unwrap().iter().map(|row| row[index].clone()).collect()
+    }
+}
+
+impl Drop for Assistant {
+    fn drop(&mut self) {
+        let _ = (self.child.kill(), self.child.wait());
+    }
+}
+
+fn call(id: u32, tool: &str, arguments: &Value) -> Value {
+    let params = json!({"name": tool, "arguments": arguments});
+    json!({"jsonrpc": "2.0", "id": id, "method": "tools/call", "params": params})
+}
+
+#[track_caller]
+fn rejected(outcome: Result<Value, String>, words: &str) {
+    let error = outcome.expect_err(words);
+    assert!(error.contains(words) && !error.contains("asthma"), "{error}");
+}
+
+/// A server with a PHI stream, another stream, a view of each, and a second token `own`.
+fn clinic(role: &str, options: &str) -> (Server, Home) {
+    let hash = TokenHash::of("own").unwrap();
+    let entry = format!("name = 'own'\nrole = '{role}'\ntenants = [1]\nhash = '{hash}'");
+    let own = ServerSettings::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
+    let mut settings = with_removal(ServerConfig::development(TOKEN));
+    settings.base.tokens.extend(own.base.tokens);
+    let server = Server::start_with(settings).unwrap();
+    let home = Home::of(&server);
+    home.ok(&words(r#"append visits {"reason":"asthma"} --create phi --subject p7"#));
+    home.ok(&words(r#"append prices {"cost":12} --create non-phi --subject p7"#));
+    home.ok(&["views", "create", "reasons", "SELECT data->>'reason' AS reason FROM visits"]);
+    let costs = "SELECT data->>'cost' AS cost FROM prices";
+    home.ok(&["views", "create", "costs", costs, "--columns", "cost integer"]);
+    (server, home)
+}
+
+fn rows(home: &Home, sql: &str) -> Vec<Value> {
+    json_lines(&home.ok(&["query", sql, "--format", "ndjson"]))
+}
+
+/// It starts only for a person, and with a purpose or a token that excludes PHI.
+#[test]
+fn phi_needs_the_flag_and_a_purpose() {
+    for (role, options) in [
+        ("reader", ""),
+        ("reader", "grants = ['read:*']"),
+        ("writer", "grants = ['read:prices', 'append:visits']"),
+        ("admin", "grants = ['read:prices', 'read:_audit']"),
+    ] {
+        let (_server, home) = clinic(role, options);
+        let ran = home.run(&words("mcp --acting-for dr-lee --token own"));
+        failed(&ran, 4, &["--allow-phi", "read@NonPHI,Deidentified:*"]);
+        assert_eq!(ran.out, "");
+    }
+    let home = Home::new();
+    failed(&home.run(&["mcp"]), 2, &["--acting-for"]);
+    failed(&home.run(&words("mcp --acting-for dr-lee --allow-phi")), 2, &["--purpose"]);
+    failed(&home.run(&words("mcp --acting-for dr-lee")), 3, &["no database"]);
+    home.ok(&words("append prices 12 --create non-phi"));
+    failed(&home.run(&words("mcp --acting-for dr-lee")), 4, &["--allow-phi"]);
+}
+
+/// Without the flag, no tool, table or view has PHI, also of a stream that is created later.
+#[test]
+fn phi_is_hidden_without_the_flag() {
+    let (_server, home) = clinic("admin", WITHOUT_PHI);
+    let mut assistant = Assistant::start(&home, "--token own");
+    let listed = assistant.call("list_streams", json!({})).unwrap();
+    assert_eq!((&listed["rows"][0][4], &listed["rows"][1]), (&json!(["cost"]), &Value::Null));
+    assert!(listed["notice"].as_str().unwrap().contains("are hidden"));
+    home.ok(&words("append later asthma --create phi --subject p7"));
+    let views = assistant.call("list_views", json!({})).unwrap();
+    assert_eq!(views["rows"], json!([["costs", [["cost", "integer"]]]]));
+    let subject = json!({"subject": "p7"});
+    assert_eq!(assistant.column("subject_timeline", subject.clone(), 0), json!(["prices"]));
+    rejected(assistant.call("subject_access_report", subject), "unknown tool");
+    for table in ["visits", "later", "reasons", "prices, (SELECT data FROM 'VISITS')"] {
+        rejected(assistant.query(&format!("SELECT * FROM {table}")), "no such table");
+    }
+    for table in ["_audit", "_access WHERE subject = 'p7'", "_holds", "_erasures"] {
+        rejected(assistant.query(&format!("SELECT * FROM {table}")), "PERMISSION_DENIED");
+    }
+    assert_eq!(assistant.query("SELECT stream FROM _events").unwrap()["rows"], json!([["prices"]]));
+    let denied = "SELECT DISTINCT purpose FROM _audit WHERE event = 'access_refused'";
+    assert_eq!(rows(&home, denied), [json!({"purpose": "AI assistant"})]);
+}
+
+/// A grant that comes to cover a PHI stream stops every tool.
+#[test]
+fn a_token_that_gains_phi_is_rejected() {
+    let (_server, home) = clinic("reader", "grants = ['read:pri*']");
+    let mut assistant = Assistant::start(&home, "--token own");
+    assert_eq!(assistant.query("SELECT cost FROM costs").unwrap()["rows"], json!([[12]]));
+    home.ok(&words("append private asthma --create phi --subject p7"));
+    rejected(assistant.query("SELECT * FROM private"), "do not exclude PHI");
+    rejected(assistant.call("list_streams", json!({})), "do not exclude PHI");
+    rejected(assistant.call("subject_timeline", json!({"subject": "p7"})), "do not exclude PHI");
+}
+
+/// The flag adds nothing to the token's grants, and listing provokes no denial.
+#[test]
+fn grants_apply_to_every_tool() {
+    let (_server, home) = clinic("writer", "grants = ['read:visits', 'append:prices']");
+    home.ok(&words("append other x --create phi --subject p7"));
+    let mut assistant = Assistant::start(&home, &format!("--token own {WITH_PHI}"));
+    assert_eq!(assistant.column("list_streams", json!({}), 0), json!(["prices", "visits"]));
+    assert_eq!(assistant.column("list_views", json!({}), 0), json!(["reasons"]));
+    assert!(rows(&home, "SELECT id FROM _audit WHERE principal = 'own'").is_empty());
+    let subject = json!({"subject": "p7"});
+    assert_eq!(assistant.column("subject_timeline", subject.clone(), 0), json!(["visits"]));
+    rejected(assistant.call("subject_access_report", subject), "Auditor");
+    rejected(assistant.query("SELECT * FROM prices"), "PERMISSION_DENIED");
+    rejected(assistant.query("SELECT * FROM other"), "no such table");
+}
+
+/// A timeline is audited as the assistant's access to that subject alone, and follows an erasure.
+#[test]
+fn reads_are_audited_and_erasure_applies() {
+    let (_server, home) = clinic("reader", "");
+    home.ok(&words("append visits cough --subject p9"));
+    let mut assistant = Assistant::start(&home, WITH_PHI);
+    let (p7, p9) = (json!({"subject": "p7"}), json!({"subject": "p9"}));
+    assert_eq!(assistant.column("list_streams", json!({}), 4), json!([["cost"], null]));
+    let data = assistant.column("subject_timeline", p7.clone(), 6);
+    assert_eq!(data, json!([r#"{"reason":"asthma"}"#, r#"{"cost":12}"#]));
+    let rest = assistant.column("subject_timeline", json!({"subject": "p7", "skip": 1}), 0);
+    assert_eq!(rest, json!(["prices"]));
+    let report = assistant.call("subject_access_report", p7.clone()).unwrap();
+    assert_eq!(report["rows"][0].as_array().unwrap()[4..6], ["dr-lee", "AI assistant: care"]);
+    assert_eq!(assistant.column("subject_access_report", p9, 0), json!([]));
+
+    let sql = "SELECT text FROM visits";
+    let position = assistant.query(sql).unwrap()["position"].clone();
+    home.ok(&words("append visits later --subject p9"));
+    assert_eq!(home.run(&words("erase --subject p7 --reference r1 --yes")).code, 0);
+    assert_eq!(assistant.column("subject_timeline", p7, 6), json!([]));
+    let past = assistant.column("query", json!({"sql": sql, "at_position": position}), 0);
+    assert_eq!(past, json!([null, "cough"]));
+    rejected(assistant.call("query", json!({"sql": sql, "at_time": "2001-01-01"})), "not exist");
+}
+
+/// Even an admin's token writes nothing, not even the attestation that a query can record.
+#[test]
+fn nothing_is_written() {
+    let (_server, home) = clinic("reader", "");
+    let mut assistant = Assistant::start(&home, WITH_PHI);
+    for sql in ["DELETE FROM visits", "DROP VIEW costs", "SELECT 1; DROP TABLE visits"] {
+        rejected(assistant.query(sql), "QUERY_");
+    }
+    let attest = format!("SELECT id FROM _Attestations WHERE manifest = '{}'", "0a".repeat(32));
+    rejected(assistant.query(&attest), "_attestations");
+    home.ok(&["views", "create", "indirect", &attest]);
+    rejected(assistant.query("SELECT * FROM indirect"), "_attestations");
+    assert!(rows(&home, "SELECT id FROM _audit WHERE event = 'manifest_attested'").is_empty());
+}
+
+/// Values survive JavaScript in both directions, and results say where they were truncated.
+#[test]
+fn results_are_exact_and_bounded() {
+    let (_server, home) = clinic("reader", WITHOUT_PHI);
+    let mut assistant = Assistant::start(&home, "--token own");
+    let params = json!([{"int64": "-9007199254740993"}, {"base64": "/w=="}, null, "7", 7, 0.5]);
+    let echo = json!({"sql": "SELECT ?, ?, ?, ?, ?, ?", "params": params});
+    assert_eq!(assistant.call("query", echo).unwrap()["rows"][0], params);
+    assert_eq!(assistant.query("SELECT 9e999").unwrap()["rows"], json!([[{"float64": "inf"}]]));
+    let long =
+        assistant.column("query", json!({"sql": "SELECT ?", "params": ["€".repeat(2000)]}), 0);
+    assert_eq!(long, json!([{"starts_with": "€".repeat(1365), "total_bytes": 6000}]));
+    for (select, count, is_truncated) in [
+        ("i FROM n LIMIT 200", 200, false),
+        ("i FROM n", 200, true),
+        ("zeroblob(2000) FROM n", 2, true),
+    ] {
+        let result = assistant.query(&format!("{ENDLESS} SELECT {select}")).unwrap();
+        assert_eq!(result["rows"].as_array().unwrap().len(), count);
+        assert_eq!(result["truncated"], is_truncated);
+    }
+    rejected(assistant.query("SELECT zeroblob(4000), zeroblob(4000)"), "first row");
+    rejected(assistant.query(&format!("SELECT 1 AS {}", "n".repeat(40_000))), "column names");
+    rejected(assistant.query(&format!("SELECT {}", "n".repeat(40_000))), "no such column");
+    rejected(assistant.query("SELECT cost FROM prices"), "write data->>'cost'");
+    for (arguments, words) in [
+        (json!({}), "missing field `sql`"),
+        (json!({"sql": "SELECT 1", "purpose": "other"}), "unknown field `purpose`"),
+        (json!({"sql": "SELECT ?", "params": [1u64 << 53]}), "int64"),
+        (json!({"sql": "SELECT ?", "params": [{"base64": "?"}]}), "base64"),
+        (json!({"sql": "SELECT 1", "at_time": "noon"}), "noon"),
+        (json!({"sql": "SELECT 1", "at_time": "2026-01-01", "at_position": 1}), "either"),
+    ] {
+        rejected(assistant.call("query", arguments), words);
+    }
+}
+
+/// A cancelled call gets no response and delays no other, and an endless one times out.
+#[test]
+fn calls_end() {
+    let (_server, home) = clinic("reader", WITHOUT_PHI);
+    let endless = json!({"sql": format!("{ENDLESS} SELECT max(i) FROM n")});
+    let mut assistant = Assistant::start(&home, "--token own --timeout-ms 86400000");
+    assistant.send(&call(7, "query", &endless));
+    assistant.send(&call(7, "query", &endless));
+    assert_eq!(assistant.receive()["error"]["code"], -32600);
+    let params = json!({"requestId": 7});
+    assistant
+        .send(&json!({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": params}));
+    assert_eq!(assistant.query("SELECT 1").unwrap()["rows"], json!([[1]]));
+    assert!(assistant.child.wait().unwrap().success());
+    assert!(assistant.responses.fill_buf().unwrap().is_empty());
+
+    let home = Home::new();
+    home.ok(&words("append prices 12 --create non-phi"));
+    let mut assistant = Assistant::start(&home, &format!("{WITH_PHI} --timeout-ms 1500"));
+    rejected(assistant.call("query", endless), "ms");
+}
+
+/// Each malformed message gets its error, the session continues, and the log has no parameters.
+#[test]
+fn malformed_messages_get_errors() {
+    let (_server, home) = clinic("reader", WITHOUT_PHI);
+    let future = r#""params":{"_meta":{"io.modelcontextprotocol/protocolVersion":"2999-01-01"}}"#;
+    let lines = [
+        ("{".to_string(), -32700),
+        ("[".repeat(1000), -32700),
+        ("[]".to_string(), -32600),
+        ("x".repeat(3 << 20), -32600),
+        (r#"{"jsonrpc":"2.0","id":null,"method":"ping"}"#.to_string(), -32600),
+        (r#"{"id":1,"method":"ping"}"#.to_string(), -32600),
+        (r#"{"jsonrpc":"2.0","id":1,"method":"prompts/list"}"#.to_string(), -32601),
+        (r#"{"jsonrpc":"2.0","id":1,"method":"tools/call","params":7}"#.to_string(), -32602),
+        (format!(r#"{{"jsonrpc":"2.0","id":1,"method":"ping",{future}}}"#), -32022),
+    ];
+    let last = call(2, "query", &json!({"sql": "SELECT ?", "params": ["private"]}));
+    let input = lines.iter().fold(String::new(), |all, (line, _)| all + line + "\r\n\n");
+    let command = words("mcp --acting-for dr-lee --token own");
+    let ran = home.run_with(&command, format!("{input}{last}").as_bytes());
+    let mut responses = json_lines(&ran.out);
+    assert_eq!((ran.code, &responses.pop().unwrap()["result"]["isError"]), (0, &json!(false)));
+    let codes: Vec<_> = responses.iter().map(|it| it["error"]["code"].clone()).collect();
+    assert_eq!(codes, lines.map(|(_, code)| code));
+    let logged = json!({"tool": "query", "acting_for": "dr-lee", "purpose": "AI assistant", "sql": "SELECT ?"});
+    assert_eq!(json_lines(&ran.err), [logged]);
+}
