@@ -90,7 +90,13 @@ fn run(arguments: Arguments) -> CliResult<()> {
         .enable_all()
         .build()
         .map_err(|e| Failure::failed(format!("cannot start the runtime: {e}")))?;
-    run_command(arguments.command, &runtime, &signals)
+    let is_mcp = matches!(arguments.command, Command::Mcp(_));
+    let outcome = run_command(arguments.command, &runtime, &signals);
+    if is_mcp {
+        // After a signal, dropping the runtime would wait for its read of standard input.
+        runtime.shutdown_background();
+    }
+    outcome
 }
 
 /// Runs a subcommand.
@@ -156,6 +162,7 @@ fn start_log(arguments: &Arguments) -> CliResult<Option<LogOutput>> {
         log_panics();
     }
     let lines = writer.clone();
+    let silent = ["openraft", "rmcp"].map(|target| (target, LevelFilter::OFF));
     tracing_subscriber::fmt()
         .with_max_level(level)
         .with_writer(move || lines.clone())
@@ -164,7 +171,8 @@ fn start_log(arguments: &Arguments) -> CliResult<Option<LogOutput>> {
         .log_internal_errors(false)
         .finish()
         // openraft logs every heartbeat that fails; members log what a user needs to know.
-        .with(Targets::new().with_default(level).with_target("openraft", LevelFilter::OFF))
+        // rmcp logs whole messages, which contain event data.
+        .with(Targets::new().with_default(level).with_targets(silent))
         .try_init()
         .map_err(|e| Failure::failed(format!("cannot start the log: {e}")))?;
     Ok(Some(writer))

@@ -1,5 +1,6 @@
 //! The tools' arguments, and what the assistant is told about them.
 
+use rmcp::model::{Tool, ToolAnnotations};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -40,7 +41,7 @@ pub(super) fn notice(allow_phi: bool) -> String {
 }
 
 /// The tools as `tools/list` describes them. The access report names those who saw PHI.
-pub(super) fn tools(allow_phi: bool) -> Vec<Json> {
+pub(super) fn tools(allow_phi: bool) -> Vec<Tool> {
     let skip = "If truncated is true, call again with the number of rows received so far.";
     let page = json!({"skip": {"type": "integer", "minimum": 0, "description": skip}});
     let mut subject = page.clone();
@@ -65,7 +66,7 @@ pub(super) fn tools(allow_phi: bool) -> Vec<Json> {
     tools
 }
 
-fn query_tool() -> Json {
+fn query_tool() -> Tool {
     let description = format!(
         "Runs one SQLite SELECT on streams and views. _events has the events of all streams, with \
          the columns stream and position. Read JSON with data->>'field'. A stream's times are Unix \
@@ -87,16 +88,13 @@ fn query_tool() -> Json {
     tool("query", &description, &arguments, &["sql"])
 }
 
-fn tool(name: &str, description: &str, arguments: &Json, required: &[&str]) -> Json {
-    json!({
-        "name": name,
-        "description": description,
-        "inputSchema": {
-            "type": "object",
-            "properties": arguments,
-            "required": required,
-            "additionalProperties": false,
-        },
-        "annotations": {"readOnlyHint": true, "openWorldHint": false},
-    })
+fn tool(name: &'static str, description: &str, arguments: &Json, required: &[&str]) -> Tool {
+    let schema = json!({
+        "type": "object",
+        "properties": arguments,
+        "required": required,
+        "additionalProperties": false,
+    });
+    Tool::new(name, description.to_string(), schema.as_object().cloned().unwrap_or_default())
+        .with_annotations(ToolAnnotations::new().read_only(true).open_world(false))
 }

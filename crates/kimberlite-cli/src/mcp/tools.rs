@@ -63,8 +63,7 @@ impl Tools {
     }
 
     /// Returns the text of the result or of the error.
-    pub(super) async fn call(&self, name: &Json, arguments: &Json) -> Result<String, String> {
-        let arguments = if arguments.is_null() { &json!({}) } else { arguments };
+    pub(super) async fn call(&self, name: &str, arguments: &Json) -> Result<String, String> {
         // The database does not audit reads of other streams than PHI. A statement about PHI may
         // name a patient, and this log is beyond erasure.
         let sql = arguments["sql"].as_str().filter(|_| !self.allow_phi);

@@ -1,9 +1,10 @@
 //! The command `mcp`. The TypeScript tests also run it with the official client.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout};
 
 use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_testbed::wait_until;
 use serde_json::{Value, json};
 
 use crate::common::{Home, TOKEN, failed, json_lines, with_removal, words};
@@ -21,7 +22,16 @@ struct Assistant {
 impl Assistant {
     fn start(home: &Home, options: &str) -> Assistant {
         let mut child = home.spawn(&words(&format!("mcp --acting-for dr-lee {options}")));
-        Assistant { responses: BufReader::new(child.stdout.take().unwrap()), child }
+        let responses = BufReader::new(child.stdout.take().unwrap());
+        let mut assistant = Assistant { child, responses };
+        let client = json!({"name": "test", "version": "1"});
+        let params =
+            json!({"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": client});
+        assistant
+            .send(&json!({"jsonrpc": "2.0", "id": 0, "method": "initialize", "params": params}));
+        assert_eq!(assistant.receive()["result"]["serverInfo"]["name"], "kimberlite");
+        assistant.send(&json!({"jsonrpc": "2.0", "method": "notifications/initialized"}));
+        assistant
     }
 
     fn send(&mut self, message: &Value) {
@@ -249,52 +259,60 @@ fn results_are_exact_and_bounded() {
     }
 }
 
-/// A cancelled call gets no response and delays no other, and an endless one times out.
+/// Cancelled calls get no response and free their places, and an endless one times out.
 #[test]
 fn calls_end() {
     let (_server, home) = clinic("reader", WITHOUT_PHI);
     let endless = json!({"sql": format!("{ENDLESS} SELECT max(i) FROM n")});
     let mut assistant = Assistant::start(&home, "--token own --timeout-ms 86400000");
-    assistant.send(&call(7, "query", &endless));
-    assistant.send(&call(7, "query", &endless));
-    assert_eq!(assistant.receive()["error"]["code"], -32600);
-    let params = json!({"requestId": 7});
-    assistant
-        .send(&json!({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": params}));
-    assert_eq!(assistant.query("SELECT 1").unwrap()["rows"], json!([[1]]));
+    (10..26).for_each(|id| assistant.send(&call(id, "query", &endless)));
+    rejected(assistant.query("SELECT 1"), "16 calls are running");
+    for id in 10..26 {
+        let params = json!({"requestId": id});
+        assistant.send(
+            &json!({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": params}),
+        );
+    }
+    wait_until("a call succeeds", || assistant.query("SELECT 1").is_ok());
     assert!(assistant.child.wait().unwrap().success());
     assert!(assistant.responses.fill_buf().unwrap().is_empty());
 
     let home = Home::new();
     home.ok(&words("append prices 12 --create non-phi"));
     let mut assistant = Assistant::start(&home, &format!("{WITH_PHI} --timeout-ms 1500"));
-    rejected(assistant.call("query", endless), "ms");
+    rejected(assistant.call("query", endless), " ms");
 }
 
-/// Each malformed message gets its error, the session continues, and the log has no parameters.
+/// A signal ends it while its input is open.
+#[cfg(unix)]
 #[test]
-fn malformed_messages_get_errors() {
+fn a_signal_ends_it() {
     let (_server, home) = clinic("reader", WITHOUT_PHI);
-    let future = r#""params":{"_meta":{"io.modelcontextprotocol/protocolVersion":"2999-01-01"}}"#;
-    let lines = [
-        ("{".to_string(), -32700),
-        ("[".repeat(1000), -32700),
-        ("[]".to_string(), -32600),
-        ("x".repeat(3 << 20), -32600),
-        (r#"{"jsonrpc":"2.0","id":null,"method":"ping"}"#.to_string(), -32600),
-        (r#"{"id":1,"method":"ping"}"#.to_string(), -32600),
-        (r#"{"jsonrpc":"2.0","id":1,"method":"prompts/list"}"#.to_string(), -32601),
-        (r#"{"jsonrpc":"2.0","id":1,"method":"tools/call","params":7}"#.to_string(), -32602),
-        (format!(r#"{{"jsonrpc":"2.0","id":1,"method":"ping",{future}}}"#), -32022),
-    ];
-    let last = call(2, "query", &json!({"sql": "SELECT ?", "params": ["private"]}));
-    let input = lines.iter().fold(String::new(), |all, (line, _)| all + line + "\r\n\n");
-    let command = words("mcp --acting-for dr-lee --token own");
-    let ran = home.run_with(&command, format!("{input}{last}").as_bytes());
-    let mut responses = json_lines(&ran.out);
-    assert_eq!((ran.code, &responses.pop().unwrap()["result"]["isError"]), (0, &json!(false)));
-    let codes: Vec<_> = responses.iter().map(|it| it["error"]["code"].clone()).collect();
-    assert_eq!(codes, lines.map(|(_, code)| code));
-    let logged = json!({"tool": "query", "acting_for": "dr-lee", "purpose": "AI assistant", "sql": "SELECT ?"});
-    assert_eq!(json_lines(&ran.err), [logged]);
+    let mut assistant = Assistant::start(&home, "--token own");
+    let _input = assistant.child.stdin.take();
+    crate::common::signal(&assistant.child, rustix::process::Signal::TERM);
+    assert_eq!(assistant.child.wait().unwrap().code(), Some(143));
+}
+
+/// The session survives malformed messages, and even the most verbose log has no values.
+#[test]
+fn malformed_messages_are_survived() {
+    let (_server, home) = clinic("reader", WITHOUT_PHI);
+    let mut assistant = Assistant::start(&home, "--token own -vvv");
+    let oversized = call(2, "query", &json!({"sql": " ".repeat(3 << 20)})).to_string();
+    for line in ["{", &"[".repeat(1000), "[]", r#"{"id":2,"method":"ping"}"#, &oversized] {
+        writeln!(assistant.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+    assistant.send(&call(3, "query", &json!({"sql": "SELECT ?", "params": ["private"]})));
+    let mut responses = std::iter::repeat_with(|| assistant.receive());
+    let first_success = responses.find(|response| response["error"].is_null()).unwrap();
+    assert_eq!(
+        (&first_success["id"], &first_success["result"]["isError"]),
+        (&json!(3), &json!(false))
+    );
+    drop(assistant.child.stdin.take());
+    let log = io::read_to_string(assistant.child.stderr.take().unwrap()).unwrap();
+    let line =
+        r#"{"acting_for":"dr-lee","purpose":"AI assistant","sql":"SELECT ?","tool":"query"}"#;
+    assert!(log.contains(line) && !log.contains("private"), "{log}");
 }
