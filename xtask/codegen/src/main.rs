@@ -87,6 +87,7 @@ const FILES: &[(&str, &str, &[&str])] = &[
         ],
     ),
     ("c", "crates/kimberlite-ffi", &["src/generated.rs", "tests/c/generated_layouts.h"]),
+    ("postgresql", "integrations/postgresql/src", &["generated_tables.h"]),
     (
         "python",
         "sdks/python/src/kimberlite",

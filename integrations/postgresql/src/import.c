@@ -1,0 +1,200 @@
+// IMPORT FOREIGN SCHEMA: creates a foreign table from the server's description of each table.
+
+#include "kimberlite_fdw.h"
+
+#include "common/hashfn.h"
+#include "generated_tables.h"
+#include "mb/pg_wchar.h"
+#include "utils/builtins.h"
+
+// These are in the remote schema `public`. Other system tables need an admin or auditor.
+#define PUBLIC_TABLES " _events _removals _streams _views "
+// The text columns of streams and system tables that contain JSON.
+#define JSON_COLUMNS " metadata subjects unnotified _audit.streams "
+
+// For each of DESCRIBE's types, the local type and the option remote_type.
+static const struct {
+  const char *described;
+  const char *local;
+  const char *remote;
+} TYPES[] = {
+    {"", "text", "untyped"},
+    {"text", "text", "text"},
+    {"integer", "bigint", "integer"},
+    {"timestamp", "timestamptz", "timestamp"},
+    {"timestamp_ns", "timestamptz", "timestamp_ns"},
+    {"calendar_date", "date", "calendar_date"},
+    {"date", "date", "other"},
+    {"blob", "bytea", "blob"},
+    {"number", "numeric", "other"},
+    {"real", "float8", "other"},
+    {"boolean", "bool", "other"},
+    {"json", "jsonb", "other"},
+};
+
+typedef struct Import {
+  ImportForeignSchemaStmt *request;
+  Caller caller;
+  Cursor *cursor;
+  // The local names of all remote tables, and the commands for the selected ones.
+  List *names;
+  List *commands;
+} Import;
+
+// A table that is being described. `columns` has a list of the name and the type for each column.
+typedef struct Definition {
+  const char *name;
+  bool is_view;
+  List *columns;
+  StringInfoData sql;
+} Definition;
+
+static bool is_listed(const char *list, const char *name) {
+  return strstr(list, psprintf(" %s ", name)) != NULL;
+}
+
+// Shortens a name that PostgreSQL would truncate, and adds a hash to keep it unique.
+static const char *local_name(const char *name) {
+  int length = (int)strlen(name);
+  if (length < NAMEDATALEN) return name;
+  int kept = pg_mbcliplen(name, length, NAMEDATALEN - 10);
+  char *shortened =
+      psprintf("%.*s_%08x", kept, name, hash_bytes((const unsigned char *)name, length));
+  ereport(NOTICE, errmsg("\"%s\" is too long, and is named \"%s\"", name, shortened));
+  return shortened;
+}
+
+// Returns a list of strings for each row. NULL becomes an empty string.
+static List *query_strings(Import *import, char *sql, int width) {
+  Statement statement = {.sql = {.data = sql}};
+  kfdw_cursor_open(import->cursor, &import->caller, &statement, false);
+  List *rows = NIL;
+  while (kfdw_cursor_next(import->cursor)) {
+    List *row = NIL;
+    for (int column = 0; column < width; column++) {
+      Cell cell = kfdw_cursor_cell(import->cursor, column);
+      char *text = kfdw_cell_string(&cell);
+      row = lappend(row, text ? text : "");
+    }
+    rows = lappend(rows, row);
+  }
+  return rows;
+}
+
+static bool has_column(const Definition *table, const char *name) {
+  ListCell *cell;
+  foreach (cell, table->columns) {
+    if (strcmp(linitial((List *)lfirst(cell)), name) == 0) return true;
+  }
+  return false;
+}
+
+static void add_column(Definition *table, const char *name, const char *type, const char *source,
+                       const char *remote_type) {
+  bool is_data = strcmp(type, "jsonb") == 0 && strcmp(remote_type, "blob") == 0;
+  bool has_events =
+      !table->is_view && has_column(table, "data") && has_column(table, "timestamp_ns");
+  appendStringInfo(&table->sql, "%s%s %s OPTIONS (column_name %s, remote_type '%s'%s)%s",
+                   table->sql.len ? ", " : "", quote_identifier(local_name(name)), type,
+                   quote_literal_cstr(source), remote_type, is_data ? ", or_null 'true'" : "",
+                   has_events && is_listed(" id position timestamp ", name) ? " NOT NULL" : "");
+}
+
+// Returns the local type of DECIMAL or DECIMAL(p,s); NULL for other types.
+static const char *decimal_type(const char *described) {
+  if (pg_strncasecmp(described, "decimal", 7) != 0) return NULL;
+  const char *size = described + 7;
+  return psprintf("numeric%s", size[strspn(size, "(0123456789, )")] == '\0' ? size : "");
+}
+
+static void add_columns(Definition *table, const char *name, const char *described) {
+  const char *type = decimal_type(described) ? decimal_type(described) : "text";
+  const char *remote_type = "other";
+  for (size_t i = 0; i < lengthof(TYPES); i++) {
+    if (strcmp(described, TYPES[i].described) != 0) continue;
+    type = TYPES[i].local;
+    remote_type = TYPES[i].remote;
+  }
+  const char *name_ns = psprintf("%s_ns", name);
+  bool is_ns = strcmp(described, "timestamp_ns") == 0;
+  if (is_ns && strlen(name) > 3 && strcmp(name + strlen(name) - 3, "_ns") == 0) {
+    add_column(table, name, "bigint", name, remote_type);
+  } else if (is_ns && !has_column(table, name_ns)) {
+    // timestamptz has only microseconds, so a second column keeps the exact value.
+    add_column(table, name, type, name, remote_type);
+    add_column(table, name_ns, "bigint", name, remote_type);
+  } else if (strcmp(name, "data") == 0 && strcmp(described, "blob") == 0 &&
+             !has_column(table, "bytes")) {
+    add_column(table, name, "jsonb", name, remote_type);
+    add_column(table, "bytes", type, name, remote_type);
+  } else if (table->is_view) {
+    add_column(table, name, type, name, remote_type);
+  } else if (strcmp(described, "timestamp") == 0 && has_column(table, name_ns)) {
+    add_column(table, name, type, name_ns, "timestamp_ns");
+  } else if (is_listed(JSON_COLUMNS, name) ||
+             is_listed(JSON_COLUMNS, psprintf("%s.%s", table->name, name))) {
+    add_column(table, name, "jsonb", name, "other");
+  } else if (strcmp(name, "text") != 0) {
+    // The hidden column `text` only repeats `data`.
+    add_column(table, name, type, name, strcmp(described, "text") == 0 ? "attribute" : remote_type);
+  }
+}
+
+static void add_table(Import *import, const char *name, const char *select_list, bool is_view) {
+  ImportForeignSchemaStmt *request = import->request;
+  char *local = pstrdup(local_name(name));
+  import->names = lappend(import->names, makeString(local));
+  if (!IsImportableForeignTable(local, request)) return;
+  StringInfoData describe;
+  initStringInfo(&describe);
+  appendStringInfo(&describe, "DESCRIBE SELECT %s FROM ", select_list);
+  kfdw_append_name(&describe, name);
+  Definition table = {name, is_view, query_strings(import, describe.data, 2), {0}};
+  initStringInfo(&table.sql);
+  ListCell *cell;
+  foreach (cell, table.columns) {
+    add_columns(&table, linitial((List *)lfirst(cell)), lsecond((List *)lfirst(cell)));
+  }
+  // _access cannot be scanned, so the planner must prefer lookups to any other join.
+  const char *rows = strcmp(name, "_access") == 0 ? ", rows '1000000000000'" : "";
+  char *command = psprintf("CREATE FOREIGN TABLE %s (%s) SERVER %s OPTIONS (table_name %s%s)",
+                           quote_identifier(local), table.sql.data,
+                           quote_identifier(request->server_name), quote_literal_cstr(name), rows);
+  import->commands = lappend(import->commands, command);
+}
+
+// PostgreSQL would ignore a misspelled name, and EXCEPT would then expose the table.
+static void check_listed_names(const Import *import) {
+  ListCell *cell;
+  foreach (cell, import->request->table_list) {
+    char *name = lfirst_node(RangeVar, cell)->relname;
+    if (list_member(import->names, makeString(name))) continue;
+    ereport(
+        ERROR, errcode(ERRCODE_FDW_TABLE_NOT_FOUND),
+        errmsg("remote schema \"%s\" has no table \"%s\"", import->request->remote_schema, name),
+        errhint("Quote names that contain capitals, and check the token's grants."));
+  }
+}
+
+List *kfdw_import(ImportForeignSchemaStmt *request, Oid server) {
+  bool is_public = strcmp(request->remote_schema, "public") == 0;
+  if (!is_public && strcmp(request->remote_schema, "audit") != 0) {
+    ereport(ERROR, errcode(ERRCODE_FDW_SCHEMA_NOT_FOUND),
+            errmsg("remote schema \"%s\" does not exist", request->remote_schema),
+            errhint("Import public for streams and views, or audit for the audit tables."));
+  }
+  kfdw_validate_options(request->options, InvalidOid);
+  Import import = {request, kfdw_caller(server, InvalidOid), kfdw_cursor_new(), NIL, NIL};
+  for (size_t i = 0; i < lengthof(SYSTEM_TABLES); i++) {
+    if (is_listed(PUBLIC_TABLES, SYSTEM_TABLES[i].name) != is_public) continue;
+    add_table(&import, SYSTEM_TABLES[i].name, SYSTEM_TABLES[i].columns, false);
+  }
+  char *list = "SELECT name, '' FROM _streams UNION ALL SELECT name, 'view' FROM _views";
+  ListCell *cell;
+  foreach (cell, is_public ? query_strings(&import, list, 2) : NIL) {
+    bool is_view = strcmp(lsecond((List *)lfirst(cell)), "view") == 0;
+    add_table(&import, linitial((List *)lfirst(cell)), is_view ? "*" : STREAM_COLUMNS, is_view);
+  }
+  check_listed_names(&import);
+  return import.commands;
+}
