@@ -4,6 +4,7 @@ mod alerts;
 mod deny;
 mod oidc;
 mod parts;
+mod postgresql;
 mod proofs;
 mod schedule;
 mod setup;

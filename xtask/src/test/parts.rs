@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, POSTGRES, PROMTOOL, RPM,
-    SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PGXS, POSTGRES,
+    POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{alerts, deny, oidc, proofs, vault, workflows};
+use super::{alerts, deny, oidc, postgresql, proofs, vault, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -107,6 +107,13 @@ pub static PARTS: &[Part] = {
             .needing(&[PYTHON, OPENSSL]),
         part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
+        part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
+            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL]),
+        part(Check, "postgresql-lint", "style, clang-tidy and types", postgresql::lint).needing(&[
+            PYTHON,
+            PGXS,
+            CPP_LINTERS,
+        ]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
@@ -179,6 +186,8 @@ pub static PARTS: &[Part] = {
             .needing(&[JAVA]),
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)
             .needing(&[JAVA, POSTGRES]),
+        part(Long, "postgresql-long", "JDBC, ODBC and the newest PostgreSQL", postgresql::long)
+            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL, JAVA, POSTGRES_DRIVERS, CONDA]),
         part(Long, "csharp-versions", "oldest and newest .NET", csharp::versions)
             .needing(&[DOTNET, CONDA]),
         part(Manual, "spark", "Spark reads through JDBC and from Parquet", java::spark)

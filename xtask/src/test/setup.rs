@@ -1,5 +1,7 @@
 //! The tools that only tests need.
 
+use std::path::Path;
+
 use crate::needs::{CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, Toolchain, WASM, has_header, need};
 use crate::process::{cmd, exists, quiet};
 use crate::scenario::runners::Sdk;
@@ -27,6 +29,16 @@ pub const POSTGRES: Toolchain = &[need("the PostgreSQL server", "postgresql", ||
     let versions = crate::files::inside("/usr/lib/postgresql".as_ref(), "").unwrap_or_default();
     exists("initdb") || versions.iter().any(|version| version.join("bin/initdb").exists())
 })];
+pub const PGXS: Toolchain =
+    &[need("PostgreSQL's server headers, and make", "postgresql-server-dev-all make", || {
+        let headers = quiet(cmd!("pg_config --includedir-server")).unwrap_or_default();
+        exists("make") && Path::new(headers.trim()).join("postgres.h").exists()
+    })];
+pub const POSTGRES_DRIVERS: Toolchain =
+    &[need("pgjdbc and psqlODBC", "libpostgresql-jdbc-java odbc-postgresql unixodbc", || {
+        let drivers = quiet(cmd!("odbcinst -q -d")).unwrap_or_default();
+        Path::new("/usr/share/java/postgresql.jar").exists() && drivers.contains("PostgreSQL")
+    })];
 pub const GTEST: Toolchain =
     &[need("GoogleTest", "libgtest-dev libgmock-dev", || has_header("gmock/gmock.h"))];
 pub const CPP_LINTERS: Toolchain =
