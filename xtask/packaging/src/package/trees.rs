@@ -60,6 +60,11 @@ pub fn c(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf,
     let tree = with_library("kimberlite-c", builds, target, folder)?;
     files::copy(&builds.root.join("examples/c/quickstart.c"), &tree.join("quickstart.c"))?;
     readme(builds.root, "packaging/c", &tree)?;
+    if target.is_linux() {
+        let wrapper = builds.root.join("integrations/postgresql");
+        let sources = ["Makefile", "kimberlite_fdw*", "src"];
+        files::copy_tracked(&wrapper, &sources, &tree.join("postgresql"))?;
+    }
     Ok(tree)
 }
 
