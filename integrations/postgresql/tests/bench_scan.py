@@ -48,7 +48,8 @@ def load(server: Kimberlite, postgres: Postgres, db: Connection, count: int) -> 
         db.execute(
             f"CREATE SERVER s{size} FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1',"
             f" port '{postgres.port}', dbname 'postgres', fetch_size '{size}');"
-            f"CREATE USER MAPPING FOR admin SERVER s{size}; CREATE SCHEMA fetch_{size};"
+            f"CREATE USER MAPPING FOR admin SERVER s{size} OPTIONS (user 'admin');"
+            f"CREATE SCHEMA fetch_{size};"
             f"IMPORT FOREIGN SCHEMA public LIMIT TO (copied) FROM SERVER s{size} INTO fetch_{size}"
         )
 
