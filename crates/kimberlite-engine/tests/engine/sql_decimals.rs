@@ -58,6 +58,7 @@ fn expressions_are_exact() {
         ("CAST(id AS DECIMAL) / 2", "number", "Float64(0.5)"),
         ("CAST(amount * 100 AS INTEGER)", "integer", "20"),
         ("amount * r = 0.05", "number", "1"),
+        ("(amount, id) <> (NULL, 0)", "number", "1"),
     ] {
         let sql = format!("SELECT {expression} AS x FROM v WHERE id = 1");
         assert_eq!(

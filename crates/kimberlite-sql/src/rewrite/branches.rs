@@ -30,11 +30,13 @@ pub(super) enum Choice {
 /// Converts all branches to the type of the most specific one.
 pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()> {
     if branches.iter().any(|branch| branch.kind == Kind::Decimal) {
-        return decimals::unify(branches);
+        decimals::unify(branches)?;
+        if branches.iter().all(|branch| branch.value_type != ValueType::Real) {
+            return Ok(());
+        }
     }
     let candidates = branches.iter().take(if choice == Choice::First { 1 } else { usize::MAX });
-    let Some(target) = candidates.filter_map(|it| Target::of(it, choice)).max_by_key(Target::rank)
-    else {
+    let Some(target) = candidates.filter_map(|it| Target::of(it)).max_by_key(Target::rank) else {
         return Ok(());
     };
     for branch in branches.iter_mut().filter(|branch| branch.kind != Kind::Null) {
@@ -82,16 +84,24 @@ fn is_untyped(value: &Operand) -> bool {
     value.kind == Kind::Any && value.string.is_none() && !value.is_text()
 }
 
+/// Whether a string differs from how a number of the type is written, as '007' does.
+fn may_be_label(text: &str, is_real: bool) -> bool {
+    let whole = text.split_once('.').filter(|_| is_real).map_or(text, |(whole, _)| whole);
+    !whole.parse().is_ok_and(|number: i64| number.to_string() == whole || text.starts_with("-0."))
+}
+
 impl Target {
-    fn of(branch: &Operand, choice: Choice) -> Option<Target> {
+    fn of(branch: &Operand) -> Option<Target> {
         use ColumnType::{Date, Integer, Real, Text, Timestamp, TimestampNs};
         let time = |nanos| if nanos { TimestampNs } else { Timestamp };
         let (to, value_type) = match (branch.value_type, is_in_nanos(branch)) {
             (own @ Declared(to @ (Integer | Real | Text | Date | Timestamp | TimestampNs)), _) => {
                 (to, own)
             }
+            (ValueType::Real, _) => (Real, ValueType::Real),
+            (ValueType::Text, _) => (Text, ValueType::Text),
             (TimeOrUntyped { nanos }, _) | (_, Some(nanos)) => (time(nanos), Time { nanos }),
-            _ if branch.kind == DATE && choice == Choice::Ranked => (Date, ValueType::Unknown),
+            _ if branch.kind == DATE => (Date, ValueType::Unknown),
             _ => return None,
         };
         Some(Target { to, value_type, label: branch.label.clone() })
@@ -159,14 +169,15 @@ impl Target {
     }
 
     fn date(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
+        let is_declared = self.value_type != ValueType::Unknown;
         let day = branch.time().filter(|time| time.is_date() && time.nanos % NANOS_PER_DAY == 0);
         if let (Some(_), Some(text)) = (day, &branch.string)
             && let Converted::Date(day) =
                 self.to.convert(Scalar::Text(text.as_bytes()), &Notation::default())
+            && (is_ranked || is_declared || day == *text)
         {
             return Some(self.constant(format!("'{day}'").into(), DATE));
         }
-        let is_declared = self.value_type != ValueType::Unknown;
         match branch.kind {
             DATE => Some(self.relabeled(branch)),
             _ if is_ranked && is_declared && is_untyped(branch) => Some(self.converted(branch)),
@@ -184,13 +195,15 @@ impl Target {
             None if is_real && matches!(branch.value_type, Constant { .. }) => {
                 Some(real(&branch.sql))
             }
-            None if branch.kind.is_numeric() => Some(branch.clone()),
-            // A string such as '007' may be meant as a label.
-            Some(text)
-                if !is_ranked && !text.parse().is_ok_and(|n: i64| n.to_string() == *text) =>
+            // An integer would stay one, and a later division would truncate it.
+            None if is_real
+                && branch.kind.is_numeric()
+                && branch.value_type.plain() != ValueType::Real =>
             {
-                None
+                Some(Operand { is_constant: false, ..real(&branch.sql) })
             }
+            None if branch.kind.is_numeric() => Some(branch.clone()),
+            Some(text) if !is_ranked && may_be_label(text, is_real) => None,
             Some(text) => match Scalar::Text(text.as_bytes()).number()? {
                 Scalar::Integer(number) if !is_real => {
                     Some(self.constant(sql!("({})", number), NUMBER))

@@ -49,7 +49,7 @@ fn precedence(operand: &Operand) -> u8 {
         Kind::Label => 5,
         Kind::JulianDay | Kind::TimeDigits => 4,
         Kind::Formatted(_) | Kind::Json => 3,
-        Kind::Any if operand.is_declared_text() => 2,
+        Kind::Any if operand.is_from_text() => 2,
         Kind::Any | Kind::Number(_) | Kind::Decimal => 1,
     }
 }
@@ -96,7 +96,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     let unchanged = || direct(&typed.sql, &other.sql);
     let by_value = |right: Sql| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
     if typed.kind == Kind::Any
-        && typed.value_type != ValueType::Declared(ColumnType::Text)
+        && !typed.is_from_text()
         && let Some(pair) = to_local_time(typed, comparison, other)
     {
         return Ok(pair);
@@ -118,7 +118,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         // A CAST to a number makes SQLite convert the attribute instead.
         (Kind::Label, Kind::Number(_)) if !other.declared_type.is_empty() => unchanged(),
         (Kind::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
-        (Kind::Any, Kind::Any) if typed.is_declared_text() => match string {
+        (Kind::Any, Kind::Any) if typed.is_from_text() => match string {
             Some(_) => unchanged(),
             None => direct(&typed.sql, cast(other, "TEXT")),
         },

@@ -103,7 +103,9 @@ impl<'a> Rewriter<'a> {
             is_plain &= pair.method == Method::Direct && pair.left == a.sql && pair.right == b.sql;
         }
         if is_plain || left.is_volatile() || right.is_volatile() {
-            if fields().any(|(a, b)| a.kind == Kind::Decimal || b.kind == Kind::Decimal) {
+            if !is_plain
+                && fields().any(|(a, b)| a.kind == Kind::Decimal || b.kind == Kind::Decimal)
+            {
                 let message = "a row value with a decimal cannot call random; compare its fields";
                 return Err(syntax_error(message, Some(left.at)));
             }

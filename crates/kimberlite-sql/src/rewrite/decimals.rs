@@ -3,7 +3,6 @@
 
 use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType;
-use crate::column_type::ColumnType;
 use crate::decimal::{Decimal, DecimalType, Returned};
 use crate::errors::{Result, syntax_error};
 use crate::scalar::Scalar;
@@ -16,13 +15,17 @@ pub(super) fn decimal(sql: Sql, own: DecimalType) -> Operand {
 }
 
 fn is_real(value: &Operand) -> bool {
-    value.declared_type == "REAL" || value.value_type == ValueType::Declared(ColumnType::Real)
+    value.declared_type == "REAL" || value.value_type.plain() == ValueType::Real
+}
+
+fn real(sql: Sql) -> Operand {
+    Operand { value_type: ValueType::Real, ..Operand::new(sql, NUMBER) }
 }
 
 /// A decimal as a real, or any other operand as it is.
 fn to_real(value: &Operand) -> Operand {
-    let real = || Operand { declared_type: "REAL", ..Operand::new(value.sql.cast("REAL"), NUMBER) };
-    if value.kind == Kind::Decimal { real() } else { value.clone() }
+    let cast = || Operand { declared_type: "REAL", ..real(value.sql.cast("REAL")) };
+    if value.kind == Kind::Decimal { cast() } else { value.clone() }
 }
 
 /// An operand with all the digits that it has, and the type that holds them. `None` if it cannot
@@ -109,7 +112,7 @@ pub(super) fn arithmetic(left: &Operand, symbol: &'static str, right: &Operand) 
         let [a, b] = [left, right].map(|operand| to_real(operand).sql);
         // SQLite's operator would first truncate both operands to integers.
         let sql = if symbol == "%" { call!("mod", a, b) } else { a.infix(symbol, b) };
-        return Ok(Operand::new(sql, NUMBER));
+        return Ok(real(sql));
     }
     let ((a, a_type), (b, b_type)) = (number(left, right)?, number(right, left)?);
     let Some(to) = a_type.arithmetic(symbol, b_type) else {

@@ -32,6 +32,7 @@ fn type_name(value: &Operand) -> Option<&'static str> {
         ValueType::Declared(declared) => return Some(declared.name()),
         ValueType::Time { nanos } => return Some(if nanos { "timestamp_ns" } else { "timestamp" }),
         ValueType::Integer => return Some("integer"),
+        ValueType::Text => return Some("text"),
         _ => {}
     }
     Some(match (value.kind, value.declared_type) {

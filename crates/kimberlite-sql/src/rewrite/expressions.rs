@@ -269,7 +269,11 @@ impl<'a> Rewriter<'a> {
             Operator::Modulus => "%",
             Operator::ArrowRight => return Ok(Operand::new(sql(), Kind::Json)),
             Operator::ArrowRightShift => return Ok(self.extraction(&left, &right)),
-            Operator::Concat => return Ok(Operand::new(sql(), Kind::Any)),
+            Operator::Concat => {
+                let is_text = left.is_from_text() || right.is_from_text();
+                let value_type = if is_text { ValueType::Text } else { ValueType::Unknown };
+                return Ok(Operand { value_type, ..Operand::new(sql(), Kind::Any) });
+            }
             _ => return Ok(predicate(sql(), false)),
         };
         if left.kind == Kind::Decimal || right.kind == Kind::Decimal {
@@ -360,8 +364,11 @@ impl<'a> Rewriter<'a> {
             () => ("NUMERIC", number),
         };
         let cast = Operand::new(inner.sql.cast(declared_type), kind);
-        let value_type =
-            if kind.is_numeric() { inner.value_type.cast() } else { ValueType::Unknown };
+        let value_type = match declared_type {
+            _ if kind.is_numeric() => inner.value_type.cast(declared_type == "REAL"),
+            "TEXT" if inner.is_from_text() => ValueType::Text,
+            _ => ValueType::Unknown,
+        };
         let cast = Operand { value_type, ..cast.scaled_like([&inner]) };
         let field = inner.field.filter(|_| declared_type == "TEXT" && !name.contains("BOOL"));
         Ok(Operand { declared_type, column_collation: inner.column_collation, field, ..cast })

@@ -19,7 +19,7 @@ use crate::tree::{Shape, Sql, call, sql};
 
 /// Listing a function here only makes its comparisons faster.
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
-    json_valid length median ntile octet_length random rank round row_number sum total";
+    json_valid length median ntile octet_length random rank round row_number sum total trunc";
 
 const DATE_FUNCTIONS: &str = "date time datetime julianday unixepoch strftime";
 

@@ -149,9 +149,14 @@ impl Operand {
         self.value_type == ValueType::Declared(ColumnType::Text)
     }
 
+    /// Whether it is a view's `text` column, or a string that is computed from one.
+    pub(super) fn is_from_text(&self) -> bool {
+        self.value_type.plain() == ValueType::Text
+    }
+
     /// Whether it is a column or a CAST whose values are strings.
     pub(super) fn is_text(&self) -> bool {
-        self.is_declared_text() || self.kind == Kind::Label || self.declared_type == "TEXT"
+        self.is_from_text() || self.kind == Kind::Label || self.declared_type == "TEXT"
     }
 
     /// The type by which a lookup can sort it.

@@ -10,6 +10,7 @@ use crate::time::TimeForm;
 
 const INTEGER_FUNCTIONS: &str =
     "count dense_rank instr json_array_length length ntile octet_length rank row_number";
+const TEXT_FUNCTIONS: &str = "lower ltrim replace rtrim substr substring trim upper";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) enum ValueType {
@@ -19,6 +20,10 @@ pub(super) enum ValueType {
     Integer,
     /// An integer, unless it has overflowed to a real.
     Whole,
+    /// A real that is computed from a view's typed column.
+    Real,
+    /// A string that is computed from a view's `text` column.
+    Text,
     Decimal(DecimalType),
     /// `has_time` is set if a literal in it is compared as a Unix time, unlike in `7 * 86400`.
     Constant {
@@ -59,7 +64,8 @@ impl ValueType {
             Declared(ColumnType::Timestamp) => Time { nanos: false },
             Declared(ColumnType::TimestampNs) => Time { nanos: true },
             Declared(ColumnType::Integer | ColumnType::Boolean) | Truth => Integer,
-            Declared(ColumnType::Real) => Number,
+            Declared(ColumnType::Real) => Real,
+            Declared(ColumnType::Text) => Text,
             Declared(_) => Unknown,
             other => other,
         }
@@ -115,10 +121,16 @@ impl ValueType {
                 Duration
             }
             (time @ Time { .. }, "-", Constant { .. } | Duration)
-            | (time @ Time { .. }, "+", Constant { .. } | Duration | Number | Integer | Whole)
-            | (Constant { .. } | Duration | Number | Integer | Whole, "+", time @ Time { .. }) => {
-                time
-            }
+            | (
+                time @ Time { .. },
+                "+",
+                Constant { .. } | Duration | Number | Real | Integer | Whole,
+            )
+            | (
+                Constant { .. } | Duration | Number | Real | Integer | Whole,
+                "+",
+                time @ Time { .. },
+            ) => time,
             (Time { .. }, "%", _) | (Duration, "*" | "/", Constant { .. }) => Duration,
             (Time { nanos }, "/", Constant { value, .. }) => Periods { nanos, length: value },
             (Periods { nanos, length }, "*", Constant { value, .. })
@@ -127,14 +139,18 @@ impl ValueType {
             {
                 Time { nanos }
             }
+            (Real, _, _) | (_, _, Real) => Real,
             (a, _, b) if a.is_whole() && b.is_whole() => Whole,
             _ => Number,
         }
     }
 
     /// The type of a CAST to a number, which may round as in `CAST(time / 60.0 AS INTEGER) * 60`.
-    pub(super) fn cast(self) -> ValueType {
+    pub(super) fn cast(self, is_to_real: bool) -> ValueType {
         match self {
+            Real | Decimal(_) | Declared(ColumnType::Integer | ColumnType::Real) if is_to_real => {
+                Real
+            }
             Periods { .. } => self,
             Constant { value, has_time, .. } => Constant { value, has_time, is_integer: false },
             _ => Unknown,
@@ -151,6 +167,8 @@ impl ValueType {
             // SQLite's sum fails instead of overflowing to a real.
             ("sum", Integer) => Integer,
             ("abs" | "sum", whole) if whole.is_whole() => Whole,
+            ("abs" | "avg" | "ceil" | "floor" | "round" | "sum" | "trunc", Real) => Real,
+            (_, Text) if is_one_of(name, TEXT_FUNCTIONS) => Text,
             _ if is_one_of(name, INTEGER_FUNCTIONS) => Integer,
             _ => Unknown,
         }
