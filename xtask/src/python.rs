@@ -139,6 +139,13 @@ pub fn postgres(root: &Path) -> Result<(), String> {
     check(root, &mut plain(root)?, words!("pytest --verbose tests/check_postgres_model.py"))
 }
 
+/// Compares the results of generated queries with PostgreSQL's.
+pub fn sql_postgres(root: &Path) -> Result<(), String> {
+    install_requirements(root, "requirements-dev.txt")?;
+    native::build_all(root)?;
+    check(root, &mut plain(root)?, words!("pytest --capture=no tests/check_sql_postgres.py"))
+}
+
 /// Runs the tests at full size, then on the oldest and the newest Python.
 pub fn versions(root: &Path) -> Result<(), String> {
     pytest(root, plain(root)?.env("KIMBERLITE_LONG", "1"))?;

@@ -9,7 +9,6 @@ import os
 import random
 import re
 import secrets
-import shutil
 import socket
 import subprocess
 import sys
@@ -31,57 +30,16 @@ from conftest import TIMEOUT_S, wait_until
 from kimberlite import Client, DataClass, RemovalNotice, StreamId
 from kimberlite.admin import EventRange
 from kimberlite.testing import recorded_event
+from postgres_server import Postgres, running_postgres
 
 EXAMPLE = PACKAGE.parents[1] / "examples/python/postgres_model.py"
 model = SimpleNamespace(**run_path(str(EXAMPLE)))
 
 
-class Postgres:
-    """A server that listens only on a socket in its own directory."""
-
-    def __init__(self, directory: str) -> None:
-        debian = sorted(map(str, Path("/usr/lib/postgresql").glob("*/bin")))
-        initdb = shutil.which("initdb", path=os.pathsep.join([*debian, os.environ["PATH"]]))
-        assert initdb, "PostgreSQL is not installed"
-        self._programs, self._directory = Path(initdb).parent, directory
-        # PostgreSQL refuses to run as root.
-        self._user = "nobody" if os.geteuid() == 0 else None
-        if self._user:
-            shutil.chown(directory, self._user)
-        self.url = f"host={directory} port=5432 user=model dbname=postgres"
-        self._run(
-            "initdb", "--username=model", "--auth=trust", "--no-sync", "--no-locale", "-EUTF8"
-        )
-
-    def _run(self, program: str, *arguments: str) -> None:
-        command = [str(self._programs / program), "--pgdata=data", *arguments]
-        subprocess.run(command, cwd=self._directory, user=self._user, check=True)
-
-    def start(self) -> None:
-        # The crashes are those of processes, so the page cache survives them.
-        options = f"-c listen_addresses= -c fsync=off -p 5432 -k {self._directory}"
-        self._run("pg_ctl", "start", "--log=log", f"--options={options}")
-
-    def crash(self) -> None:
-        self._run("pg_ctl", "stop", "--mode=immediate")
-
-    def query(self, sql: str) -> list[tuple[Any, ...]]:
-        with psycopg.connect(self.url) as connection:
-            return connection.execute(sql).fetchall()
-
-    def waiting(self) -> int:
-        return len(self.query("SELECT pid FROM pg_locks WHERE NOT granted"))
-
-
 @pytest.fixture(scope="module")
 def running() -> Iterator[Postgres]:
-    # Other users cannot enter pytest's directories.
-    with tempfile.TemporaryDirectory() as directory:
-        server = Postgres(directory)
-        server.start()
+    with running_postgres() as server:
         yield server
-        if Path(directory, "data/postmaster.pid").exists():
-            server.crash()
 
 
 @pytest.fixture

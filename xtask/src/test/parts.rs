@@ -114,6 +114,8 @@ pub static PARTS: &[Part] = {
             PGXS,
             CPP_LINTERS,
         ]),
+        part(Check, "sql-postgres", "SQL results compared with PostgreSQL's", python::sql_postgres)
+            .needing(&[PYTHON, POSTGRES]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),

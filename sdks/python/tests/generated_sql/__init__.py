@@ -1,0 +1,1 @@
+"""Random tables and queries in the dialects of Kimberlite and PostgreSQL."""
