@@ -56,6 +56,13 @@ impl DecimalType {
             .then_some(DecimalType { precision, ..DecimalType::widest(scale) })
     }
 
+    /// Reads a type's name, such as `DECIMAL(12,2)` or `decimal(12,2)`.
+    pub fn named(name: &str) -> Option<DecimalType> {
+        let size = name.strip_prefix("DECIMAL(").or_else(|| name.strip_prefix("decimal("))?;
+        let (precision, scale) = size.strip_suffix(')')?.split_once(',')?;
+        DecimalType::new(precision.parse().ok()?, scale.parse().ok()?)
+    }
+
     /// The widest type with this scale.
     pub(crate) fn widest(scale: u8) -> DecimalType {
         let (scale, returned) = (scale.min(MAX_DIGITS), Returned::AsNumber);
@@ -240,6 +247,11 @@ impl Decimal {
     pub fn own_type(self) -> DecimalType {
         let digits = self.units.unsigned_abs().checked_ilog10().unwrap_or(0) as u8 + 1;
         DecimalType { precision: digits.max(self.scale), ..DecimalType::widest(self.scale) }
+    }
+
+    /// Its digits without the point, as Arrow and Parquet store them.
+    pub fn units(self) -> i128 {
+        self.units
     }
 
     pub(crate) fn negated(self) -> Decimal {

@@ -276,6 +276,7 @@ fn declarations_give_the_notation() {
         ("date zone '+09:00'", "'2026-01-30T20:00Z'|'2026-01-30 20:00'", "2026-01-31,2026-01-30"),
         ("timestamp unit ms zone '+01:00'", "2000|'1970-01-01 01:00:03'", "2,3"),
         ("integer strict or null", "'416'|'0416'|'0'", "416,-,0"),
+        ("decimal(5, 2) strict or null", "'41.6'|'041.6'|'0.5'", "41.60,-,0.50"),
     ] {
         declare(&admin, values, declaration);
         assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected, "{declaration}");

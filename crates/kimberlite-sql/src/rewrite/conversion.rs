@@ -51,7 +51,7 @@ impl Conversion {
     pub(super) fn apply(&self, value: Operand) -> Operand {
         if let Some(to) = self.declared.decimal {
             let digits = decimals::digits(&value).map_or(value.sql, |(digits, _)| digits);
-            return decimals::converted(digits, to, Some(&self.label));
+            return decimals::converted(digits, to, Some((&self.label, self.declared.is_strict)));
         }
         let value_type = ValueType::Declared(self.to);
         let (declared_type, kind) = match self.to {

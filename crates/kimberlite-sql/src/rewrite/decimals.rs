@@ -55,11 +55,14 @@ fn number(value: &Operand, other: &Operand) -> Result<(Sql, DecimalType)> {
     digits(value).ok_or_else(|| value.rejected("is not a number, unlike", &other.label, ADVICE))
 }
 
-/// Converts digits to a type. With a column's `label`, a value that would be rounded is an error.
-/// If the label is NULL, a value that is not a number becomes NULL.
-pub(super) fn converted(digits: Sql, to: DecimalType, label: Option<&str>) -> Operand {
+/// Converts digits to a type. For a view's `column`, given by its label and whether it is strict, a
+/// value that would be rounded is an error. If the label is NULL, a non-number becomes NULL.
+pub(super) fn converted(digits: Sql, to: DecimalType, column: Option<(&str, bool)>) -> Operand {
     let mut arguments = vec![digits, to.precision.into(), to.scale.into()];
-    arguments.extend(label.map(Sql::from));
+    if let Some((label, is_strict)) = column {
+        arguments.push(label.into());
+        arguments.extend(is_strict.then(|| 1_u8.into()));
+    }
     decimal(Sql::call("kimberlite_to_decimal", arguments), to)
 }
 

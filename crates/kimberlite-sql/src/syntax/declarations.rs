@@ -47,9 +47,7 @@ impl Declaration {
         let is_time = matches!(self.column_type, Date | Timestamp | TimestampNs);
         let argument = words.get(1).map(|word| unquote(word.text));
         match (&*words[0].text.to_ascii_lowercase(), argument) {
-            ("strict", _)
-                if matches!(self.column_type, Integer | Real) && self.decimal.is_none() =>
-            {
+            ("strict", _) if matches!(self.column_type, Integer | Real) => {
                 self.is_strict = true;
                 return Ok(&words[1..]);
             }
@@ -73,7 +71,7 @@ impl Declaration {
             }
             _ => {
                 return Err(
-                    "a time can have a unit, a format and a zone, an integer or real can be strict, \
+                    "a time can have a unit, a format and a zone, a number can be strict, \
                     and \"or null\" comes last",
                 );
             }

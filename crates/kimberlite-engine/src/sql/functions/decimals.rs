@@ -1,6 +1,8 @@
 //! The functions that compute with [decimals](Decimal). Users' statements cannot name them.
 
-use kimberlite_sql::{Decimal, DecimalError, DecimalSum, DecimalType, Scalar};
+use kimberlite_sql::{
+    ColumnType, Converted, Decimal, DecimalError, DecimalSum, DecimalType, Notation, Scalar,
+};
 
 use super::aggregate::{Aggregate, AggregateDefinition, aggregate};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
@@ -69,11 +71,18 @@ fn digits(call: &FunctionCall<'_>) -> FunctionResult {
 }
 
 /// Takes a value, a precision and a scale, and for a view's column also its name. That is NULL if a
-/// value that is not a number becomes NULL.
+/// value that is not a number becomes NULL. A fifth argument makes the column strict.
 fn convert(call: &FunctionCall<'_>) -> FunctionResult {
     let to = DecimalType::new(call.integer(1) as u8, call.integer(2) as u8);
     let Some((value, to)) = scalar(call, 0).zip(to) else { return FunctionResult::Null };
     let is_column = call.values.len() > 3;
+    let strict = || Notation { is_strict: true, ..Notation::default() };
+    if call.values.len() > 4
+        && let Converted::Invalid(Some(advice)) = ColumnType::Real.convert(value, &strict())
+    {
+        let refused = |name| FunctionResult::refused(&format!("in {name}, {advice}"));
+        return call.text(3).map(String::from_utf8_lossy).map_or(FunctionResult::Null, refused);
+    }
     let error = match to.convert(value, !is_column) {
         Err(error) if is_column => error,
         result => return returned(call, result),
