@@ -3408,11 +3408,12 @@ KmbError kmb_query_cursor(KmbClient *client,
  * it has no values it has its declared type, else null. Mixed values are converted if no
  * information is lost: integers to floats, strings to bytes, and booleans to integers.
  * INVALID_ARGUMENT names the row and the column of any other mixture. A CAST declares its column's
- * type; NUMERIC is float64.
+ * type; NUMERIC without a size is float64. A decimal column is decimal128 with its precision and
+ * scale.
  *
  * schema: NULL, or the types that the caller wants: a struct with a child for each column, in
- * order, whose format is n, b, l, g, u or z; names do not matter. stream_out: receives the stream;
- * the caller calls its release.
+ * order, whose format is n, b, l, g, u, z or d:P,S; names do not matter. stream_out: receives the
+ * stream; the caller calls its release.
  */
 KmbError kmb_query_result_arrow(const KmbQueryResult *result,
                                 const ArrowSchema *schema,
@@ -3483,7 +3484,8 @@ KmbError kmb_query_result_get_bytes(const KmbQueryResult *result,
                                     KmbDetail **detail_out);
 
 /**
- * The floating-point number in a cell; an integer is converted if that is exact.
+ * The floating-point number in a cell; an integer is converted if that is exact, and a decimal is
+ * rounded to the nearest. For a decimal's exact digits, use kmb_query_result_get_text.
  *
  * value_out: receives the number.
  */
@@ -3494,8 +3496,8 @@ KmbError kmb_query_result_get_f64(const KmbQueryResult *result,
                                   KmbDetail **detail_out);
 
 /**
- * The integer in a cell; a boolean is 0 or 1. INVALID_ARGUMENT if the cell has another type or
- * does not exist.
+ * The integer in a cell; a boolean is 0 or 1, and a decimal must be whole. INVALID_ARGUMENT if the
+ * cell has another type or does not exist.
  *
  * value_out: receives the integer.
  */

@@ -71,7 +71,7 @@ pub use kimberlite_wire::{
     system_event_type,
 };
 pub use query::cursor::RowCursor;
-pub use query::from_row::{ColumnRef, FromCell, FromRow};
+pub use query::from_row::{ColumnRef, FromCell, FromRow, Parsed};
 pub use query::mask::mask_sql;
 pub use query::packed_cells::PackedCells;
 pub use query::params::{bind_params, param_names};

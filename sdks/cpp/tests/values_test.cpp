@@ -215,4 +215,15 @@ TEST_F(ValuesTest, JsonHasTheValues) {
   EXPECT_THROW(events[1].dump(), json::type_error);
 }
 
+// A decimal is read as its digits, or as a number.
+TEST_F(ValuesTest, Decimals) {
+  const std::string cast = "SELECT CAST(? AS DECIMAL(38, 2))";
+  EXPECT_EQ(one<std::string>(cast, {"12345678901234567890.1"}), "12345678901234567890.10");
+  EXPECT_EQ(one<double>(cast, {"-0.1"}), -0.1);
+  EXPECT_EQ(one<float>(cast, {"-0.1"}), -0.1F);
+  EXPECT_EQ(one<int>(cast, {"70"}), 70);
+  EXPECT_THAT(refusal([&] { one<int>(cast, {"0.5"}); }), HasSubstr("holds a decimal"));
+  EXPECT_THAT(refusal([&] { one<double>("SELECT '7'"); }), HasSubstr("not a number"));
+}
+
 }  // namespace

@@ -1,5 +1,7 @@
 //! Converts rows and cells to Rust types.
 
+use std::str::FromStr;
+
 use kimberlite_wire::rows::ValueRef;
 use kimberlite_wire::{Error, Value};
 
@@ -105,6 +107,21 @@ from_integer_cell! { i8 i16 i32 isize u8 u16 u32 u64 usize }
 /// The error does not show the number, which may be confidential.
 fn out_of_range(column: usize, kind: &str) -> Error {
     Error::invalid(format!("column {column} contains an integer outside the range of {kind}"))
+}
+
+/// A string or decimal cell, read with [`FromStr`]. For example, `Parsed<BigDecimal>` has all
+/// digits of a decimal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Parsed<T>(pub T);
+
+impl<T: FromStr> FromCell for Parsed<T> {
+    fn from_cell(row: &Row<'_>, column: usize) -> Result<Parsed<T>, Error> {
+        // The parser's own error could quote the value.
+        row.str(column)?.parse().map(Parsed).map_err(|_| {
+            let kind = std::any::type_name::<T>();
+            Error::invalid(format!("column {column} contains a value that is not a valid {kind}"))
+        })
+    }
 }
 
 impl FromCell for Value {

@@ -48,17 +48,19 @@ impl<'a> Row<'a> {
         find_column(self.columns, name)
     }
 
-    /// A cell as an integer; a truth value is 0 or 1. INVALID_ARGUMENT names another type.
+    /// A cell as an integer; a boolean is 0 or 1, and a decimal must be whole. INVALID_ARGUMENT
+    /// names another type.
     pub fn i64(&self, column: usize) -> Result<i64, Error> {
         match self.value(column)? {
             ValueRef::Int64(value) => Ok(value),
             ValueRef::Bool(value) => Ok(i64::from(value)),
-            other => Err(self.other_type(column, other, "an integer")),
+            other => (self.decimal(column, other).and_then(whole_decimal))
+                .ok_or_else(|| self.other_type(column, other, "an integer")),
         }
     }
 
-    /// A cell as a floating-point number; an integer is converted if that is exact.
-    /// INVALID_ARGUMENT names another type.
+    /// A cell as a floating-point number; an integer is converted if that is exact, and a decimal
+    /// is rounded to the nearest. INVALID_ARGUMENT names another type.
     pub fn f64(&self, column: usize) -> Result<f64, Error> {
         match self.value(column)? {
             ValueRef::Float64(value) => Ok(value),
@@ -66,11 +68,12 @@ impl<'a> Row<'a> {
             other @ ValueRef::Int64(_) => {
                 Err(self.other_type(column, other, "a number that an f64 holds exactly"))
             }
-            other => Err(self.other_type(column, other, "a number")),
+            other => (self.decimal(column, other).and_then(|digits| digits.parse().ok()))
+                .ok_or_else(|| self.other_type(column, other, "a number")),
         }
     }
 
-    /// A cell as text. INVALID_ARGUMENT names another type.
+    /// A cell as text, or a decimal's exact digits. INVALID_ARGUMENT names another type.
     pub fn str(&self, column: usize) -> Result<&'a str, Error> {
         match self.value(column)? {
             ValueRef::String(value) => Ok(value),
@@ -102,8 +105,15 @@ impl<'a> Row<'a> {
         Ok(matches!(self.value(column)?, ValueRef::Null))
     }
 
+    /// The digits of a value, if its column is a decimal.
+    fn decimal<'v>(&self, column: usize, value: ValueRef<'v>) -> Option<&'v str> {
+        let ValueRef::String(digits) = value else { return None };
+        self.columns[column].declared_type.starts_with("DECIMAL(").then_some(digits)
+    }
+
     fn other_type(&self, column: usize, value: ValueRef<'_>, wanted: &str) -> Error {
-        let (name, kind) = (&self.columns[column].name, value.value_type().name());
+        let name = &self.columns[column].name;
+        let kind = self.decimal(column, value).map_or(value.value_type().name(), |_| "a decimal");
         let hint = match (value, wanted) {
             (ValueRef::Bytes(_), "text") => "; CAST it AS TEXT in the query",
             _ => "",
@@ -117,6 +127,11 @@ impl fmt::Debug for Row<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Row").field("columns", &self.columns).finish_non_exhaustive()
     }
+}
+
+fn whole_decimal(digits: &str) -> Option<i64> {
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
 }
 
 /// The rows of a batch.

@@ -57,31 +57,27 @@ pub(crate) struct ArrowField {
 
 /// The private data of a schema, which owns its boxed children.
 struct SchemaOwner {
-    _name: CString,
+    format: CString,
+    name: CString,
     children: Vec<*mut CSchema>,
 }
 
 /// The schema of a stream: a struct with a child for each column.
 pub(crate) fn schema_of(fields: &[ArrowField]) -> CSchema {
-    let child = |f: &ArrowField| schema(f.arrow_type.format(), &f.name, f.nullable, Vec::new());
+    let child = |f: &ArrowField| schema(&f.arrow_type.format(), &f.name, f.nullable, Vec::new());
     let children = fields.iter().map(|field| Box::into_raw(Box::new(child(field)))).collect();
-    schema(c"+s", "", false, children)
+    schema("+s", "", false, children)
 }
 
-fn schema(
-    format: &'static CStr,
-    name: &str,
-    nullable: bool,
-    children: Vec<*mut CSchema>,
-) -> CSchema {
+fn schema(format: &str, name: &str, nullable: bool, children: Vec<*mut CSchema>) -> CSchema {
     // SQL allows no NUL in a name; if a server sends one, the name is cut there.
     let until = name.find('\0').unwrap_or(name.len());
     let name = CString::new(&name[..until]).unwrap_or_default();
-    let text = name.as_ptr();
-    let mut owner = Box::new(SchemaOwner { _name: name, children });
+    let format = CString::new(format).unwrap_or_default();
+    let mut owner = Box::new(SchemaOwner { format, name, children });
     CSchema {
-        format: format.as_ptr(),
-        name: text,
+        format: owner.format.as_ptr(),
+        name: owner.name.as_ptr(),
         metadata: null(),
         flags: if nullable { NULLABLE } else { 0 },
         n_children: owner.children.len() as i64,
@@ -206,7 +202,7 @@ pub(crate) unsafe fn wanted_types(
             ArrowType::from_format(&format).ok_or_else(|| {
                 Error::invalid(format!(
                     "schema's column {index} has the format {format:?}; use n, b, l, g, u or z: \
-                     null, bool, int64, float64, utf8 or binary"
+                     null, bool, int64, float64, utf8 or binary; or d:P,S for decimal128"
                 ))
             })
         })

@@ -1,9 +1,10 @@
 //! Columns: their types, and their buffers as Arrow lays them out.
 
-use std::ffi::{CStr, c_void};
+use std::ffi::c_void;
 use std::sync::Arc;
 
 use kimberlite_client::Page;
+use kimberlite_sql::{DecimalType, Scalar};
 use kimberlite_wire::Error;
 
 use crate::results::CellRef;
@@ -24,24 +25,30 @@ pub(crate) enum ArrowType {
     Binary,
     /// Nanoseconds since the Unix epoch, UTC.
     Timestamp,
+    Decimal(DecimalType),
 }
 
 impl ArrowType {
-    pub(crate) const fn format(self) -> &'static CStr {
-        match self {
-            ArrowType::Null => c"n",
-            ArrowType::Bool => c"b",
-            ArrowType::Int64 => c"l",
-            ArrowType::UInt64 => c"L",
-            ArrowType::Float64 => c"g",
-            ArrowType::Utf8 => c"u",
-            ArrowType::Binary => c"z",
-            ArrowType::Timestamp => c"tsn:UTC",
-        }
+    pub(crate) fn format(self) -> String {
+        String::from(match self {
+            ArrowType::Null => "n",
+            ArrowType::Bool => "b",
+            ArrowType::Int64 => "l",
+            ArrowType::UInt64 => "L",
+            ArrowType::Float64 => "g",
+            ArrowType::Utf8 => "u",
+            ArrowType::Binary => "z",
+            ArrowType::Timestamp => "tsn:UTC",
+            ArrowType::Decimal(own) => return format!("d:{},{}", own.precision, own.scale),
+        })
     }
 
     /// The type of a column of rows with this format.
     pub(crate) fn from_format(format: &str) -> Option<ArrowType> {
+        if let Some(size) = format.strip_prefix("d:") {
+            let size = size.strip_suffix(",128").unwrap_or(size);
+            return ArrowType::declared(&format!("DECIMAL({size})"));
+        }
         let types = [
             ArrowType::Null,
             ArrowType::Bool,
@@ -50,7 +57,7 @@ impl ArrowType {
             ArrowType::Utf8,
             ArrowType::Binary,
         ];
-        types.into_iter().find(|arrow_type| arrow_type.format().to_bytes() == format.as_bytes())
+        types.into_iter().find(|arrow_type| arrow_type.format() == format)
     }
 
     /// The type of a column that comes from a table, a view or a CAST.
@@ -61,7 +68,7 @@ impl ArrowType {
             "REAL" | "NUMERIC" => Some(ArrowType::Float64),
             "TEXT" | "DATE" | "JSON" => Some(ArrowType::Utf8),
             "BLOB" => Some(ArrowType::Binary),
-            _ => None,
+            _ => DecimalType::named(declared_type).map(ArrowType::Decimal),
         }
     }
 
@@ -89,6 +96,7 @@ impl ArrowType {
             ArrowType::Utf8 => "utf8",
             ArrowType::Binary => "binary",
             ArrowType::Timestamp => "timestamp",
+            ArrowType::Decimal(_) => "decimal128",
         }
     }
 }
@@ -100,6 +108,7 @@ pub(crate) enum ArrowBuffer {
     Bytes(Vec<u8>),
     I32(Vec<i32>),
     I64(Vec<i64>),
+    I128(Vec<i128>),
     U64(Vec<u64>),
     F64(Vec<f64>),
     PageData(Arc<Page>),
@@ -113,6 +122,7 @@ impl ArrowBuffer {
             ArrowBuffer::Bytes(v) => v.as_ptr().cast(),
             ArrowBuffer::I32(v) => v.as_ptr().cast(),
             ArrowBuffer::I64(v) => v.as_ptr().cast(),
+            ArrowBuffer::I128(v) => v.as_ptr().cast(),
             ArrowBuffer::U64(v) => v.as_ptr().cast(),
             ArrowBuffer::F64(v) => v.as_ptr().cast(),
             ArrowBuffer::PageData(page) => page.data().as_ptr().cast(),
@@ -146,6 +156,7 @@ enum Values {
     Bool(Vec<u8>),
     Int64(Vec<i64>),
     Float64(Vec<f64>),
+    Decimal(Vec<i128>, DecimalType),
     Bytes {
         offsets: Vec<i32>,
         data: Vec<u8>,
@@ -171,6 +182,7 @@ impl ColumnBuilder {
                 Values::Int64(Vec::new())
             }
             ArrowType::Float64 => Values::Float64(Vec::new()),
+            ArrowType::Decimal(own) => Values::Decimal(Vec::new(), own),
             ArrowType::Utf8 | ArrowType::Binary => {
                 Values::Bytes { offsets: vec![0], data: Vec::new() }
             }
@@ -202,6 +214,17 @@ impl ColumnBuilder {
                 put_bit(out, self.length, value == 1);
             }
             (Values::Bool(out), CellRef::Null) => put_bit(out, self.length, false),
+            (Values::Decimal(out, to), cell) => {
+                let value = match cell {
+                    CellRef::Null => Scalar::Integer(0),
+                    CellRef::Int64(value) => Scalar::Integer(value),
+                    CellRef::Float64(value) => Scalar::Real(value),
+                    CellRef::Text(digits) => Scalar::Text(digits),
+                    CellRef::Bool(_) | CellRef::Bytes(_) => return false,
+                };
+                let Ok(number) = to.convert(value, false) else { return false };
+                out.push(number.units());
+            }
             (Values::Bytes { offsets, data }, cell) => {
                 match cell {
                     CellRef::Text(bytes) => data.extend_from_slice(bytes),
@@ -218,6 +241,16 @@ impl ColumnBuilder {
         }
         self.count(valid);
         true
+    }
+
+    /// Adds a decimal's cell to a column that the caller wants as integers or floats.
+    pub(crate) fn push_decimal(&mut self, cell: CellRef<'_>) -> bool {
+        let number = match self.arrow_type {
+            ArrowType::Int64 => cell.decimal_as_integer().map(CellRef::Int64),
+            ArrowType::Float64 => cell.decimal_as_real().map(CellRef::Float64),
+            _ => None,
+        };
+        number.is_some_and(|number| self.push(number))
     }
 
     fn count(&mut self, valid: bool) {
@@ -243,6 +276,7 @@ impl ColumnBuilder {
             Values::Bool(bits) => vec![validity, ArrowBuffer::Bytes(bits)],
             Values::Int64(values) => vec![validity, ArrowBuffer::I64(values)],
             Values::Float64(values) => vec![validity, ArrowBuffer::F64(values)],
+            Values::Decimal(values, _) => vec![validity, ArrowBuffer::I128(values)],
             Values::Bytes { offsets, data } => {
                 vec![validity, ArrowBuffer::I32(offsets), ArrowBuffer::Bytes(data)]
             }
@@ -278,6 +312,8 @@ pub(crate) fn does_not_fit(
     let (cell, arrow_type) = (cell.name(), arrow_type.name());
     let why = if (cell, arrow_type) == ("int64", "float64") {
         "an integer that float64 cannot hold exactly".to_string()
+    } else if arrow_type == "decimal128" {
+        "a value that this decimal128 cannot hold exactly".to_string()
     } else {
         format!("a value of type {cell} in a column of type {arrow_type}")
     };

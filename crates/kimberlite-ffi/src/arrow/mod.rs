@@ -42,11 +42,12 @@ pub struct ArrowArrayStream {
 /// it has no values it has its declared type, else null. Mixed values are converted if no
 /// information is lost: integers to floats, strings to bytes, and booleans to integers.
 /// INVALID_ARGUMENT names the row and the column of any other mixture. A CAST declares its column's
-/// type; NUMERIC is float64.
+/// type; NUMERIC without a size is float64. A decimal column is decimal128 with its precision and
+/// scale.
 ///
 /// schema: NULL, or the types that the caller wants: a struct with a child for each column, in
-/// order, whose format is n, b, l, g, u or z; names do not matter. stream_out: receives the stream;
-/// the caller calls its release.
+/// order, whose format is n, b, l, g, u, z or d:P,S; names do not matter. stream_out: receives the
+/// stream; the caller calls its release.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_query_result_arrow(
     result: *const KmbQueryResult,

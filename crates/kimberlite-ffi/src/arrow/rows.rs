@@ -74,6 +74,7 @@ fn joined(
 fn build_batches(
     rows: &dyn Rows,
     fields: &[ArrowField],
+    is_decimal: &dyn Fn(usize) -> bool,
     first_row: usize,
     out: &mut VecDeque<ArrowBatch>,
 ) -> Result<(), Error> {
@@ -83,7 +84,7 @@ fn build_batches(
     for row in 0..rows.row_count() {
         for (column, builder) in builders.iter_mut().enumerate() {
             let cell = rows.cell(row, column);
-            if !builder.push(cell) {
+            if !(builder.push(cell) || is_decimal(column) && builder.push_decimal(cell)) {
                 let ArrowField { name, arrow_type, .. } = &fields[column];
                 let row = first_row + row;
                 return Err(does_not_fit(row, column, name, type_of(cell), *arrow_type));
@@ -134,6 +135,7 @@ impl ResultBatches {
                     let declared = ArrowType::declared(&column.declared_type.to_string_lossy());
                     Ok(match found {
                         ArrowType::Null => declared.unwrap_or(ArrowType::Null),
+                        _ if table.is_decimal(index) => declared.unwrap_or(found),
                         ArrowType::Int64 if declared == Some(ArrowType::Float64) => {
                             ArrowType::Float64
                         }
@@ -144,7 +146,7 @@ impl ResultBatches {
         };
         let fields = fields_of(names, types);
         let mut batches = VecDeque::new();
-        build_batches(table, &fields, 0, &mut batches)?;
+        build_batches(table, &fields, &|column| table.is_decimal(column), 0, &mut batches)?;
         Ok(ResultBatches { fields, batches })
     }
 }
@@ -223,10 +225,12 @@ impl BatchSource for CursorBatches {
 
     fn next(&mut self) -> Result<Option<ArrowBatch>, Error> {
         let fields = self.fields()?;
+        let columns = self.cursor.columns();
+        let is_decimal = |column: usize| columns[column].declared_type.starts_with("DECIMAL(");
         while self.ready.is_empty() {
             let Some(next) = wait(self.cursor.next())? else { return Ok(None) };
             for batch in next.batches() {
-                build_batches(batch, &fields, self.rows, &mut self.ready)?;
+                build_batches(batch, &fields, &is_decimal, self.rows, &mut self.ready)?;
                 self.rows += batch.row_count();
             }
         }

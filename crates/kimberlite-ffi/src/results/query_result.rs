@@ -5,6 +5,7 @@
 use std::ffi::{CString, c_char, c_void};
 
 use kimberlite_client::{PackedCells, QueryResult, ValueType};
+use kimberlite_sql::{DecimalType, Scalar};
 use kimberlite_wire::Error;
 
 use crate::boundary::arguments::{OutParam, null};
@@ -74,6 +75,21 @@ pub(crate) enum CellRef<'a> {
     Bytes(&'a [u8]),
 }
 
+impl CellRef<'_> {
+    /// A decimal's cell as an integer, if it is whole and in range.
+    pub(crate) fn decimal_as_integer(self) -> Option<i64> {
+        let CellRef::Text(digits) = self else { return None };
+        let number = DecimalType::new(19, 0)?.convert(Scalar::Text(digits), false).ok()?;
+        number.to_integer().ok()
+    }
+
+    /// A decimal's cell as the nearest floating-point number.
+    pub(crate) fn decimal_as_real(self) -> Option<f64> {
+        let CellRef::Text(digits) = self else { return None };
+        str::from_utf8(digits).ok()?.parse().ok()
+    }
+}
+
 impl ResultTable {
     fn new(result: &QueryResult) -> Result<ResultTable, Error> {
         let column = |column: &kimberlite_client::Column| ResultColumn {
@@ -132,6 +148,10 @@ impl ResultTable {
         })
     }
 
+    pub(crate) fn is_decimal(&self, column: usize) -> bool {
+        self.columns[column].declared_type.as_bytes().starts_with(b"DECIMAL(")
+    }
+
     /// The text in a cell, with the NUL behind it.
     fn text(&self, row: usize, column: usize) -> Result<&[u8], Error> {
         let index = self.index(row, column)?;
@@ -151,7 +171,8 @@ impl ResultTable {
             (ValueType::Bytes, "text") => "; CAST it AS TEXT in the query",
             _ => "",
         };
-        let found = found.name();
+        let is_decimal = found == ValueType::String && self.is_decimal(column);
+        let found = if is_decimal { "a decimal" } else { found.name() };
         let name = self.columns.get(column).map(|column| column.name.to_string_lossy());
         let name = name.unwrap_or_default();
         Error::invalid(format!(
@@ -214,8 +235,8 @@ pub(crate) unsafe fn table<'a>(result: *const KmbQueryResult) -> Result<&'a Resu
     Ok(unsafe { &*table })
 }
 
-/// The integer in a cell; a boolean is 0 or 1. INVALID_ARGUMENT if the cell has another type or
-/// does not exist.
+/// The integer in a cell; a boolean is 0 or 1, and a decimal must be whole. INVALID_ARGUMENT if the
+/// cell has another type or does not exist.
 ///
 /// value_out: receives the integer.
 #[unsafe(no_mangle)]
@@ -231,7 +252,8 @@ pub unsafe extern "C" fn kmb_query_result_get_i64(
         value_out.write(match table.cell(row, column)? {
             CellRef::Int64(value) => value,
             CellRef::Bool(value) => i64::from(value),
-            _ => return Err(table.other_type(row, column, "an integer")),
+            cell => (cell.decimal_as_integer().filter(|_| table.is_decimal(column)))
+                .ok_or_else(|| table.other_type(row, column, "an integer"))?,
         });
         Ok(())
     })
@@ -263,7 +285,8 @@ pub unsafe extern "C" fn kmb_query_result_free(result: *mut KmbQueryResult) {
     quietly(|| unsafe { free(result) });
 }
 
-/// The floating-point number in a cell; an integer is converted if that is exact.
+/// The floating-point number in a cell; an integer is converted if that is exact, and a decimal is
+/// rounded to the nearest. For a decimal's exact digits, use kmb_query_result_get_text.
 ///
 /// value_out: receives the number.
 #[unsafe(no_mangle)]
@@ -283,7 +306,8 @@ pub unsafe extern "C" fn kmb_query_result_get_f64(
             CellRef::Int64(_) => {
                 return Err(table.other_type(row, column, "a number that a double holds exactly"));
             }
-            _ => return Err(table.other_type(row, column, "a number")),
+            cell => (cell.decimal_as_real().filter(|_| table.is_decimal(column)))
+                .ok_or_else(|| table.other_type(row, column, "a number"))?,
         });
         Ok(())
     })

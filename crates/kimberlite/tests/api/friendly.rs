@@ -1,7 +1,7 @@
 //! The API that Rust programs use: typed offsets, parameters, rows and structs.
 
 use kimberlite::{
-    At, CallOptions, DataClass, Error, ErrorCode, FromRow, Offset, Row, Value, testing,
+    At, CallOptions, DataClass, Error, ErrorCode, FromRow, Offset, Parsed, Row, Value, testing,
 };
 
 #[derive(Debug, PartialEq)]
@@ -99,4 +99,18 @@ fn a_single_node_has_no_cluster() {
     }
     assert!(client.read_log(0, 0, 0).unwrap_err().detail.contains("from_index is 0"));
     assert!(client.copy_log(&Default::default()).unwrap_err().detail.contains("from_index is 0"));
+}
+
+/// A decimal is read as its digits, as any type that parses them, or as the nearest number.
+#[test]
+fn decimals_are_read() {
+    let client = testing::database().unwrap();
+    let sql =
+        "SELECT CAST(?1 AS DECIMAL(38, 2)), CAST(7 AS DECIMAL(4, 2)), CAST(?2 AS DECIMAL(38)), '7'";
+    let result = client.query(sql, ("-12.5", "9".repeat(38))).unwrap();
+    let row = result.rows().next().unwrap();
+    assert_eq!((row.str(0), row.f64(0), row.i64(1)), (Ok("-12.50"), Ok(-12.5), Ok(7)));
+    assert_eq!(row.get(2), Ok(Parsed(10_i128.pow(38) - 1)));
+    assert!(row.i64(0).unwrap_err().detail.contains("a decimal"));
+    assert!(row.i64(2).is_err() && row.f64(3).is_err() && row.get::<Parsed<u8>>(0).is_err());
 }

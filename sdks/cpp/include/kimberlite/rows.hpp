@@ -87,7 +87,8 @@ class Value {
   /// std::string_view, ByteView, a vector of bytes, an enum (from its number), a time_point of
   /// std::chrono::system_clock, or an std::optional of these. Throws an error that names the
   /// column if the value has another type or does not fit. A float must hold the value exactly, or
-  /// have the same decimal digits, as for 0.1; to round, read a double and cast it.
+  /// have the same decimal digits, as for 0.1; to round, read a double and cast it. A decimal
+  /// is a string with its exact digits, the nearest double, or an integer if it is whole.
   ///
   /// A time is read from ISO 8601 text, or from an integer in the unit with which the column's name
   /// ends (`_ns`, `_us`, `_ms`), or else in seconds, like the column timestamp. It becomes the
@@ -213,7 +214,7 @@ class Value {
     static_assert(std::numeric_limits<float>::is_iec559, "an overflow must give infinity");
     const auto cast = static_cast<float>(*value);
     if (static_cast<double>(cast) == *value ||
-        (type() == ValueType::Float64 && internal::prints_as(cast, *value))) {
+        (type() != ValueType::Int64 && internal::prints_as(cast, *value))) {
       return cast;
     }
     return does_not_fit("a float; read it as a double");

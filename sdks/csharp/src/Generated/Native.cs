@@ -1334,8 +1334,9 @@ namespace Kimberlite.Client
             UIntPtr* @dataLenOut,
             KmbDetail** @detailOut);
 
-        /// <summary>The floating-point number in a cell; an integer is converted if that is
-        /// exact.</summary>
+        /// <summary>The floating-point number in a cell; an integer is converted if that is exact,
+        /// and a decimal is rounded to the nearest. For a decimal's exact digits, use
+        /// kmb_query_result_get_text.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_query_result_get_f64(
             KmbQueryResult* @result,
@@ -1344,8 +1345,8 @@ namespace Kimberlite.Client
             double* @valueOut,
             KmbDetail** @detailOut);
 
-        /// <summary>The integer in a cell; a boolean is 0 or 1. INVALID_ARGUMENT if the cell has
-        /// another type or does not exist.</summary>
+        /// <summary>The integer in a cell; a boolean is 0 or 1, and a decimal must be whole.
+        /// INVALID_ARGUMENT if the cell has another type or does not exist.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_query_result_get_i64(
             KmbQueryResult* @result,

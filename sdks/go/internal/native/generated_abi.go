@@ -1071,13 +1071,13 @@ func QueryResultGetBytes(result uintptr, row uintptr, column uintptr, dataOut *u
 	return uint32(r)
 }
 
-// QueryResultGetF64 is kmb_query_result_get_f64: The floating-point number in a cell; an integer is converted if that is exact.
+// QueryResultGetF64 is kmb_query_result_get_f64: The floating-point number in a cell; an integer is converted if that is exact, and a decimal is rounded to the nearest. For a decimal's exact digits, use kmb_query_result_get_text.
 func QueryResultGetF64(result uintptr, row uintptr, column uintptr, valueOut *float64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inQueryResultGetF64], result, row, column, uintptr(unsafe.Pointer(valueOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
-// QueryResultGetI64 is kmb_query_result_get_i64: The integer in a cell; a boolean is 0 or 1. INVALID_ARGUMENT if the cell has another type or does not exist.
+// QueryResultGetI64 is kmb_query_result_get_i64: The integer in a cell; a boolean is 0 or 1, and a decimal must be whole. INVALID_ARGUMENT if the cell has another type or does not exist.
 func QueryResultGetI64(result uintptr, row uintptr, column uintptr, valueOut *int64) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inQueryResultGetI64], result, row, column, uintptr(unsafe.Pointer(valueOut)))
 	return uint32(r)

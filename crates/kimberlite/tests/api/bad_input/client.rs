@@ -502,6 +502,9 @@ fn results(t: &mut Table, client: &Client) {
     });
     t.refused("Row::get", "another name", invalid, &["nope"], || row.get::<i64>("nope"));
     t.refused("Row::get", "another type", invalid, &["name", "String"], || row.get::<i64>("name"));
+    t.refused("Parsed", "other text", invalid, &["column 0", "u8"], || {
+        row.get::<kimberlite::Parsed<u8>>(0)
+    });
     t.refused("Row::i64", "text", invalid, &["column 0", "name", "String", "integer"], || {
         row.i64(0)
     });
