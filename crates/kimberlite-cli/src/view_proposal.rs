@@ -17,6 +17,10 @@ const MAX_FIELDS: [usize; 3] = [250, 24, 24];
 const MAX_NAME_BYTES: usize = 128;
 /// A column with more kinds of null markers is text.
 const MAX_MARKERS: usize = 16;
+/// The most digits before and after the point of a decimal. Together they are SQL's 38.
+const MAX_DECIMAL_DIGITS: (usize, usize) = (20, 18);
+/// A number of 15 or more digits is probably a computed real if more than these follow the point.
+const MAX_SHORT_SCALE: usize = 8;
 /// How much of a value a note quotes.
 const MAX_QUOTED_CHARS: usize = 40;
 
@@ -25,6 +29,9 @@ enum FieldType {
     Integer,
     /// One that a real would round.
     LargeInteger,
+    Decimal,
+    /// One that a real would round.
+    LargeDecimal,
     Real,
     Date,
     Timestamp,
@@ -37,9 +44,15 @@ enum FieldType {
 
 impl FieldType {
     fn of_number(text: &str) -> FieldType {
+        let (whole, scale) = digit_counts(text);
+        let is_fixed = text.contains('.') && !text.contains(['e', 'E']);
+        let fits = is_fixed && whole <= MAX_DECIMAL_DIGITS.0 && scale <= MAX_DECIMAL_DIGITS.1;
+        let is_short = scale <= MAX_SHORT_SCALE || text.trim_matches(['-', '0', '.']).len() < 15;
         match text.parse::<i64>() {
             Ok(number) if number.unsigned_abs() > 1 << 53 => FieldType::LargeInteger,
             Ok(_) => FieldType::Integer,
+            Err(_) if fits && !is_exact_real(text) => FieldType::LargeDecimal,
+            Err(_) if fits && is_short => FieldType::Decimal,
             Err(_) if is_exact_real(text) => FieldType::Real,
             Err(_) => FieldType::Json,
         }
@@ -49,7 +62,9 @@ impl FieldType {
     fn with(self, other: FieldType) -> FieldType {
         match (self.min(other), self.max(other)) {
             (a, b) if a == b => a,
-            (FieldType::Integer, b @ (FieldType::LargeInteger | FieldType::Real))
+            (FieldType::LargeInteger, FieldType::Decimal) => FieldType::LargeDecimal,
+            (FieldType::Integer | FieldType::Decimal, b @ FieldType::Real)
+            | (_, b @ (FieldType::LargeInteger | FieldType::Decimal | FieldType::LargeDecimal))
             | (
                 FieldType::Date | FieldType::Timestamp,
                 b @ (FieldType::Timestamp | FieldType::TimestampNs),
@@ -58,6 +73,12 @@ impl FieldType {
             _ => FieldType::Text,
         }
     }
+}
+
+/// The numbers of digits before and after the point.
+fn digit_counts(number: &str) -> (usize, usize) {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    (whole.trim_start_matches('-').len(), fraction.len())
 }
 
 /// Whether a number has a fraction or an exponent, and a real keeps all its digits. That includes
@@ -84,6 +105,10 @@ struct FieldShape {
     /// Whether any value looks like a number, a time or a boolean.
     looks_typed: bool,
     has_numeric_strings: bool,
+    /// The most digits that a number has before and after the point.
+    digits: (usize, usize),
+    /// Whether `->>` would round one of its JSON numbers.
+    has_large_decimals: bool,
     /// Strings such as `n/a`, which are NULL unless the column has only words or codes.
     markers: Vec<String>,
     /// Strings that the user has declared as NULL, in any type of column.
@@ -122,9 +147,13 @@ impl FieldShape {
                 Ok(text) => self.add_string(&text, settings),
                 Err(_) => FieldType::Text,
             },
-            _ => FieldType::of_number(json),
+            _ => self.add_number(json),
         };
-        let merged = self.field_type.map_or(found, |known| known.with(found));
+        self.has_large_decimals |= found == FieldType::LargeDecimal && !json.starts_with('"');
+        let merged = match self.field_type.map_or(found, |known| known.with(found)) {
+            FieldType::Text if self.has_large_decimals => FieldType::Json,
+            merged => merged,
+        };
         let is_structure = json.starts_with(['{', '[']);
         self.looks_typed |= found != FieldType::Text && !is_structure;
         if matches!(merged, FieldType::Text | FieldType::Json) && self.field_type != Some(merged) {
@@ -133,16 +162,26 @@ impl FieldShape {
         self.field_type = Some(merged);
     }
 
+    fn add_number(&mut self, text: &str) -> FieldType {
+        let (whole, scale) = digit_counts(text);
+        self.digits = (self.digits.0.max(whole), self.digits.1.max(scale));
+        FieldType::of_number(text)
+    }
+
     fn add_string(&mut self, text: &str, settings: &CellSettings) -> FieldType {
         if text.parse::<f64>().is_ok() {
             // Keys such as 007 and 12e4 are not quantities.
             let is_hex = text.contains(['e', 'E']) && !text.contains(['.', '+', '-']);
-            let is_long_real =
-                || serde_json::from_str::<serde_json::Number>(text).is_ok() && is_exact_real(text);
-            let is_quantity = (is_plain_number(text) || is_long_real()) && !is_hex && !self.is_code;
+            let is_long_fraction = || {
+                serde_json::from_str::<serde_json::Number>(text).is_ok()
+                    && (is_exact_real(text)
+                        || FieldType::of_number(text) == FieldType::LargeDecimal)
+            };
+            let is_quantity =
+                (is_plain_number(text) || is_long_fraction()) && !is_hex && !self.is_code;
             self.has_numeric_strings = true;
             self.looks_typed |= !self.is_code && text.contains(|c: char| c.is_ascii_digit());
-            return if is_quantity { FieldType::of_number(text) } else { FieldType::Text };
+            return if is_quantity { self.add_number(text) } else { FieldType::Text };
         }
         if ["true", "false"].iter().any(|word| text.eq_ignore_ascii_case(word)) {
             return FieldType::Boolean;
@@ -228,7 +267,7 @@ impl FieldShape {
     }
 
     /// The column's expression and type.
-    fn select(&self, path: &str) -> (String, &'static str) {
+    fn select(&self, path: &str) -> (String, String) {
         let path = path.replace('\'', "''");
         let unless = |value: String, null: &String| {
             format!("nullif({value}, '{}')", null.replace('\'', "''"))
@@ -239,14 +278,17 @@ impl FieldShape {
         let value = self.markers.iter().filter(|_| self.looks_typed).fold(value, unless);
         let type_name = match self.field_type {
             Some(FieldType::Object | FieldType::Json) => {
-                return (format!("data -> '{path}'"), "json");
+                return (format!("data -> '{path}'"), "json".into());
             }
             // The operator ->> would turn true into 1.
             Some(FieldType::Text) if self.has_json_booleans => {
                 let words = "WHEN 'true' THEN 'true' WHEN 'false' THEN 'false'";
-                return (format!("CASE data -> '{path}' {words} ELSE {value} END"), "text");
+                return (format!("CASE data -> '{path}' {words} ELSE {value} END"), "text".into());
             }
-            Some(FieldType::Text) | None => return (value, "text"),
+            Some(FieldType::Text) | None => return (value, "text".into()),
+            Some(FieldType::Decimal | FieldType::LargeDecimal) => {
+                return self.decimal(value, &path);
+            }
             // A later file may reveal that the digits are a code, such as 0416.
             Some(FieldType::Integer | FieldType::LargeInteger) if self.has_numeric_strings => {
                 "integer strict"
@@ -259,10 +301,24 @@ impl FieldShape {
             Some(FieldType::Timestamp) => "timestamp",
             Some(FieldType::Boolean) => "boolean",
         };
-        let Some(hints) = self.hints else { return (value, type_name) };
+        let Some(hints) = self.hints else { return (value, type_name.into()) };
         let order = hints.day_first.map_or("", |day_first| if day_first { "dmy" } else { "mdy" });
         let year = hints.first_year.map_or(String::new(), |year| format!(", {year}"));
-        (format!("coalesce(parse_time({value}, '{order}'{year}), {value})"), type_name)
+        (format!("coalesce(parse_time({value}, '{order}'{year}), {value})"), type_name.into())
+    }
+
+    /// The expression and type of a decimal column, with room for larger values.
+    fn decimal(&self, mut value: String, path: &str) -> (String, String) {
+        let (whole, scale) = self.digits;
+        let precision = if whole + scale <= 12 { 18 } else { 38 };
+        if precision == 38 && value.starts_with("nullif") {
+            // The result of `nullif` is a real, which lacks the last digits of a long JSON number.
+            value = format!("iif({value} IS NULL, NULL, data -> '{path}')");
+        }
+        // Programs write the amount 9.50 as the JSON number 9.5, so a later one may have cents.
+        let (scale, strict) =
+            if self.has_numeric_strings { (scale, " strict") } else { (scale.max(2), "") };
+        (value, format!("decimal({precision},{scale}){strict}"))
     }
 
     /// What a user may not expect of the column.
@@ -366,7 +422,7 @@ impl EventShapes {
             if bytes as u64 > limit::VIEW_BYTES {
                 break;
             }
-            match field.note(&name, type_name) {
+            match field.note(&name, &type_name) {
                 Some(note) => notes.push(note),
                 // Their values may be personal data, and would explain nothing.
                 None if type_name == "text" => words.push(name),
@@ -458,14 +514,21 @@ mod tests {
             (r#"1 "2" null "n/a""#, "integer strict"),
             ("1 2", "integer"),
             (r#""0.30000000000000004" "0.10000000000000001" "NA""#, "real strict"),
-            (r#""12345678901234567.89""#, "text"),
-            ("0.5 12345678901234567.89", "json"),
+            (r#""12345678901234567.89""#, "decimal(38,2) strict"),
+            ("0.5 12345678901234567.89", "decimal(38,2)"),
+            (r#""-0.1" "7" "NA""#, "decimal(18,1) strict"),
+            ("36.6 1.125", "decimal(18,3)"),
+            ("0.5 0.30000000000000004", "real"),
+            ("1e3 12345678901234567.89", "json"),
+            (r#""12345678901234567.89" "pending""#, "text"),
+            ("123456789012345678901.5", "json"),
             ("1e999", "json"),
             (r#""9999-12-31" "2026-03-01T08:00:00.5Z""#, "text"),
             (r#""2026-03-01T08:00:00.5Z" "9999-12-31""#, "text"),
             (r#"1 "2.50" "1E+03""#, "real strict"),
             (r#""12e4""#, "text"),
-            ("9007199254740993 0.5", "text"),
+            ("9007199254740993 0.5", "decimal(38,2)"),
+            ("9007199254740993 0.5 1e3", "text"),
             ("123456789012345678901", "json"),
             (r#""7" "007""#, "text"),
             (r#"100 "pending""#, "text"),

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use arrow_array::builder::{BinaryBuilder, Float64Builder, Int64Builder, StringBuilder};
+use arrow_array::builder::{
+    BinaryBuilder, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder,
+};
 use arrow_array::types::{Date32Type, TimestampMicrosecondType, TimestampNanosecondType};
 use arrow_array::{ArrayRef, BooleanArray, Int64Array, NullArray, RecordBatch, RecordBatchOptions};
 use arrow_ipc::writer::FileWriter;
-use arrow_schema::{ArrowError, Field, Schema};
+use arrow_schema::{ArrowError, DataType, Field, Schema};
 use kimberlite::ValueRef;
 
-use super::column_type::ColumnType;
+use super::column_type::{ColumnType, decimal_units};
 use super::columnar::{ColumnarFile, cell_bytes};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
@@ -73,6 +75,7 @@ enum ColumnBuilder {
     Null,
     Int(Int64Builder, ColumnType),
     Float(Float64Builder),
+    Decimal(Decimal128Builder),
     Text(StringBuilder),
     Bytes(BinaryBuilder),
 }
@@ -87,6 +90,10 @@ impl ColumnBuilder {
             | ColumnType::Date
             | ColumnType::Bool => ColumnBuilder::Int(Int64Builder::new(), column_type),
             ColumnType::Float => ColumnBuilder::Float(Float64Builder::new()),
+            ColumnType::Decimal(own) => {
+                let data_type = DataType::Decimal128(own.precision, own.scale.cast_signed());
+                ColumnBuilder::Decimal(Decimal128Builder::new().with_data_type(data_type))
+            }
             ColumnType::Text | ColumnType::Json => ColumnBuilder::Text(StringBuilder::new()),
             ColumnType::Bytes => ColumnBuilder::Bytes(BinaryBuilder::new()),
         }
@@ -98,7 +105,11 @@ impl ColumnBuilder {
             (ColumnBuilder::Float(cells), ValueRef::Float64(v)) => cells.append_value(v),
             (ColumnBuilder::Text(cells), ValueRef::String(v)) => cells.append_value(v),
             (ColumnBuilder::Bytes(cells), ValueRef::Bytes(v)) => cells.append_value(v),
+            (ColumnBuilder::Decimal(cells), ValueRef::String(v)) => {
+                cells.append_value(decimal_units(v.as_bytes()))
+            }
             (ColumnBuilder::Null, _) => {}
+            (ColumnBuilder::Decimal(cells), _) => cells.append_null(),
             (ColumnBuilder::Int(cells, _), _) => cells.append_null(),
             (ColumnBuilder::Float(cells), _) => cells.append_null(),
             (ColumnBuilder::Text(cells), _) => cells.append_null(),
@@ -111,6 +122,7 @@ impl ColumnBuilder {
             ColumnBuilder::Null => Arc::new(NullArray::new(rows)),
             ColumnBuilder::Int(cells, column_type) => typed(cells.finish(), *column_type),
             ColumnBuilder::Float(cells) => Arc::new(cells.finish()),
+            ColumnBuilder::Decimal(cells) => Arc::new(cells.finish()),
             ColumnBuilder::Text(cells) => Arc::new(cells.finish()),
             ColumnBuilder::Bytes(cells) => Arc::new(cells.finish()),
         }

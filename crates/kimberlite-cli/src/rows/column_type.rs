@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, NaiveDate, SecondsFormat};
 use kimberlite::{Column, ValueRef};
+use kimberlite_sql::{DecimalType, Scalar};
 
 /// A column's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub(crate) enum ColumnType {
     Date,
     Bool,
     Json,
+    /// Its cells stay strings until a file stores their [`decimal_units`].
+    Decimal(DecimalType),
 }
 
 impl ColumnType {
@@ -45,7 +48,7 @@ impl ColumnType {
             "DATE" => Some(ColumnType::Date),
             "BOOLEAN" => Some(ColumnType::Bool),
             "JSON" => Some(ColumnType::Json),
-            _ => None,
+            name => DecimalType::named(name).map(ColumnType::Decimal),
         }
     }
 
@@ -88,6 +91,7 @@ impl ColumnType {
             ColumnType::Date => "DATE",
             ColumnType::Bool => "BOOLEAN",
             ColumnType::Json => "JSON",
+            ColumnType::Decimal(_) => "DECIMAL",
         }
     }
 
@@ -109,10 +113,28 @@ impl ColumnType {
                 let date: NaiveDate = v.parse().map_err(|_| "TEXT that is not a date")?;
                 Ok(ValueRef::Int64(date.to_epoch_days().into()))
             }
+            (ColumnType::Decimal(own), ValueRef::String(v)) => {
+                let number = own.convert(Scalar::Text(v.as_bytes()), false);
+                let is_valid = number.is_ok_and(|number| number.to_string() == v);
+                is_valid.then_some(value).ok_or("TEXT that is not such a decimal")
+            }
             _ if self == ColumnType::of(value) => Ok(value),
             _ => Err(ColumnType::of(value).name()),
         }
     }
+}
+
+/// Whether a string is a value of a decimal column. It is then also a number in JSON and CSV.
+pub(super) fn is_decimal(column: &Column, text: &str) -> bool {
+    let declared = DecimalType::named(&column.declared_type).map(ColumnType::Decimal);
+    declared.is_some_and(|declared| declared.convert(ValueRef::String(text)).is_ok())
+}
+
+/// The digits, without the point, of a decimal that [`ColumnType::convert`] has accepted.
+pub(super) fn decimal_units(text: &[u8]) -> i128 {
+    let number = kimberlite_sql::Decimal::of(Scalar::Text(text), 0);
+    debug_assert!(number.is_ok(), "the cell has been validated");
+    number.map_or(0, |number| number.units())
 }
 
 /// A cell as the text formats show it, if its column is declared as a boolean or a timestamp.

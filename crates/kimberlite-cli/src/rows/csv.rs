@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
 
-use super::column_type::{ColumnType, displayed};
+use super::column_type::{ColumnType, displayed, is_decimal};
 use super::format::{RowFormat, RowWriter};
 use super::{formulas, spreadsheet};
 use crate::failure::CliResult;
@@ -54,8 +54,18 @@ impl CsvWriter {
         }
     }
 
-    fn push_float(&self, line: &mut String, number: f64, index: usize) {
-        let mut text = format!("{number:?}");
+    fn push_decimal(&self, line: &mut String, text: &str, index: usize) {
+        // The 16 places of a quotient are rounded already, so a spreadsheet may round them further.
+        let quotient = text.split_once('.').filter(|(_, fraction)| fraction.len() == 16);
+        let exact = quotient.map_or(text, |(whole, _)| whole).trim_matches(['-', '0', '.']);
+        if self.for_spreadsheets && exact.matches(char::is_numeric).count() > 15 {
+            self.push_text(line, text, index);
+        } else {
+            self.push_number(line, text.to_string(), index);
+        }
+    }
+
+    fn push_number(&self, line: &mut String, mut text: String, index: usize) {
         if self.decimal_comma {
             text = text.replace('.', ",");
         }
@@ -127,7 +137,10 @@ impl RowWriter for CsvWriter {
                 match displayed(row.value(index)?, column, &mut buffer) {
                     ValueRef::Null => self.push_separator(&mut line, index),
                     ValueRef::Int64(v) => self.push_integer(&mut line, v, index),
-                    ValueRef::Float64(v) => self.push_float(&mut line, v, index),
+                    ValueRef::Float64(v) => self.push_number(&mut line, format!("{v:?}"), index),
+                    ValueRef::String(v) if is_decimal(column, v) => {
+                        self.push_decimal(&mut line, v, index)
+                    }
                     ValueRef::Bool(v) => self.push_field(&mut line, &v.to_string(), index),
                     // Spreadsheets do not recognize a time with a zone.
                     ValueRef::String(v) if self.for_spreadsheets && is_time(column, v) => {

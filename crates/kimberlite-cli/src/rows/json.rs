@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
 use serde_json::value::RawValue;
 
-use super::column_type::{ColumnType, displayed};
+use super::column_type::{ColumnType, displayed, is_decimal};
 use super::format::{RowWriter, unique_names};
 use crate::failure::CliResult;
 use crate::output::events::json_string;
@@ -48,6 +48,7 @@ impl RowWriter for JsonWriter {
                     {
                         push_json(&mut line, json)
                     }
+                    ValueRef::String(digits) if is_decimal(column, digits) => line.push_str(digits),
                     value => push_value(&mut line, value),
                 }
             }

@@ -11,7 +11,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type;
 
-use super::column_type::ColumnType;
+use super::column_type::{ColumnType, decimal_units};
 use super::columnar::{ColumnarFile, cell_bytes};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
@@ -87,8 +87,16 @@ fn field((name, column_type): &(String, ColumnType)) -> Result<Arc<Type>> {
         ColumnType::Bytes => (Physical::BYTE_ARRAY, None),
         ColumnType::Time => utc(TimeUnit::MICROS),
         ColumnType::TimeNs => utc(TimeUnit::NANOS),
+        ColumnType::Decimal(own) => {
+            let logical = LogicalType::decimal(own.scale.into(), own.precision.into());
+            (Physical::FIXED_LEN_BYTE_ARRAY, Some(logical))
+        }
     };
-    let field = Type::primitive_type_builder(name, physical).with_logical_type(logical);
+    let mut field = Type::primitive_type_builder(name, physical).with_logical_type(logical);
+    if let ColumnType::Decimal(own) = column_type {
+        field =
+            field.with_length(16).with_precision(own.precision.into()).with_scale(own.scale.into());
+    }
     field.with_repetition(Repetition::OPTIONAL).build().map(Arc::new)
 }
 
@@ -130,6 +138,12 @@ impl ColumnChunk {
             ColumnWriter::DoubleColumnWriter(to) => to.write_batch(&self.floats, levels, None),
             ColumnWriter::ByteArrayColumnWriter(to) => {
                 to.write_batch(&self.byte_arrays, levels, None)
+            }
+            ColumnWriter::FixedLenByteArrayColumnWriter(to) => {
+                let units = self.byte_arrays.iter().map(|text| decimal_units(text.data()));
+                let decimals: Vec<_> =
+                    units.map(|units| units.to_be_bytes().to_vec().into()).collect();
+                to.write_batch(&decimals, levels, None)
             }
             _ => Err(ParquetError::General("a column has an unexpected type".into())),
         }

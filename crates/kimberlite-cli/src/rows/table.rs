@@ -3,7 +3,7 @@
 use kimberlite::{Column, QueryResult, ValueRef};
 use unicode_width::UnicodeWidthStr;
 
-use super::column_type::displayed;
+use super::column_type::{displayed, is_decimal};
 use super::format::RowWriter;
 use crate::failure::CliResult;
 use crate::output::Output;
@@ -162,8 +162,11 @@ impl RowWriter for TableWriter {
             for (index, column) in rows.columns().iter().enumerate() {
                 let value = displayed(row.value(index)?, column, &mut buffer);
                 if !self.begun {
-                    self.numeric[index] &=
-                        matches!(value, ValueRef::Int64(_) | ValueRef::Float64(_) | ValueRef::Null);
+                    self.numeric[index] &= match value {
+                        ValueRef::String(text) => is_decimal(column, text),
+                        ValueRef::Bool(_) | ValueRef::Bytes(_) => false,
+                        ValueRef::Int64(_) | ValueRef::Float64(_) | ValueRef::Null => true,
+                    };
                 }
                 cells.push(self.cell(value));
             }

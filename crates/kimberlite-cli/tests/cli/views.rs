@@ -133,3 +133,24 @@ fn a_month_is_a_time() {
         assert_eq!(day, "{\"d\":\"2026-02-01\"}\n");
     }
 }
+
+/// Amounts keep all their digits from a file to every text format, in which they are numbers.
+#[test]
+fn amounts_are_decimals() {
+    let text = "account,amount\nA,-12.5\nB,12345678901234567.89\nC,NA\n";
+    for options in ["--view v", "--view v --number amount --null NA"] {
+        let (home, ran) = import("f.csv", text, options);
+        assert_eq!(ran.code, 0, "{ran:?}");
+        let print = |format| home.ok(&["query", "SELECT amount a FROM v LIMIT 2", "-f", format]);
+        assert_eq!(print("ndjson"), "{\"a\":-12.50}\n{\"a\":12345678901234567.89}\n");
+        assert_eq!(print("csv"), "a\r\n-12.50\r\n12345678901234567.89\r\n");
+        assert!(print("excel-comma").ends_with("\"-12,50\"\r\n\"\t12345678901234567.89\"\r\n"));
+        assert!(print("table").contains("\n              -12.50\n"));
+    }
+    let events = "{\"a\":12345678901234567.89}\n{\"a\":\"n/a\"}\n{\"a\":\"0.1\"}\n";
+    let (home, _) = import("f", events, "--view v");
+    let sum = ["query", "SELECT sum(a) a FROM v", "-f", "ndjson"];
+    assert_eq!(home.ok(&sum), "{\"a\":12345678901234567.99}\n");
+    home.ok(&["append", "s", r#"{"a":"041.6"}"#]);
+    assert!(home.run(&sum).err.contains("leading zero"));
+}
