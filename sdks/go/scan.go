@@ -1,9 +1,11 @@
 package kimberlite
 
 import (
+	"encoding"
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
@@ -18,6 +20,10 @@ type scanner interface{ Scan(src any) error }
 // Text and bytes can both be copied to string and []byte; a number can be copied to any type that
 // holds it exactly. A time is read from ISO 8601 text, or from an integer in the unit with which
 // the column's name ends (_ns, _us, _ms), or else in seconds, like timestamp.
+//
+// A decimal is a string with its exact digits. It can also be copied to an
+// [encoding.TextUnmarshaler] such as big.Rat, to the nearest float64, or to an integer if it is
+// whole.
 func (r *Rows) Scan(dest ...any) error {
 	if r == nil || r.row == 0 {
 		return failed(ErrInvalidArgument,
@@ -123,6 +129,18 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 		}
 		value = moment
 	}
+	digits, isText := value.(string)
+	if isText && strings.HasPrefix(r.columns[column].DeclaredType, "DECIMAL(") && to.CanAddr() {
+		_, isScanner := to.Addr().Interface().(scanner)
+		if parser, ok := to.Addr().Interface().(encoding.TextUnmarshaler); ok && !isScanner {
+			// The parser's own error could quote the value.
+			if parser.UnmarshalText([]byte(digits)) != nil {
+				return fmt.Errorf("a decimal does not fit into a %s", to.Type())
+			}
+			return nil
+		}
+		value = decimalFor(to, digits)
+	}
 	if to.CanAddr() {
 		if scanner, ok := to.Addr().Interface().(scanner); ok {
 			if to.Kind() == reflect.Struct && to.Type().PkgPath() == "database/sql" {
@@ -163,6 +181,24 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 		return fmt.Errorf("the value is NULL; use a pointer to a %s", to.Type())
 	}
 	return fmt.Errorf("a %T does not fit into a %s", value, to.Type())
+}
+
+// decimalFor converts a decimal's digits to a number if that is what the destination holds.
+func decimalFor(to reflect.Value, digits string) any {
+	if to.Kind() == reflect.Struct && to.Type().PkgPath() == "database/sql" && to.NumField() > 0 {
+		to = to.Field(0)
+	} else if _, isScanner := to.Addr().Interface().(scanner); isScanner {
+		return digits
+	}
+	whole, fraction, _ := strings.Cut(digits, ".")
+	if number, err := strconv.ParseFloat(digits, 64); err == nil && to.CanFloat() {
+		return number
+	}
+	number, err := strconv.ParseInt(whole, 10, 64)
+	if err == nil && strings.Trim(fraction, "0") == "" && (to.CanInt() || to.CanUint()) {
+		return number
+	}
+	return digits
 }
 
 // scanNullable fills a type such as sql.NullFloat64. Its own Scan method rounds numbers, and puts

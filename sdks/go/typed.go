@@ -3,6 +3,7 @@ package kimberlite
 import (
 	"cmp"
 	"context"
+	"encoding"
 	"fmt"
 	"iter"
 	"reflect"
@@ -111,7 +112,9 @@ func fieldsOf(row reflect.Type, columns []Column) ([]field, error) {
 		return nil, different(columns)
 	}
 	if row.Kind() != reflect.Struct || row == timeType ||
-		reflect.PointerTo(row).Implements(reflect.TypeFor[scanner]()) {
+		reflect.PointerTo(row).Implements(reflect.TypeFor[scanner]()) ||
+		len(columns) == 1 && strings.HasPrefix(columns[0].DeclaredType, "DECIMAL(") &&
+			reflect.PointerTo(row).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
 		if len(columns) != 1 {
 			return nil, failed(ErrInvalidArgument,
 				"a %s holds one column, but the query returns %d", row, len(columns))

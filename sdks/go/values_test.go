@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"encoding/json"
+	"math/big"
 	"reflect"
 	"strconv"
 	"strings"
@@ -102,6 +103,24 @@ func (d dollars) InexactFloat64() float64 {
 	return number
 }
 
+// Decimals keep their digits in both directions, and can be read as other numbers.
+func TestDecimals(t *testing.T) {
+	client := kimberlitetest.Open(t)
+	const cast, long = "SELECT CAST(? AS DECIMAL(38, 2))", "-123456789012345678901234567890.12"
+	exact, _ := new(big.Rat).SetString(long)
+	expect(t, client, any(long), cast, exact)
+	expect(t, client, long, cast, dollars(long))
+	expect(t, client, *exact, cast, long)
+	expect(t, client, struct{ X *big.Rat }{exact}, cast+" AS x", long)
+	expect(t, client, 0.1, cast, big.NewRat(1, 10))
+	expect(t, client, sql.NullFloat64{Float64: 0.1, Valid: true}, cast, "0.1")
+	expect(t, client, sql.NullString{String: "0.10", Valid: true}, cast, "0.1")
+	expect(t, client, sql.NullInt64{Int64: 70, Valid: true}, cast, 70)
+	expect(t, client, 70, cast, 70)
+	refused[int](t, client, "does not fit", cast, 0.5)
+	refused[big.Int](t, client, "does not fit", cast, 0.5)
+}
+
 type ward int
 
 // Common types are converted to what SQL and JSON have for them; others are refused with an
@@ -119,7 +138,7 @@ func TestArgumentsOfManyTypes(t *testing.T) {
 	expect(t, client, any("x"), "SELECT ?", sql.Null[string]{V: "x", Valid: true})
 	const list = "IN (SELECT value FROM json_each(?))"
 	refused[any](t, client, list, "SELECT ?", []string{"a"})
-	refused[any](t, client, "round it to 15 digits", "SELECT ?", dollars("0.1234567890123456789"))
+	refused[any](t, client, "round it to 38 digits", "SELECT ?", big.NewRat(1, 3))
 	refused[any](t, client, "2^63 - 1", "SELECT ?", ^uint64(0))
 	refused[any](t, client, "a time.Time", "SELECT ?", struct{}{})
 	ids, err := json.Marshal([]int{2, 3})

@@ -118,6 +118,14 @@ namespace Kimberlite.Client
             return (row * Columns.Count) + column;
         }
 
+        /// <summary>Whether a cell has the digits of a decimal.</summary>
+        private bool IsDecimal(int cell) => types[cell] == Abi.ParamString
+            && Columns[cell % Columns.Count].Type.StartsWith("DECIMAL(", StringComparison.Ordinal);
+
+        /// <summary>Removes the zeros that end a fraction, and then a final point.</summary>
+        private static string Shortest(string digits) =>
+            digits.Contains('.') ? digits.TrimEnd('0').TrimEnd('.') : digits;
+
         private InvalidArgumentException Unfit(int cell, string wanted)
         {
             string type = (uint)types[cell] switch
@@ -126,7 +134,7 @@ namespace Kimberlite.Client
                 Abi.ParamInt64 => "an integer",
                 Abi.ParamFloat64 => "a floating-point number",
                 Abi.ParamBool => "a boolean",
-                Abi.ParamString => "text",
+                Abi.ParamString => IsDecimal(cell) ? "a decimal" : "text",
                 _ => "bytes",
             };
             string name = Columns[cell % Columns.Count].Name;
@@ -142,6 +150,12 @@ namespace Kimberlite.Client
         internal long Int64(int row, int column)
         {
             int cell = CellOf(row, column);
+            if (IsDecimal(cell) && long.TryParse(
+                Shortest(String(row, column)!), NumberStyles.Integer, CultureInfo.InvariantCulture,
+                out long whole))
+            {
+                return whole;
+            }
             return types[cell] == Abi.ParamInt64 || types[cell] == Abi.ParamBool
                 ? values[cell]
                 : throw Unfit(cell, "an integer");
@@ -167,6 +181,8 @@ namespace Kimberlite.Client
                     && (long)(double)values[cell] == values[cell]
                     ? values[cell]
                     : throw Unfit(cell, "a number that a double can hold"),
+                _ when IsDecimal(cell) =>
+                    double.Parse(String(row, column)!, CultureInfo.InvariantCulture),
                 _ => throw Unfit(cell, "a number"),
             };
         }
@@ -192,6 +208,16 @@ namespace Kimberlite.Client
             if (types[cell] == Abi.ParamInt64)
             {
                 return values[cell];
+            }
+            if (IsDecimal(cell))
+            {
+                // The parser rounds a fraction that is too long.
+                string text = String(row, column)!;
+                return decimal.TryParse(
+                    text, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal exact)
+                    && Shortest(exact.ToString(CultureInfo.InvariantCulture)) == Shortest(text)
+                    ? exact
+                    : throw Unfit(cell, "one with 28 digits; round it in SQL, or read a string");
             }
             double value = Double(row, column);
             string digits = value.ToString("R", CultureInfo.InvariantCulture);
@@ -310,6 +336,7 @@ namespace Kimberlite.Client
                 Abi.ParamInt64 => values[cell],
                 Abi.ParamFloat64 => BitConverter.Int64BitsToDouble(values[cell]),
                 Abi.ParamBool => values[cell] != 0,
+                Abi.ParamString when IsDecimal(cell) => Decimal(row, column),
                 Abi.ParamString => String(row, column),
                 _ => (object?)Bytes(row, column),
             };

@@ -10,8 +10,9 @@ namespace Kimberlite.Client
 {
     /// <summary>A row of a result, with its values by name or index.</summary>
     /// <remarks>The getters only convert values without loss: if a getter does not match the value,
-    /// it throws an <see cref="InvalidArgumentException"/> that names the column and both types. In
-    /// JSON, a row is an object with a member for each column; bytes are base64.</remarks>
+    /// it throws an <see cref="InvalidArgumentException"/> that names the column and both types. A
+    /// decimal can also be read as the nearest double.
+    /// In JSON, a row is an object with a member for each column; bytes are base64.</remarks>
     [Serializable]
 #if NETCOREAPP
     [JsonConverter(typeof(RowAsJson))]
@@ -30,13 +31,13 @@ namespace Kimberlite.Client
         /// <summary>The columns in order.</summary>
         public IReadOnlyList<Column> Columns => cells.Columns;
 
-        /// <summary>A value without conversion: null, or a long, double, bool, string or
+        /// <summary>A value without conversion: null, or a long, double, decimal, bool, string or
         /// byte[].</summary>
         /// <param name="column">The column's index, starting at 0.</param>
         /// <returns>The value.</returns>
         public object? this[int column] => cells.Value(row, column);
 
-        /// <summary>A value without conversion: null, or a long, double, bool, string or
+        /// <summary>A value without conversion: null, or a long, double, decimal, bool, string or
         /// byte[].</summary>
         /// <param name="column">The column's name.</param>
         /// <returns>The value.</returns>
@@ -71,6 +72,18 @@ namespace Kimberlite.Client
         /// <param name="column">The column's name.</param>
         /// <returns>The number.</returns>
         public double GetDouble(string column) => cells.Double(row, cells.Column(column));
+
+        /// <summary>A number with its exact digits. If it has more than a decimal holds, use
+        /// <see cref="GetString(int)"/>.</summary>
+        /// <param name="column">The column's index, starting at 0.</param>
+        /// <returns>The number.</returns>
+        public decimal GetDecimal(int column) => cells.Decimal(row, column);
+
+        /// <summary>A number with its exact digits. If it has more than a decimal holds, use
+        /// <see cref="GetString(string)"/>.</summary>
+        /// <param name="column">The column's name.</param>
+        /// <returns>The number.</returns>
+        public decimal GetDecimal(string column) => cells.Decimal(row, cells.Column(column));
 
         /// <summary>A boolean; the integers 0 and 1 are converted.</summary>
         /// <param name="column">The column's index, starting at 0.</param>

@@ -153,6 +153,30 @@ namespace Kimberlite.Client.Tests
                 (byte[])(await EchoAsync(client, new ReadOnlyMemory<byte>(new byte[] { 1 })))!);
         }
 
+        /// <summary>Decimals keep their digits in both directions, and are never rounded to
+        /// fit.</summary>
+        [Test]
+        public async Task DecimalsAreExact()
+        {
+            await using KimberliteClient client = await KimberliteClient.ConnectAsync("memory:");
+            const string Cast = "SELECT CAST(? AS DECIMAL(38, 9))";
+            async Task<Row> RowOf(object value) =>
+                (await client.QueryAsync(Cast, new[] { value }))[0];
+            foreach (decimal value in new[] { -12.5m, 0m, 1234567890123456.789m, decimal.MinValue })
+            {
+                Check.Equal(value, (await RowOf(value))[0]);
+                object[] values = { value };
+                Check.Equal(value, (await client.QueryAsync<decimal>(Cast, values))[0]);
+            }
+            Check.Equal(-12.5, (await RowOf(-12.5m)).GetDouble(0));
+            Check.Equal(700L, (await RowOf(700)).GetInt64(0));
+            const string Long = "1234567890123456789012345.123456789";
+            Row row = await RowOf(Long);
+            Check.Equal(Long, row.GetString(0));
+            Check.Throws<InvalidArgumentException>(() => row.GetDecimal(0));
+            Check.Throws<InvalidArgumentException>(() => row.GetInt64(0));
+        }
+
         /// <summary>A type that SQL does not have is refused with an alternative that
         /// works.</summary>
         [Test]
@@ -168,7 +192,6 @@ namespace Kimberlite.Client.Tests
 
             await Refused(new[] { 1, 2 }, "IN (SELECT value FROM json_each(?))");
             await Refused(new DateTime(2026, 1, 2), "it has no time zone");
-            await Refused(0.1234567890123456789m, "round it to 15 digits");
             await Refused(ulong.MaxValue, "2^63 - 1");
             await Refused(TimeSpan.Zero, "a DateTimeOffset");
             object[] list = { JsonSerializer.Serialize(new[] { 1, 3 }) };

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"database/sql"
 	"database/sql/driver"
+	"fmt"
 	"io"
 	"reflect"
 	"slices"
@@ -66,11 +67,19 @@ func (r *rows) Next(row []driver.Value) error {
 	return nil
 }
 
-func (r *rows) ColumnTypeDatabaseTypeName(index int) string { return r.types[index] }
+func (r *rows) ColumnTypeDatabaseTypeName(index int) string {
+	name, _, _ := strings.Cut(r.types[index], "(")
+	return name
+}
+
+func (r *rows) ColumnTypePrecisionScale(index int) (precision, scale int64, ok bool) {
+	_, err := fmt.Sscanf(r.types[index], "DECIMAL(%d,%d)", &precision, &scale)
+	return precision, scale, err == nil
+}
 
 // ColumnTypeScanType returns nullable types, because an outer join can make any column NULL.
 func (r *rows) ColumnTypeScanType(index int) reflect.Type {
-	switch r.types[index] {
+	switch r.ColumnTypeDatabaseTypeName(index) {
 	case "TIMESTAMP", "TIMESTAMP_NS", "CALENDAR_DATE":
 		return reflect.TypeFor[sql.NullTime]()
 	case "BOOLEAN":
@@ -79,7 +88,7 @@ func (r *rows) ColumnTypeScanType(index int) reflect.Type {
 		return reflect.TypeFor[sql.NullInt64]()
 	case "REAL":
 		return reflect.TypeFor[sql.NullFloat64]()
-	case "TEXT", "JSON", "DATE", "TIME", "DATETIME":
+	case "TEXT", "JSON", "DATE", "TIME", "DATETIME", "DECIMAL":
 		return reflect.TypeFor[sql.NullString]()
 	case "BLOB":
 		return reflect.TypeFor[[]byte]()

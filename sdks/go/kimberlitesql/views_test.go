@@ -36,3 +36,18 @@ func TestViews(t *testing.T) {
 		rows.Close()
 	}
 }
+
+// A decimal is its exact digits, and its column has a precision and a scale.
+func TestDecimals(t *testing.T) {
+	db, _ := clinic(t)
+	const statement = "SELECT CAST('-12.5' AS DECIMAL(12, 2))"
+	expect(t, db.QueryRow(statement), "-12.50")
+	expect(t, db.QueryRow(statement), -12.5)
+	rows := must(db.Query(statement))
+	defer rows.Close()
+	column := must(rows.ColumnTypes())[0]
+	precision, scale, ok := column.DecimalSize()
+	if name := column.DatabaseTypeName(); name != "DECIMAL" || !ok || precision != 12 || scale != 2 {
+		t.Errorf("the type is %s(%d, %d)", name, precision, scale)
+	}
+}

@@ -73,7 +73,7 @@ from kimberlite._generated_reasons import ErrorReason
 from kimberlite._logging import enable_logging
 from kimberlite._pages import Page
 from kimberlite._retries import append_key_of
-from kimberlite._rows import QueryResult, Row, Value
+from kimberlite._rows import QueryResult, Row
 from kimberlite.client import Client, Cursor, Follower, NamedReader, Subscription, version
 
 if TYPE_CHECKING:
@@ -87,6 +87,7 @@ if TYPE_CHECKING:
         ReaderInfo,
         StreamInfo,
         TransactResult,
+        Value,
         Verification,
     )
     from kimberlite._transfers import Transferred
@@ -143,7 +144,7 @@ else:
         "_cloud_events": "from_cloud_events to_cloud_event",
         "_generated_worker_options": "WorkerOptions",
         "_progress": "Progress",
-        "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
+        "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Value Verification",
         "_transfers": "Transferred",
         "admin": """
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus

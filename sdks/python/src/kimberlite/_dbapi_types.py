@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from datetime import date, datetime, time, timedelta, timezone
 from typing import Any, Callable, Final
@@ -27,6 +28,12 @@ TYPE_CODES: Final[dict[str | None, str]] = {
 }
 
 
+def decimal_size(kind: str | None) -> tuple[int, int] | None:
+    """Returns the precision and scale of a decimal type from DESCRIBE; None for other types."""
+    match = re.fullmatch(r"decimal\((\d+),(\d+)\)", kind or "")
+    return (int(match[1]), int(match[2])) if match else None
+
+
 class TypeObject:
     """Equals each type code of a group."""
 
@@ -42,7 +49,7 @@ class TypeObject:
 
 STRING: Final = TypeObject("TEXT")
 BINARY: Final = TypeObject("BLOB")
-NUMBER: Final = TypeObject("INTEGER", "REAL", "NUMBER", "BOOLEAN")
+NUMBER: Final = TypeObject("INTEGER", "REAL", "DECIMAL", "NUMBER", "BOOLEAN")
 DATETIME: Final = TypeObject("TIMESTAMP", "DATE")
 ROWID: Final = TypeObject()
 

@@ -34,6 +34,7 @@ _KINDS: Final[dict[type[Any], str]] = {
     bool: "a boolean",
     int: "an integer",
     float: "a floating-point number",
+    Decimal: "a decimal",
     str: "text",
     bytes: "bytes",
 }
@@ -192,7 +193,9 @@ class _Field:
                 matches.append(convert(time if convert is _datetime else value))
             except Exception:  # noqa: S112 - The error could contain the value.
                 continue
-        if len(matches) == 1 or (matches and len(set(map(repr, matches))) == 1):
+        # A whole decimal matches both int and float.
+        key: Callable[[Any], object] = (lambda v: v) if isinstance(value, Decimal) else repr
+        if len(matches) == 1 or (matches and len(set(map(key, matches))) == 1):
             return matches[0]
         raise InvalidArgumentError(f"the column {column} holds {self._problem(value)}")
 
@@ -252,7 +255,9 @@ def _datetime(time: tuple[int, ...]) -> datetime.datetime:
 
 
 def _number(kind: Callable[[Any], Any], value: Any) -> Any:
-    """Converts a number, or the digits of one, unless that rounds it."""
+    """Converts a number, or the digits of one, unless that rounds it; a decimal may be a float."""
+    if kind is float and isinstance(value, Decimal):
+        return float(value)
     exact = _decimal(value) if isinstance(value, (str, bytes)) else value
     # With a huge exponent, int() would take too long.
     if math.isinf(float(exact)):
@@ -266,6 +271,8 @@ def _number(kind: Callable[[Any], Any], value: Any) -> Any:
 def _text(value: Any) -> str:
     if isinstance(value, bool):
         raise ValueError
+    if isinstance(value, Decimal):
+        return format(value, "f")
     return value.decode() if isinstance(value, bytes) else str(value)
 
 
@@ -291,7 +298,7 @@ def _decimal(value: Any) -> Decimal:
 
 def _boolean(value: Any) -> bool:
     """Reads a number as SQL does, for which all but 0 are true, and the texts true and false."""
-    if isinstance(value, (int, float)):
+    if isinstance(value, (int, float, Decimal)):
         return value != 0
     if value in _BOOLEANS:
         return _BOOLEANS[value]

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-from typing import TYPE_CHECKING, Any
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any, Union
 
 from kimberlite._attributes import utc
 from kimberlite._events import Offset, Place, Position, StreamId
@@ -13,6 +14,9 @@ from kimberlite._generated_abi import NO_OFFSET, REPEAT_NO, REPEAT_YES
 
 if TYPE_CHECKING:
     from kimberlite._records import Reader
+
+Value = Union[None, bool, int, float, Decimal, str, bytes]
+"""A value in a query's result."""
 
 _REPEATED = {REPEAT_NO: False, REPEAT_YES: True}
 

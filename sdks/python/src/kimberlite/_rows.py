@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, lru_cache, partial
-from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, Union, overload
+from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, overload
 
 from kimberlite._accelerator import accelerated
 from kimberlite._arrow import ArrowSource, capsule, schema_address
@@ -16,12 +16,9 @@ from kimberlite._memory import Owned
 from kimberlite._native import waiting
 
 if TYPE_CHECKING:
-    from kimberlite._results import Column
+    from kimberlite._results import Column, Value
 
 RowT = TypeVar("RowT")
-
-Value = Union[None, bool, int, float, str, bytes]
-"""A value in a query's result."""
 
 
 class _RepeatedName(str):
@@ -117,6 +114,7 @@ class Schema:
         self.names = [name.decode() for name in texts[::2]]
         self.indexes = index_by_name(self.names)
         self._types = texts[1::2]
+        self.decimals = [at for at, kind in enumerate(self._types) if kind.startswith(b"DECIMAL(")]
 
     @cached_property
     def columns(self) -> tuple[Column, ...]:
@@ -145,13 +143,26 @@ class RowBatch:
 
     def tuples(self) -> list[tuple[Any, ...]]:
         """Returns the values of every row."""
+        if self.schema.decimals:
+            return self._with_decimals(0, self.count)
         return build_rows(self._cells, 0, self.count, None)
+
+    def _with_decimals(self, start: int, end: int) -> list[tuple[Any, ...]]:
+        """Returns the values of a range of rows, with a Decimal for each decimal's digits."""
+        from decimal import Decimal
+
+        columns: list[Sequence[Any]] = list(zip(*build_rows(self._cells, start, end, None)))
+        for at in self.schema.decimals if columns else ():
+            columns[at] = [None if digits is None else Decimal(digits) for digits in columns[at]]
+        return list(zip(*columns))
 
     def times(self, column: int) -> Iterator[tuple[int, ...]]:
         """Converts a column to times."""
         return column_times(self._cells, column, self.schema.names[column])
 
     def _build(self, start: int, end: int) -> list[Row]:
+        if self.schema.decimals:
+            return [Row(values, self.schema.indexes) for values in self._with_decimals(start, end)]
         return build_rows(self._cells, start, end, self.schema.indexes)
 
     def _tail(self, start: int) -> list[Row]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
 from typing import Any, Callable, Final
 from uuid import UUID
 
@@ -12,6 +13,7 @@ from sqlalchemy.dialects.sqlite.json import JSONIndexType, JSONPathType
 from sqlalchemy.sql import operators
 
 TIMESTAMP: Final = types.TIMESTAMP(timezone=True)
+_DECIMAL_DIGITS: Final = 38
 
 
 def _converter(kind: type | tuple[type, ...], convert: Callable[[Any], object]) -> Any:
@@ -63,6 +65,35 @@ class _Interval(types.Interval):
 
     def result_processor(self, dialect: object, coltype: object) -> Any:
         return _converter((int, float), lambda seconds: timedelta(0, seconds))
+
+
+class _Numeric(types.Numeric[Any]):
+    """Keeps decimals exact; SQLAlchemy would pass them through a float in both directions."""
+
+    def bind_processor(self, dialect: object) -> Any:
+        def process(value: Any) -> object:
+            # Longer ones, such as Decimal(0.1), have no exact equivalent in SQL.
+            is_exact = isinstance(value, Decimal) and value.is_finite()
+            is_exact = is_exact and len(value.as_tuple().digits) <= _DECIMAL_DIGITS
+            return value if is_exact or value is None else float(value)
+
+        return process
+
+    def result_processor(self, dialect: Any, coltype: Any) -> Any:
+        if not self.asdecimal:
+            return _converter(Decimal, float)
+        inexact: Any = super().result_processor(dialect, coltype)  # type: ignore[no-untyped-call]
+
+        def process(value: object) -> object:
+            return Decimal(value) if isinstance(value, (Decimal, str)) else inexact(value)
+
+        return process
+
+
+class _Float(types.Float[Any]):
+    def result_processor(self, dialect: Any, coltype: Any) -> Any:
+        inherited: Any = super().result_processor(dialect, coltype)  # type: ignore[no-untyped-call]
+        return inherited or _converter(Decimal, float)
 
 
 class _Uuid(types.Uuid[Any]):
@@ -135,6 +166,8 @@ IMPLEMENTATIONS: Final[dict[Any, Any]] = {
     types.Date: _Date,
     types.Time: _Time,
     types.Interval: _Interval,
+    types.Numeric: _Numeric,
+    types.Float: _Float,
     types.Uuid: _Uuid,
     types.JSON: _Json,
     types.JSON.JSONIndexType: _JsonIndex,

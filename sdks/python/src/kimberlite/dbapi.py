@@ -46,6 +46,7 @@ from kimberlite._dbapi_types import (
     TimeFromTicks,
     Timestamp,
     TimestampFromTicks,
+    decimal_size,
     row_converter,
 )
 from kimberlite._generated_cursors import Cursor as RowStream
@@ -72,8 +73,8 @@ class ColumnDescription(NamedTuple):
     type_code: str | None
     display_size: None = None
     internal_size: None = None
-    precision: None = None
-    scale: None = None
+    precision: int | None = None
+    scale: int | None = None
     null_ok: None = None
 
 
@@ -215,7 +216,9 @@ class Cursor:
             self._span.end()
         types = types or [None] * len(result.columns)
         self.description = tuple(
-            ColumnDescription(column.name, TYPE_CODES.get(kind))
+            ColumnDescription(column.name, "DECIMAL", precision=size[0], scale=size[1])
+            if (size := decimal_size(kind))
+            else ColumnDescription(column.name, TYPE_CODES.get(kind))
             for column, kind in zip(result.columns, types)
         )
         self.position = result.position

@@ -17,6 +17,7 @@ from sqlalchemy.engine.default import DefaultDialect, DefaultExecutionContext
 
 from kimberlite import dbapi
 from kimberlite._dbapi_errors import READ_ONLY
+from kimberlite._dbapi_types import decimal_size
 from kimberlite._generated_tables import STREAM_TABLE, SYSTEM_TABLES
 from kimberlite._sqlalchemy_compiler import KimberliteCompiler
 from kimberlite._sqlalchemy_types import IMPLEMENTATIONS, REFLECTED
@@ -197,7 +198,9 @@ class KimberliteDialect(DefaultDialect):
         return [
             {
                 "name": name,
-                "type": REFLECTED.get(kind, types.NullType()),
+                "type": types.DECIMAL(*size)
+                if (size := decimal_size(kind))
+                else REFLECTED.get(kind, types.NullType()),
                 "nullable": name not in key,
                 "default": None,
             }

@@ -31,9 +31,10 @@ from kimberlite._results import (
     ReaderInfo,
     StreamInfo,
     TransactResult,
+    Value,
     Verification,
 )
-from kimberlite._rows import QueryResult, Row, Value, restore_result
+from kimberlite._rows import QueryResult, Row, restore_result
 
 Param = Union[
     None,

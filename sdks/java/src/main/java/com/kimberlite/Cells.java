@@ -99,6 +99,12 @@ final class Cells {
         return row * columns.size() + column;
     }
 
+    /** Whether a cell has the digits of a decimal. */
+    private boolean isDecimal(int cell) {
+        return types[cell] == Abi.PARAM_STRING
+                && columns.get(cell % columns.size()).declaredType().startsWith("DECIMAL(");
+    }
+
     private InvalidArgumentException unfit(int cell, String wanted) {
         String type =
                 switch (types[cell]) {
@@ -106,7 +112,7 @@ final class Cells {
                     case Abi.PARAM_INT64 -> "an integer";
                     case Abi.PARAM_FLOAT64 -> "a floating-point number";
                     case Abi.PARAM_BOOL -> "a boolean";
-                    case Abi.PARAM_STRING -> "text";
+                    case Abi.PARAM_STRING -> isDecimal(cell) ? "a decimal" : "text";
                     default -> "bytes";
                 };
         String name = columns.get(cell % columns.size()).name();
@@ -124,6 +130,13 @@ final class Cells {
 
     long integer(int row, int column) {
         int cell = cell(row, column);
+        if (isDecimal(cell)) {
+            try {
+                return decimal(row, column).longValueExact();
+            } catch (ArithmeticException e) {
+                throw unfit(cell, "an integer that fits into a long");
+            }
+        }
         return switch (types[cell]) {
             case Abi.PARAM_INT64, Abi.PARAM_BOOL -> values[cell];
             default -> throw unfit(cell, "an integer");
@@ -135,7 +148,12 @@ final class Cells {
         return switch (types[cell]) {
             case Abi.PARAM_FLOAT64 -> Double.longBitsToDouble(values[cell]);
             case Abi.PARAM_INT64 -> values[cell];
-            default -> throw unfit(cell, "a number");
+            default -> {
+                if (!isDecimal(cell)) {
+                    throw unfit(cell, "a number");
+                }
+                yield Double.parseDouble(text(row, column));
+            }
         };
     }
 
@@ -241,6 +259,9 @@ final class Cells {
     /** A number with its exact digits; null for NULL. */
     BigDecimal decimal(int row, int column) {
         int cell = cell(row, column);
+        if (isDecimal(cell)) {
+            return new BigDecimal(text(row, column));
+        }
         return switch (types[cell]) {
             case Abi.PARAM_NULL -> null;
             case Abi.PARAM_INT64 -> BigDecimal.valueOf(values[cell]);
@@ -261,7 +282,7 @@ final class Cells {
             case Abi.PARAM_INT64 -> values[cell];
             case Abi.PARAM_FLOAT64 -> Double.longBitsToDouble(values[cell]);
             case Abi.PARAM_BOOL -> values[cell] != 0;
-            case Abi.PARAM_STRING -> text(row, column);
+            case Abi.PARAM_STRING -> isDecimal(cell) ? decimal(row, column) : text(row, column);
             default -> bytes(row, column);
         };
     }

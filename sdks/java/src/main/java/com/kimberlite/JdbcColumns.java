@@ -4,6 +4,8 @@ import java.lang.reflect.Method;
 import java.sql.ResultSetMetaData;
 import java.sql.Types;
 import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /** The columns of a result. */
 final class JdbcColumns extends JdbcObject<ResultSetMetaData> {
@@ -12,7 +14,23 @@ final class JdbcColumns extends JdbcObject<ResultSetMetaData> {
      */
     private static final int DISPLAY_SIZE = 40;
 
-    record Entry(String name, JdbcType type) {}
+    private static final Pattern DECIMAL = Pattern.compile("(?i)decimal\\((\\d\\d?),(\\d\\d?)\\)");
+
+    record Entry(String name, JdbcType type, int precision, int scale) {
+        Entry(String name, JdbcType type) {
+            this(name, type, type.precision, type.scale());
+        }
+
+        /** A column with a declared type, or one from DESCRIBE. */
+        static Entry of(String name, String type) {
+            Matcher size = DECIMAL.matcher(String.valueOf(type));
+            if (!size.matches()) {
+                return new Entry(name, JdbcType.named(type));
+            }
+            int precision = Integer.parseInt(size.group(1));
+            return new Entry(name, JdbcType.DECIMAL, precision, Integer.parseInt(size.group(2)));
+        }
+    }
 
     private final List<Entry> columns;
 
@@ -34,8 +52,8 @@ final class JdbcColumns extends JdbcObject<ResultSetMetaData> {
             case "getColumnType" -> type.code;
             case "getColumnTypeName" -> type.name();
             case "getColumnClassName" -> type.javaClass.getName();
-            case "getPrecision" -> type.precision;
-            case "getScale" -> type.scale();
+            case "getPrecision" -> column.precision();
+            case "getScale" -> column.scale();
             case "getColumnDisplaySize" -> DISPLAY_SIZE;
             case "isSigned" -> type.isNumeric();
             case "isCaseSensitive" -> type.code == Types.VARCHAR;

@@ -207,6 +207,8 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
         for (JdbcColumns.Entry column : columns) {
             Map<String, Object> row = rowOf(relation, typeRow(column.type()));
             row.put("COLUMN_NAME", column.name());
+            row.put("COLUMN_SIZE", (long) column.precision());
+            row.put("DECIMAL_DIGITS", (long) column.scale());
             row.put("ORDINAL_POSITION", rows.size() + 1L);
             if (relation.table().key().contains(column.name())) {
                 row.put("NULLABLE", (long) DatabaseMetaData.columnNoNulls);
@@ -223,9 +225,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
         row.put("TYPE_NAME", type.name());
         row.put("DATA_TYPE", (long) type.code);
         row.put("PRECISION", (long) type.precision);
-        row.put("COLUMN_SIZE", (long) type.precision);
         row.put("MAXIMUM_SCALE", (long) type.scale());
-        row.put("DECIMAL_DIGITS", (long) type.scale());
         row.put("NUM_PREC_RADIX", 10L);
         row.put("NULLABLE", (long) DatabaseMetaData.columnNullable);
         row.put("IS_NULLABLE", "YES");

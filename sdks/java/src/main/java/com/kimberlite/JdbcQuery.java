@@ -29,10 +29,7 @@ final class JdbcQuery implements Iterator<Row> {
     /** Returns the result's columns without reading events. */
     List<JdbcColumns.Entry> describe(KimberliteClient client) {
         return await(client.operations().query("DESCRIBE " + sql, params, at)).stream()
-                .map(
-                        row ->
-                                new JdbcColumns.Entry(
-                                        row.getString(0), JdbcType.named(row.getString(1))))
+                .map(row -> JdbcColumns.Entry.of(row.getString(0), row.getString(1)))
                 .toList();
     }
 
@@ -51,11 +48,13 @@ final class JdbcQuery implements Iterator<Row> {
         rows = cursor.iterator();
         List<JdbcColumns.Entry> columns = new ArrayList<>();
         for (Column column : cursor.columns()) {
-            JdbcType type =
+            JdbcColumns.Entry like =
                     described.size() == cursor.columns().size()
-                            ? described.get(columns.size()).type()
-                            : JdbcType.named(column.declaredType());
-            columns.add(new JdbcColumns.Entry(column.name(), type));
+                            ? described.get(columns.size())
+                            : JdbcColumns.Entry.of(column.name(), column.declaredType());
+            columns.add(
+                    new JdbcColumns.Entry(
+                            column.name(), like.type(), like.precision(), like.scale()));
         }
         return columns;
     }

@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import java.math.BigDecimal;
 import java.sql.Date;
 import java.sql.Timestamp;
 import java.sql.Types;
@@ -9,6 +10,7 @@ enum JdbcType {
     INTEGER(Types.BIGINT, Long.class, 19),
     REAL(Types.DOUBLE, Double.class, 17),
     NUMBER(Types.DOUBLE, Number.class, 17),
+    DECIMAL(Types.DECIMAL, BigDecimal.class, 38),
     BOOLEAN(Types.BOOLEAN, Boolean.class, 1),
     TIMESTAMP(Types.TIMESTAMP, Timestamp.class, 20),
     TIMESTAMP_NS(Types.TIMESTAMP, Timestamp.class, 30),
@@ -43,8 +45,9 @@ enum JdbcType {
         };
     }
 
+    /** The most digits after the point. */
     int scale() {
-        return this == TIMESTAMP_NS ? 9 : 0;
+        return this == TIMESTAMP_NS ? 9 : this == DECIMAL ? precision : 0;
     }
 
     boolean isNumeric() {

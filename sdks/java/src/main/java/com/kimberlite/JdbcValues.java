@@ -125,7 +125,7 @@ final class JdbcValues {
 
     /** A string cannot have an exponent, with which a few bytes could exhaust the heap. */
     private static BigInteger bigInteger(Cell cell) {
-        return cell.value() instanceof Double
+        return cell.value() instanceof Number
                 ? decimal(cell).toBigIntegerExact()
                 : new BigInteger(text(cell.value()));
     }
@@ -159,7 +159,11 @@ final class JdbcValues {
     }
 
     static String text(Object value) {
-        if (value instanceof Double real && Math.abs(real) >= 1e-4 && Math.abs(real) < 1e17) {
+        if (value instanceof BigDecimal exact) {
+            return exact.toPlainString();
+        } else if (value instanceof Double real
+                && Math.abs(real) >= 1e-4
+                && Math.abs(real) < 1e17) {
             // In this range, SQL writes no exponent.
             BigDecimal digits = BigDecimal.valueOf(real).stripTrailingZeros();
             return digits.setScale(Math.max(1, digits.scale())).toPlainString();

@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import java.math.BigDecimal;
 import java.time.Instant;
 import java.util.AbstractMap;
 import java.util.Arrays;
@@ -16,7 +17,8 @@ import java.util.Set;
  * <p>Access columns by name or by index, starting at 0. If a getter's type does not match the
  * column's value, it throws an {@link InvalidArgumentException} that names both. Only exact
  * conversions are supported: integers to floating-point numbers, 0 and 1 to booleans, and text to
- * its UTF-8.
+ * its UTF-8. A decimal can also be read as its digits, as the nearest double, or as a long if it is
+ * whole.
  *
  * <p>A row is also an unmodifiable map of its values by column name, so that Jackson, Gson and
  * templates can use it directly.
@@ -31,7 +33,7 @@ public final class Row extends AbstractMap<String, Object> {
     }
 
     /**
-     * A value as an object: a Long, a Double, a Boolean, a String, a {@code byte[]} or null.
+     * A value as an object: a Long, Double, BigDecimal, Boolean, String, {@code byte[]} or null.
      *
      * @param column the column's index
      * @return the value
@@ -41,7 +43,7 @@ public final class Row extends AbstractMap<String, Object> {
     }
 
     /**
-     * A value as an object: a Long, a Double, a Boolean, a String, a {@code byte[]} or null.
+     * A value as an object: a Long, Double, BigDecimal, Boolean, String, {@code byte[]} or null.
      *
      * @param column the column's name
      * @return the value
@@ -136,6 +138,26 @@ public final class Row extends AbstractMap<String, Object> {
      */
     public double getDouble(String column) {
         return getDouble(cells.column(column));
+    }
+
+    /**
+     * A number with its exact digits.
+     *
+     * @param column the column's index
+     * @return the number; null for NULL
+     */
+    public BigDecimal getBigDecimal(int column) {
+        return cells.decimal(index, column);
+    }
+
+    /**
+     * A number with its exact digits.
+     *
+     * @param column the column's name
+     * @return the number; null for NULL
+     */
+    public BigDecimal getBigDecimal(String column) {
+        return getBigDecimal(cells.column(column));
     }
 
     /**

@@ -19,6 +19,7 @@ import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
+import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -101,6 +102,25 @@ class JdbcTest {
         SQLException error = assertThrows(SQLException.class, action);
         assertEquals(state, error.getSQLState(), error.toString());
         return error;
+    }
+
+    /** A decimal has its precision and scale in metadata, and getters convert it. */
+    @Test
+    void decimals() throws SQLException {
+        client.createView(
+                "fees", "SELECT CAST(data ->> 'temp' AS DECIMAL(12, 2)) AS fee FROM visits");
+        ResultSet row = first("SELECT fee, fee * 10, fee / 1000000000 FROM fees");
+        assertEquals(new BigDecimal("36.60"), row.getObject(1));
+        assertEquals(new BigDecimal("36.60"), row.getBigDecimal(1));
+        assertEquals(36.6, row.getDouble(1));
+        assertEquals(366, row.getLong(2));
+        assertEquals("0.0000000366000000", row.getString(3));
+        fails("22003", () -> row.getLong(1));
+        assertEquals(Types.DECIMAL, row.getMetaData().getColumnType(1));
+        assertEquals(12, row.getMetaData().getPrecision(1));
+        assertEquals(2, row.getMetaData().getScale(1));
+        ResultSet columns = db.getMetaData().getColumns(null, null, "fees", "fee");
+        assertEquals("DECIMAL 12 2", values(columns, "TYPE_NAME", "COLUMN_SIZE", "DECIMAL_DIGITS"));
     }
 
     /** A time's unit comes from its type, whatever its alias and size. */

@@ -183,14 +183,33 @@ class ValuesTest {
         assertEquals("18446744073709551616", row.get(6));
     }
 
+    private record Amounts(BigDecimal exact, double third, int whole) {}
+
+    /** Decimals keep their digits in both directions, and can be read as other numbers. */
+    @Test
+    void decimals() {
+        BigDecimal large = new BigDecimal("-123456789012345678901234567890123456.70");
+        String sql =
+                "SELECT CAST(? AS DECIMAL(38, 2)) AS exact, x / 3 AS third, x AS whole"
+                        + " FROM (SELECT CAST(100 AS DECIMAL(9, 2)) AS x)";
+        Amounts amounts = client.query(sql, List.of(large), Amounts.class).get(0);
+        assertEquals(new Amounts(large, 100 / 3.0, 100), amounts);
+        Row row = row(sql, large);
+        assertEquals(large, row.get("exact"));
+        assertEquals(large, row.getBigDecimal("exact"));
+        assertEquals("100.00", row.getString("whole"));
+        refused("holds a decimal", () -> row.getLong("third"));
+        refused("holds text", () -> row("SELECT '7'").getDouble(0));
+    }
+
     /** A type that SQL does not have is refused with an alternative that works. */
     @Test
     void parametersThatAreRefused() {
         refused("IN (SELECT value FROM json_each(?))", () -> row("SELECT ?", List.of(1, 2)));
         refused("IN (SELECT value FROM json_each(?))", () -> row("SELECT ?", new long[1]));
         refused("it has no time zone", () -> row("SELECT ?", LocalDateTime.MIN));
-        refused("15 digits", () -> row("SELECT ?", new BigDecimal("0.1234567890123456789")));
-        refused("15 digits", () -> row("SELECT ?", new BigDecimal("1e1000000000")));
+        refused("38 digits", () -> row("SELECT ?", new BigDecimal("0." + "1".repeat(39))));
+        refused("38 digits", () -> row("SELECT ?", new BigDecimal("1e1000000000")));
         refused("use null, a Boolean", () -> row("SELECT ?", new Object()));
         String sql =
                 "WITH t AS (SELECT 1 AS id UNION SELECT 2) SELECT id FROM t"
