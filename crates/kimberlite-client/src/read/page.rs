@@ -425,7 +425,8 @@ impl PageBuilder {
         }
         buffers.data.extend_from_slice(&events.data()[start..previous]);
         let copied = buffers.ends.len() - before;
-        self.next_offset += copied as u64;
+        // A page of runs starts at the offset of any place, and `ending_at` replaces this sum.
+        self.next_offset = self.next_offset.wrapping_add(copied as u64);
         buffers.timestamps.resize(buffers.ends.len(), timestamp_ns);
         if !attributes.is_empty() {
             self.attributes.add(attributes, first..first + copied, before)?;
