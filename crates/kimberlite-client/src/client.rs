@@ -67,6 +67,14 @@ impl Client {
         Ok(Client { backend, leases: Arc::default() })
     }
 
+    /// A client whose requests an executor handles. It is for the server's HTTP API.
+    #[cfg(not(target_family = "wasm"))]
+    #[doc(hidden)]
+    pub fn direct(executor: Arc<dyn crate::Executor>, tenant_id: u64, log_id: [u8; 16]) -> Client {
+        let backend = Arc::new(Backend::direct(executor, tenant_id, log_id));
+        Client { backend, leases: Arc::default() }
+    }
+
     /// The same client on behalf of a person, whose name and purpose are recorded with what it
     /// writes and in `_audit` with what it reads. It sends nothing and shares the connections, so
     /// make one for each request of a service; closing it has no effect. `purpose` may be empty.

@@ -52,6 +52,9 @@ pub use address::is_embedded_address;
 pub use admin::generated_dispatch::{invoke, invoke_offline};
 pub use admin::*;
 pub use append_options::AppendOptions;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use backend::direct::{Chunks, Execution, Executor};
 pub use cancellation::Stop;
 pub use client::Client;
 pub use cloud_events::format::to_cloud_event;

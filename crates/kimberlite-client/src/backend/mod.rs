@@ -3,6 +3,8 @@
 //! [`Backend`] takes the same requests for both. Every call checks for a fork first and ends by its
 //! deadline.
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod direct;
 #[cfg(feature = "local")]
 mod embedded;
 mod read_streams;
@@ -59,6 +61,8 @@ enum BackendKind {
     Server(ServerBackend),
     #[cfg(feature = "local")]
     Embedded(Arc<EmbeddedBackend>),
+    #[cfg(not(target_family = "wasm"))]
+    Direct(direct::DirectBackend),
 }
 
 impl Backend {
@@ -100,6 +104,24 @@ impl Backend {
         Ok(Backend { shared, actor: None, stream: None })
     }
 
+    /// A database behind an executor, which also knows for whom the calls are made.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn direct(
+        executor: Arc<dyn direct::Executor>,
+        tenant_id: u64,
+        log_id: [u8; 16],
+    ) -> Backend {
+        let shared = SharedBackend {
+            kind: BackendKind::Direct(direct::DirectBackend { executor, log_id }),
+            addresses: Vec::new(),
+            options: ClientOptions::default(),
+            tenant_id,
+            closed: ClosedFlag::default(),
+            read_streams: Default::default(),
+        };
+        Backend { shared: Arc::new(shared), actor: None, stream: None }
+    }
+
     /// The same database for calls on behalf of a person.
     pub(crate) fn acting_for(&self, actor: Actor) -> Result<Backend, Error> {
         actor.check()?;
@@ -136,6 +158,8 @@ impl Backend {
             BackendKind::Server(server) => server.cached_stream_id(name).map(StreamId),
             #[cfg(feature = "local")]
             BackendKind::Embedded(_) => None,
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(_) => None,
         }
     }
 
@@ -191,6 +215,8 @@ impl Backend {
             BackendKind::Server(server) => server.is_cluster(),
             #[cfg(feature = "local")]
             BackendKind::Embedded(_) => false,
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(_) => false,
         }
     }
 
@@ -200,6 +226,8 @@ impl Backend {
             BackendKind::Server(server) => server.protocol_version(),
             #[cfg(feature = "local")]
             BackendKind::Embedded(_) => kimberlite_wire::PROTOCOL_VERSION,
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(_) => kimberlite_wire::PROTOCOL_VERSION,
         }
     }
 
@@ -208,6 +236,8 @@ impl Backend {
             BackendKind::Server(server) => server.log_id(),
             #[cfg(feature = "local")]
             BackendKind::Embedded(embedded) => embedded.identity.log_id,
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(direct) => direct.log_id,
         }
     }
 
@@ -264,6 +294,10 @@ impl Backend {
                     )
                     .await
             }
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(direct) => {
+                Box::pin(direct.call(self.stream.as_deref(), request, payload, timeout)).await
+            }
         }
     }
 
@@ -288,6 +322,12 @@ impl Backend {
                 let (body, stream) = embedded.stream(self.actor.clone(), request, timeout).await?;
                 Ok((body, ResponseStream::Embedded(stream)))
             }
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(direct) => {
+                let execution =
+                    Arc::clone(&direct.executor).execute(request, Bytes::new(), timeout);
+                execution.await.map(|(body, chunks)| (body, ResponseStream::Direct(chunks)))
+            }
         }
     }
 
@@ -306,6 +346,8 @@ impl Backend {
             BackendKind::Embedded(embedded) => {
                 Ok((embedded.identity.principal.clone(), Role::Admin))
             }
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(_) => Err(Error::invalid("this client has no token to replace")),
         }
     }
 
@@ -317,6 +359,8 @@ impl Backend {
             BackendKind::Server(server) => server.close(timeout).await,
             #[cfg(feature = "local")]
             BackendKind::Embedded(embedded) => embedded.close(timeout).await,
+            #[cfg(not(target_family = "wasm"))]
+            BackendKind::Direct(_) => Ok(()),
         }
     }
 }

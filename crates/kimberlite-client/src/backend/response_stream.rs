@@ -15,6 +15,8 @@ pub(crate) enum ResponseStream {
     Server(ServerResponseStream),
     #[cfg(feature = "local")]
     Embedded(EmbeddedResponseStream),
+    #[cfg(not(target_family = "wasm"))]
+    Direct(super::direct::Chunks),
 }
 
 impl ResponseStream {
@@ -27,6 +29,8 @@ impl ResponseStream {
             ResponseStream::Server(stream) => stream.poll_chunk(context),
             #[cfg(feature = "local")]
             ResponseStream::Embedded(stream) => stream.poll_chunk(context),
+            #[cfg(not(target_family = "wasm"))]
+            ResponseStream::Direct(chunks) => chunks(context),
         }
     }
 
@@ -55,7 +59,9 @@ impl ResponseStream {
         match self {
             ResponseStream::Server(stream) => FlowControl::Server(stream.flow_control()),
             #[cfg(feature = "local")]
-            ResponseStream::Embedded(_) => FlowControl::Embedded,
+            ResponseStream::Embedded(_) => FlowControl::OnDemand,
+            #[cfg(not(target_family = "wasm"))]
+            ResponseStream::Direct(_) => FlowControl::OnDemand,
         }
     }
 }
@@ -64,17 +70,17 @@ impl ResponseStream {
 #[derive(Clone)]
 pub(crate) enum FlowControl {
     Server(ServerFlowControl),
-    /// An embedded database is asked for each chunk, so it never sends ahead.
-    #[cfg(feature = "local")]
-    Embedded,
+    /// A database in this process is asked for each chunk, so it never sends ahead.
+    #[cfg(not(target_family = "wasm"))]
+    OnDemand,
 }
 
 impl FlowControl {
     pub(crate) fn grant(&self, bytes: u64) {
         match self {
             FlowControl::Server(flow_control) => flow_control.grant(bytes),
-            #[cfg(feature = "local")]
-            FlowControl::Embedded => {}
+            #[cfg(not(target_family = "wasm"))]
+            FlowControl::OnDemand => {}
         }
     }
 }

@@ -84,6 +84,7 @@ fn client() {
         ("Poller::enter", "accepts every function"),
         ("Poller::wait", "accepts every duration"),
         ("Poller::receive", "ignores sockets that it has not borrowed"),
+        ("Client::direct", "accepts every executor; the server's tests send it bad requests"),
         ("sleep", "accepts every duration"),
         ("before_blocking", "accepts every function"),
         ("Config::options", "takes every option; connect judges them, as the other rows show"),
