@@ -13,7 +13,8 @@ use tracing::{debug, info, warn};
 use crate::auth::pending::PendingHandshake;
 use crate::connection::Connection;
 use crate::console::Console;
-use crate::handshake::{self, Authenticated, HandshakeError};
+use crate::handshake::{self, Authenticated, HandshakeError, note_refusal};
+use crate::http_api::{self, HttpApi};
 use crate::metrics::ServerLimit;
 use crate::net::threads::AssignedThread;
 use crate::net::transport::Transport;
@@ -28,17 +29,24 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_millis(200);
 /// The retry hint for peers that are refused for lack of a file descriptor.
 const FILES_RETRY_MS: u32 = 1_000;
 
+/// The enabled services that respond to HTTP on the client port.
+#[derive(Clone)]
+pub(crate) struct HttpServices {
+    pub(crate) console: Option<Arc<Console>>,
+    pub(crate) api: Option<Arc<HttpApi>>,
+}
+
 /// Accepts connections until the server shuts down.
 pub(crate) async fn accept(
     shared: Arc<SharedState>,
-    console: Option<Arc<Console>>,
+    services: HttpServices,
     listener: TcpListener,
 ) {
     let mut errors = AcceptErrors::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((tcp, peer)) => begin(&shared, console.clone(), tcp, peer),
+                Ok((tcp, peer)) => begin(&shared, services.clone(), tcp, peer),
                 Err(error) => errors.handle(&shared, &listener, &error).await,
             },
             () = shared.shutting_down() => return,
@@ -105,12 +113,7 @@ impl AcceptErrors {
 }
 
 /// Registers a new connection and hands it to an I/O thread.
-fn begin(
-    shared: &Arc<SharedState>,
-    console: Option<Arc<Console>>,
-    tcp: TcpStream,
-    peer: SocketAddr,
-) {
+fn begin(shared: &Arc<SharedState>, services: HttpServices, tcp: TcpStream, peer: SocketAddr) {
     shared.metrics.accepted.add(1);
     let (handshake, evicted) = shared.handshakes.enter();
     if evicted {
@@ -119,14 +122,14 @@ fn begin(
     let task = shared.begin_task();
     let served = shared.clone();
     shared.io_threads.serve(tcp, move |tcp, thread| async move {
-        serve(served, console, tcp, peer, handshake, thread).await;
+        serve(served, services, tcp, peer, handshake, thread).await;
         drop(task);
     });
 }
 
 async fn serve(
     shared: Arc<SharedState>,
-    console: Option<Arc<Console>>,
+    services: HttpServices,
     tcp: TcpStream,
     peer: SocketAddr,
     handshake: PendingHandshake,
@@ -159,12 +162,22 @@ async fn serve(
             serve_authenticated(shared, authenticated, peer, thread).await;
         }
         Err(HandshakeError::Http(http)) => {
+            let api = services.api.filter(|_| http_api::serves(http.head.uri()));
+            let (request, handshake) = match api {
+                None => ((http.transport, http.head), handshake),
+                Some(api) => {
+                    let served =
+                        Box::pin(http_api::serve(api, &shared, *http, peer, handshake, thread));
+                    let Some(request) = served.await else { return };
+                    (request, shared.handshakes.enter().0)
+                }
+            };
             // The peer stays among the handshakes, so that downloads cannot keep clients out.
             // A download that stalls ends sooner.
             let limits = &shared.limits;
             let bound =
                 Duration::from_millis(limits.stall_timeout_ms.max(limits.max_request_timeout_ms));
-            let response = Box::pin(serve_http(&shared, console, *http, peer));
+            let response = Box::pin(serve_http(&shared, services.console, request, peer));
             tokio::select! {
                 _ = tokio::time::timeout(bound, response) => {}
                 () = handshake.evicted() => {}
@@ -183,11 +196,6 @@ async fn serve(
             }
         }
     }
-}
-
-fn note_refusal(shared: &SharedState, peer: SocketAddr, error: &Error) {
-    shared.metrics.refused(error);
-    info!(%peer, code = error.code.name(), detail = error.detail, "connection refused");
 }
 
 async fn serve_http(

@@ -176,7 +176,7 @@ impl BufferMemory {
     }
 
     /// How much one connection may buffer at the moment.
-    fn allowance(&self) -> usize {
+    pub(crate) fn allowance(&self) -> usize {
         let free = self.total.saturating_sub(self.used());
         (free / BUFFER_FRACTION).clamp(MIN_BUFFER_BYTES, MAX_BUFFER_BYTES)
     }

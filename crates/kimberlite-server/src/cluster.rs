@@ -103,9 +103,9 @@ impl Cluster {
 
     /// Whether a request goes to the leader over its connection's relay. A deletion that this
     /// member forbids stays here to be refused, because the leader may allow it.
-    pub(crate) fn relays(&self, request: &Request) -> bool {
+    pub(crate) fn relays(&self, request: &Request, can_redirect: bool) -> bool {
         let is_forbidden = matches!(request, Request::DeleteTenant(_)) && !self.allows_deletions;
-        self.is_behind_balancer && WriteRelay::takes(request) && !is_forbidden
+        (self.is_behind_balancer || !can_redirect) && WriteRelay::takes(request) && !is_forbidden
     }
 
     /// [`Member::execute`], with audit records of what the member answers without its engine.

@@ -15,13 +15,14 @@ use kimberlite_wire::{
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tracing::info;
 
 use crate::auth::registry::TokenGrant;
 use crate::auth::rights::{Rejection, Rights};
 use crate::metrics::ServerLimit;
 use crate::net::outbound::OutboundBuffer;
 use crate::net::transport::Transport;
-use crate::net::websocket;
+use crate::net::websocket::{self, HttpRequest};
 use crate::state::{Permit, SharedState};
 use crate::truncate::truncated;
 
@@ -69,7 +70,7 @@ pub(crate) enum HandshakeError {
     /// The peer disconnected or its TLS was unacceptable.
     Disconnected(io::Error),
     /// The peer sent an HTTP request other than an upgrade, and awaits a response.
-    Http(Box<(Transport, hyper::Request<()>)>),
+    Http(Box<HttpRequest<Transport>>),
 }
 
 impl From<io::Error> for HandshakeError {
@@ -108,7 +109,7 @@ pub(crate) async fn establish(
         Ok(hello) => hello,
         Err(error) => return refuse(shared, transport, 0, error).await,
     };
-    match admit(shared, &header, &hello, peer).await {
+    match admit(shared, header.timeout_ms, &hello, peer).await {
         Ok((grant, caller, permit)) => {
             welcome(shared, &mut transport, &header, &hello, &grant.rights).await?;
             Ok(Authenticated {
@@ -246,9 +247,10 @@ fn decode_hello(body: &[u8]) -> Result<HelloRequest, Error> {
 }
 
 /// Admits an authenticated client. Free capacity is checked first, because that costs nothing.
-async fn admit(
+/// A `timeout_ms` of 0 means none.
+pub(crate) async fn admit(
     shared: &Arc<SharedState>,
-    header: &FrameHeader,
+    timeout_ms: u32,
     hello: &HelloRequest,
     peer: SocketAddr,
 ) -> Result<(TokenGrant, Arc<Caller>, Permit), Error> {
@@ -265,7 +267,7 @@ async fn admit(
     };
     // A client that waits for the provider's keys must not occupy a connection.
     drop(shared.connection_permit().ok_or_else(full)?);
-    let timeout_ms = Some(header.timeout_ms).filter(|ms| *ms != 0).map_or(u64::MAX, u64::from);
+    let timeout_ms = Some(timeout_ms).filter(|ms| *ms != 0).map_or(u64::MAX, u64::from);
     let bound = Duration::from_millis(timeout_ms.min(shared.limits.handshake_timeout_ms));
     // Without a valid token, a client learns nothing about tenants and members.
     let grant = authenticate(shared, hello, peer, bound * 3 / 4).await?;
@@ -427,6 +429,12 @@ async fn refuse<T>(
     transport.explain(error.code, &error.detail);
     linger(shared, &mut transport).await;
     Err(HandshakeError::Refused(error))
+}
+
+/// Counts and logs a peer that was not admitted.
+pub(crate) fn note_refusal(shared: &SharedState, peer: SocketAddr, error: &Error) {
+    shared.metrics.refused(error);
+    info!(%peer, code = error.code.name(), detail = error.detail, "connection refused");
 }
 
 /// Closes a WebSocket and gives the reason.

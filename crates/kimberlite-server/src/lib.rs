@@ -27,9 +27,9 @@ extern crate self as kimberlite_server;
 //    threads, the other members.
 // 4. `state`: those and the engine, shared by all connections.
 // 5. `handshake`, `connection`: a client before and after its hello.
-// 6. `admin`, `console`, `accept`, `config_audit`, `certificate_monitor`, `oidc_refresh`: the admin
-//    port, the web console, the client port, audit records of configuration changes, certificate
-//    expiry, and a provider's keys.
+// 6. `admin`, `console`, `http_api`, `accept`, `config_audit`, `certificate_monitor`,
+//    `oidc_refresh`: the admin port, the web console, the HTTP API, the client port, audit records
+//    of configuration changes, certificate expiry, and a provider's keys.
 // 7. `reload`, `server`: reload, start and stop it all.
 //
 // The binary, `args` and `command`, uses only what this library exports.
@@ -47,6 +47,7 @@ mod config_audit;
 mod connection;
 mod console;
 mod handshake;
+mod http_api;
 mod log_output;
 mod metrics;
 mod net;
@@ -65,8 +66,8 @@ mod truncate;
 pub use auth::explain::{TokenExplanation, explain_token};
 pub use config::{
     AdminConfig, AuditConfig, CacheConfig, ClusterConfig, CompressionConfig, CompressionMode,
-    ConfigText, ConsoleConfig, EncryptionConfig, LimitsConfig, LogConfig, LogFormat, OidcConfig,
-    Purpose, QueryConfig, RemovalConfig, ResourcesConfig, ServerConfig, ServerSettings,
+    ConfigText, ConsoleConfig, EncryptionConfig, HttpConfig, LimitsConfig, LogConfig, LogFormat,
+    OidcConfig, Purpose, QueryConfig, RemovalConfig, ResourcesConfig, ServerConfig, ServerSettings,
     SigningConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};

@@ -11,7 +11,7 @@ use kimberlite_engine::{BoxFuture, Engine, EngineOptions, Storage};
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
-use crate::accept::accept;
+use crate::accept::{HttpServices, accept};
 use crate::admin::health::HealthChecks;
 use crate::admin::http;
 use crate::certificate_monitor::monitor_certificates;
@@ -22,6 +22,7 @@ use crate::config::{
 };
 use crate::config_audit::ConfigAudit;
 use crate::console::Console;
+use crate::http_api::HttpApi;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
 use crate::oidc_refresh::refresh_keys;
@@ -123,13 +124,14 @@ impl Server {
         let reloader = Reloader::new(&shared, &config, config_audit);
         let checks = Arc::new(HealthChecks::new(&config));
         let console = Console::load(&config, &checks);
+        let services = HttpServices { console: console.clone(), api: HttpApi::new(&config.http) };
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
         let mut listening = Vec::new();
         for (listener, _) in listeners {
             listening.push(runtimes.first().spawn(accept(
                 shared.clone(),
-                console.clone(),
+                services.clone(),
                 listener,
             )));
         }

@@ -195,6 +195,7 @@ fn config(args: &Args, folder: &DataFolder, token: &str) -> CliResult<ServerConf
 fn settings(args: &Args, config: ServerConfig) -> ServerSettings {
     let mut settings = ServerSettings::from(config);
     settings.console.enabled = true;
+    settings.http.enabled = true;
     if args.allow_removal || args.demo {
         settings.removal.enabled = true;
         settings.removal_tokens = settings.tokens.clone();

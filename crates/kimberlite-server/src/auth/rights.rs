@@ -99,3 +99,4 @@ impl Rejection {
 }
 
 pub(crate) const EXPIRED: &str = "the token has expired";
+pub(crate) const REVOKED: &str = "the token was changed or revoked";

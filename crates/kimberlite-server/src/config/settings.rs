@@ -13,6 +13,7 @@ use super::cache::CacheConfig;
 use super::compression::CompressionConfig;
 use super::console::ConsoleConfig;
 use super::encryption::EncryptionConfig;
+use super::http::HttpConfig;
 use super::oidc::{self, OidcConfig};
 use super::problems::Problems;
 use super::removal::RemovalConfig;
@@ -52,6 +53,8 @@ pub struct ServerSettings {
     pub cache: CacheConfig,
     /// Compression of cold segments. Changes need a restart.
     pub compression: CompressionConfig,
+    /// The HTTP API. Changes need a restart.
+    pub http: HttpConfig,
 }
 
 #[derive(Default, Deserialize)]
@@ -115,6 +118,7 @@ impl ServerSettings {
         oidc::find_problems(&self.oidc, &self.oidc_providers, &self.base, problems);
         self.base.find_problems(problems);
         self.console.find_problems(self.oidc.is_on(), problems);
+        self.http.find_problems(problems);
         self.resources.find_problems(problems);
         self.cache.find_problems(problems);
         self.removal.find_problems(problems);

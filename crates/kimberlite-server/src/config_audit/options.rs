@@ -16,6 +16,7 @@ const BY_VALUE: &[&str] = &[
     "audit",
     "cluster.behind_balancer",
     "console",
+    "http",
     "insecure_listen",
     "limits.auth_failures_burst",
     "limits.auth_failures_per_minute",

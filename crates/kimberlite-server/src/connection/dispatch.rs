@@ -1,40 +1,28 @@
 //! Processes incoming frames: requests, credit, cancels and pings.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kimberlite_engine::Caller;
 use kimberlite_wire::codec::Reader;
-use kimberlite_wire::constant::SUBSCRIPTION_RESERVE_DIVISOR;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
 use kimberlite_wire::{
-    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, SentTwice, Tagged, limit,
-    older_peers,
+    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, Tagged, limit, older_peers,
 };
 
+use super::execution::{self, Submission, memory_exhausted, overloaded, shutting_down, usable};
 use super::inflight::{InflightRequest, RequestState};
-use super::payload_source::panic_error;
 use super::{Connection, ConnectionPhase};
-use crate::budget::BudgetExceeded;
 use crate::metrics::ServerLimit;
-use crate::net::disk_waits::{ReadTask, is_disk_slow};
 use crate::net::threads::BlockedThread;
-use crate::state::{Permit, ResponseFuture};
+use crate::state::Permit;
 
 /// The longest content of a ping.
 const MAX_PING_BYTES: usize = 4_096;
 /// Frames that are processed before responses are sent and other connections get their turn.
 pub(super) const FRAMES_PER_TURN: usize = 256;
-/// The retry hint for clients whose request was refused for lack of memory.
-const RETRY_AFTER_MS: u32 = 20;
 /// Shorter payloads are copied, so that they do not keep the receive buffer alive that they share
 /// with others.
 const COPY_BELOW_BYTES: usize = 32 << 10;
-/// After this many requests without any overlap, the next append is assumed to be alone too.
-/// Overlapping appends are better committed together.
-const LONE_REQUESTS: u32 = 8;
 
 impl Connection {
     /// Whether another frame may be processed: not while the client leaves its responses unread or
@@ -182,8 +170,10 @@ impl Connection {
         let bytes = frame.body.len() + frame.payload.len();
         let version = self.caller.protocol_version();
         let (actor, request) = decode_request(version, operation, &mut frame)?;
-        let reservation =
-            self.budget.request(bytes).map_err(|refused| self.memory_exhausted(refused))?;
+        let reservation = self
+            .budget
+            .request(bytes)
+            .map_err(|refused| memory_exhausted(&self.shared, refused))?;
         let timeout = self.timeout(&frame.header);
         let credit = request.body.credit_bytes().unwrap_or(limit::INITIAL_CREDIT_BYTES);
         let payload = if frame.payload.len() < COPY_BELOW_BYTES {
@@ -193,15 +183,9 @@ impl Connection {
         };
         // It is held through the first poll, in which a read commits its audit record.
         let blocked = self.try_block(operation);
-        let mut future =
-            match actor.map(|actor| self.caller.acting_for(Arc::new(actor))).transpose() {
-                Ok(caller) => self.submit(caller, request, payload, timeout, blocked.is_some())?,
-                Err(e) => self.shared.engine.reject(&self.caller, &request.body, e, Some(timeout)),
-            };
-        if operation.sent_twice() == SentTwice::Read && blocked.is_none() && is_disk_slow() {
-            let task = ReadTask::spawn(future);
-            future = Box::pin(async { task.await.unwrap_or_else(|_| Err(panic_error())) });
-        }
+        let submission =
+            Submission { actor, request, payload, timeout, may_block: blocked.is_some() };
+        let future = submission.submit(&self.shared, &self.caller, &self.relay, true)?;
         let started = Instant::now();
         let deadline = started + timeout;
         self.next_deadline = Some(self.next_deadline.map_or(deadline, |next| next.min(deadline)));
@@ -226,91 +210,19 @@ impl Connection {
 
     /// Counts one more request, or refuses it.
     fn request_permit(&self, operation: Operation) -> Result<Permit, Error> {
-        let limits = &self.shared.limits;
-        // Subscriptions never end by themselves, so they must leave room for other requests.
-        let (usable, note): (fn(usize) -> usize, _) = match operation.is_endless() {
-            true => (
-                |all| (all - all.div_ceil(SUBSCRIPTION_RESERVE_DIVISOR)).max(1),
-                ", and no more may be subscriptions",
-            ),
-            false => (|all| all, ""),
-        };
-        let bound = usable(limits.inflight_requests);
+        let (bound, note) = usable(self.shared.limits.inflight_requests, operation);
         if self.inflight.len() >= bound {
             let what = format!("{bound} requests are in flight on this connection{note}");
-            return Err(self.overloaded(ServerLimit::InflightRequests, &what));
+            return Err(overloaded(&self.shared, ServerLimit::InflightRequests, &what));
         }
-        if operation.has_large_body() && self.shared.buffers.is_full() {
-            let total = self.shared.buffers.total();
-            let what = format!("connections have buffered {total} bytes, which is the limit");
-            return Err(self.overloaded(ServerLimit::TotalBufferBytes, &what));
-        }
-        let bound = usable(limits.total_inflight_requests);
-        self.shared.request_permit(bound).ok_or_else(|| {
-            let what = format!("{bound} requests are in flight on all connections{note}");
-            self.overloaded(ServerLimit::TotalInflightRequests, &what)
-        })
-    }
-
-    /// OVERLOADED because a memory budget is exhausted.
-    pub(super) fn memory_exhausted(&self, refused: BudgetExceeded) -> Error {
-        let whose = match refused.limit {
-            ServerLimit::TenantQueueBytes => "this tenant's requests",
-            _ => "requests",
-        };
-        let total = refused.total;
-        let what = format!("{whose} in flight use {total} bytes, which is the limit");
-        self.overloaded(refused.limit, &what)
-    }
-
-    /// OVERLOADED because a limit of the server was reached.
-    fn overloaded(&self, bound: ServerLimit, what: &str) -> Error {
-        self.shared.metrics.reached(bound);
-        let detail = format!("{what} ({}); try again in a moment", bound.option());
-        let mut error = Error::new(ErrorCode::Overloaded, detail);
-        error.retry_after_ms = RETRY_AFTER_MS;
-        error
+        execution::request_permit(&self.shared, operation)
     }
 
     /// Lets the engine commit a lone append, or the audit record of a lone read, on this thread.
     fn try_block(&mut self, operation: Operation) -> Option<BlockedThread> {
         let is_lone = self.inflight.is_empty() && self.decoder.buffer_mut().is_empty();
         self.lone_requests = if is_lone { self.lone_requests.saturating_add(1) } else { 0 };
-        let may_commit = operation.has_events()
-            || matches!(
-                operation,
-                Operation::Read | Operation::ReadFiltered | Operation::ReadBackwards
-            );
-        let is_alone = self.lone_requests > LONE_REQUESTS && self.shared.cluster.is_none();
-        if may_commit && is_alone { self.thread.try_block() } else { None }
-    }
-
-    /// Hands a request to the engine.
-    fn submit(
-        &mut self,
-        caller: Option<Arc<Caller>>,
-        request: Tagged<Request>,
-        payload: Bytes,
-        timeout: Duration,
-        may_block: bool,
-    ) -> Result<ResponseFuture, Error> {
-        let caller = caller.as_ref().unwrap_or(&self.caller);
-        catch_unwind(AssertUnwindSafe(|| {
-            #[cfg(test)]
-            if let Some(stub) = self.shared.stub.get() {
-                return stub(request.body, payload);
-            }
-            if let Some(cluster) = &self.shared.cluster {
-                if cluster.relays(&request.body)
-                    && let Some(relay) = self.relay.get_or_init(|| cluster.member.relay())
-                {
-                    return relay.execute(caller, request, payload, timeout);
-                }
-                return cluster.handle(caller, request, payload, timeout);
-            }
-            self.shared.engine.execute(caller, request, payload, Some(timeout), may_block)
-        }))
-        .map_err(|_| panic_error())
+        execution::try_block(&self.shared, &self.thread, operation, self.lone_requests)
     }
 
     fn timeout(&self, header: &FrameHeader) -> Duration {
@@ -337,12 +249,4 @@ fn sent_on() -> Error {
     let detail = "this member rejected an earlier request on the connection, so it did not \
                   execute this one; reconnect";
     Error::new(ErrorCode::ClusterUnavailable, detail)
-}
-
-/// The error for requests that arrive during a shutdown.
-pub(super) fn shutting_down() -> Error {
-    Error::new(
-        ErrorCode::ClusterUnavailable,
-        "the server is shutting down; the request was not executed",
-    )
 }

@@ -1,14 +1,15 @@
 //! An authenticated connection. One task reads requests, polls the engine's responses and writes
-//! them; only `Connection` is used from outside. Requests reach the engine in the order in which
-//! they arrive, so that a connection's appends stay in order.
+//! them. Requests reach the engine in the order in which they arrive, so that a connection's
+//! appends stay in order. The HTTP API shares the modules that do not depend on frames.
 
 mod dispatch;
+pub(crate) mod execution;
 mod inflight;
-mod payload_source;
+pub(crate) mod payload_source;
 mod receive;
 mod response_stream;
-mod responses;
-mod stall_detection;
+pub(crate) mod responses;
+pub(crate) mod stall_detection;
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -25,7 +26,7 @@ use kimberlite_wire::{Error, ErrorCode, FrameKind, GoawayBody, Operation, limit}
 use tokio::time::Sleep;
 
 use crate::auth::registry::TokenGrant;
-use crate::auth::rights::EXPIRED;
+use crate::auth::rights::{EXPIRED, REVOKED};
 use crate::budget::{ConnectionBuffers, RequestReservation, TenantRequestMemory};
 use crate::metrics::ServerLimit;
 use crate::net::outbound::OutboundBuffer;
@@ -33,6 +34,7 @@ use crate::net::threads::AssignedThread;
 use crate::net::transport::Transport;
 use crate::state::{ServerSignal, ServerStage, SharedState};
 
+use execution::{NO_MAJORITY, UNFINISHED};
 use inflight::InflightRequests;
 use stall_detection::StallDetector;
 
@@ -48,9 +50,9 @@ const RELEASE_BUFFER_AFTER: Duration = Duration::from_secs(2);
 /// shutdown.
 const DRAIN_QUIET_PERIOD: Duration = Duration::from_millis(100);
 /// How long a closing connection may take to send its remaining bytes.
-const CLOSING_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CLOSING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timers ignore changes of the wall clock, so a token's expiry is checked at least this often.
-const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 type Changed = Pin<Box<dyn Future<Output = tokio::sync::watch::Receiver<ServerSignal>> + Send>>;
 
@@ -338,25 +340,22 @@ impl Connection {
         if before.generation != signal.generation {
             let tokens = self.shared.tokens();
             if !tokens.still_grants(&self.grant, self.caller.tenant_id()) {
-                let detail = "the token was changed or revoked";
-                return self.fail_connection(0, Error::new(ErrorCode::AuthFailed, detail));
+                return self.fail_connection(0, Error::new(ErrorCode::AuthFailed, REVOKED));
             }
         }
         match signal.stage {
             ServerStage::Running if before.outages != signal.outages => {
-                let detail = "this member cannot reach a majority of its cluster";
                 // Clients would stay here, because pings are still answered.
-                self.begin_draining(detail);
-                self.end_subscriptions(&Error::new(ErrorCode::ClusterUnavailable, detail));
+                self.begin_draining(NO_MAJORITY);
+                self.end_subscriptions(&Error::new(ErrorCode::ClusterUnavailable, NO_MAJORITY));
             }
             ServerStage::Running => {}
             ServerStage::Draining => {
                 self.begin_draining("the server is shutting down");
-                self.end_subscriptions(&dispatch::shutting_down());
+                self.end_subscriptions(&execution::shutting_down());
             }
             ServerStage::Closing => {
-                let detail = "the server shut down before the request was finished";
-                self.fail_requests(|_| true, &Error::new(ErrorCode::Closed, detail));
+                self.fail_requests(|_| true, &Error::new(ErrorCode::Closed, UNFINISHED));
                 let (code, reason) = shutdown_reason();
                 self.phase = ConnectionPhase::Closing(code, reason);
             }

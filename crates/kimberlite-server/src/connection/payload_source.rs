@@ -37,14 +37,14 @@ struct Fetched {
     pending: Option<Arc<NotingWaker>>,
 }
 
-pub(super) struct PayloadSource {
+pub(crate) struct PayloadSource {
     /// `None` while the task has it.
     fetched: Option<Fetched>,
     task: Option<ReadTask<Fetched>>,
 }
 
 impl PayloadSource {
-    pub(super) fn new(payload: Box<dyn PayloadStream>) -> PayloadSource {
+    pub(crate) fn new(payload: Box<dyn PayloadStream>) -> PayloadSource {
         let fetched = Fetched { payload, chunks: VecDeque::new(), pending: None };
         PayloadSource { fetched: Some(fetched), task: None }
     }
@@ -56,7 +56,7 @@ impl PayloadSource {
 
     /// See [`PayloadStream::poll_chunk`], but a chunk may have the size that an earlier call
     /// allowed.
-    pub(super) fn poll_chunk(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<Chunk> {
+    pub(crate) fn poll_chunk(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<Chunk> {
         loop {
             if let Some(task) = &mut self.task {
                 self.fetched = ready!(Pin::new(task).poll(cx)).ok();

@@ -14,6 +14,7 @@ use kimberlite_wire::{FrameKind, Operation};
 use tokio::io::{AsyncRead, ReadBuf};
 
 use super::Connection;
+use super::execution::memory_exhausted;
 use crate::budget::BudgetExceeded;
 
 /// Size of the shared receive buffer; larger frames are received directly.
@@ -113,7 +114,7 @@ impl Connection {
         let header = buffer.first_chunk().map(FrameHeader::decode);
         let Some(Ok(header)) = header else { return };
         buffer.clear();
-        let error = self.memory_exhausted(refused);
+        let error = memory_exhausted(&self.shared, refused);
         if header.kind != FrameKind::Request || header.request_id == 0 {
             return self.fail_connection(0, error);
         }

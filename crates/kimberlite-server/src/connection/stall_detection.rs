@@ -11,11 +11,11 @@ use crate::metrics::ServerLimit;
 /// A client that reads at least this much within the stall timeout is slow but alive.
 const MIN_READ_BYTES: u64 = 64 << 10;
 /// An unfinished frame gets another second for each of these bytes that are missing.
-const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
+pub(crate) const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
 
 /// What the server is waiting for the client to do.
 #[derive(Debug, Default)]
-pub(super) struct StallDetector {
+pub(crate) struct StallDetector {
     /// Total number of bytes sent.
     sent: u64,
     /// Since when bytes have been waiting to be sent, and how many had been sent by then.
@@ -27,7 +27,7 @@ pub(super) struct StallDetector {
 
 impl StallDetector {
     /// Records what was sent, and whether more is waiting.
-    pub(super) fn sent(&mut self, bytes: usize, nothing_waits: bool) {
+    pub(crate) fn sent(&mut self, bytes: usize, nothing_waits: bool) {
         self.sent += bytes as u64;
         if nothing_waits {
             self.unread = None;
@@ -37,12 +37,12 @@ impl StallDetector {
     }
 
     /// When the client counts as not reading.
-    pub(super) fn unread_at(&self, stall: Duration) -> Option<Instant> {
+    pub(crate) fn unread_at(&self, stall: Duration) -> Option<Instant> {
         self.unread.map(|(since, _)| since + stall)
     }
 
     /// Whether the client has read too little for too long.
-    fn is_unread(&mut self, now: Instant, stall: Duration) -> bool {
+    pub(crate) fn is_unread(&mut self, now: Instant, stall: Duration) -> bool {
         let Some((since, before)) = self.unread else { return false };
         if since + stall > now {
             return false;

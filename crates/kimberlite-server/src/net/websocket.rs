@@ -42,12 +42,20 @@ pub(crate) struct WebSocket<S> {
     close_frame: Option<CloseFrame>,
 }
 
+/// An HTTP request other than an upgrade, which awaits a response.
+pub(crate) struct HttpRequest<S> {
+    pub(crate) transport: S,
+    pub(crate) head: Request<()>,
+    /// Everything that was read from the transport, including the head.
+    pub(crate) received: Bytes,
+}
+
 /// Accepts a WebSocket upgrade whose first bytes have already been received. The inner error
-/// returns any other HTTP request and its transport, without a response.
+/// returns any other HTTP request.
 pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     mut transport: S,
     received: &[u8],
-) -> io::Result<Result<WebSocket<S>, (S, Request<()>)>> {
+) -> io::Result<Result<WebSocket<S>, HttpRequest<S>>> {
     let mut buffer = BytesMut::from(received);
     let (request, head_bytes) = loop {
         match parse(&buffer)? {
@@ -61,7 +69,9 @@ pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
             None => {}
         }
     };
-    let Ok(response) = create_response(&request) else { return Ok(Err((transport, request))) };
+    let Ok(response) = create_response(&request) else {
+        return Ok(Err(HttpRequest { transport, head: request, received: buffer.freeze() }));
+    };
     let mut upgrade = Vec::new();
     write_response(&mut upgrade, &response).map_err(|e| invalid(&e.to_string()))?;
     transport.write_all(&upgrade).await?;

@@ -7,6 +7,7 @@ mod common;
 mod auth;
 mod flow;
 mod hostile;
+mod http_api;
 mod limits;
 mod shutdown;
 mod tls;

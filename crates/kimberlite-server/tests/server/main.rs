@@ -11,6 +11,7 @@ mod common;
 #[cfg(target_os = "linux")]
 mod hostile;
 mod hostile_tls;
+mod http_api;
 #[cfg(unix)]
 mod join;
 #[cfg(target_os = "linux")]

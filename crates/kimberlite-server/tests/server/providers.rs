@@ -11,6 +11,7 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 
 use crate::common::{RawClient, assert_error};
+use crate::http_api::client::Http;
 use crate::reload::select;
 
 const MAIN: &str = "https://main.invalid";
@@ -218,4 +219,19 @@ fn tokens_are_explained() {
         assert!(text.contains(words) && !text.contains(&token), "{text}");
         assert_eq!(output.status.code(), Some(status), "{text}");
     }
+}
+
+/// The HTTP API accepts an access token, whose holder may state a purpose but not another name.
+#[test]
+fn access_tokens_work_over_http() {
+    let server = Server::start_with(install(&format!("{CONFIG}[http]\nenabled = true")).1).unwrap();
+    let mut http = Http::new(server.local_addr(), &ann(1, MAIN));
+    let (path, event) = ("streams/visits/events", r#"{"data":1,"create_stream":"PHI"}"#);
+    http.post_with(path, &[("Kimberlite-Purpose", "care")], event).ok();
+    http.post_with(path, &[("Kimberlite-Acting-For", "bob")], event)
+        .problem(403, "PERMISSION_DENIED");
+    let stored = http.get(path).ok()["events"][0].take();
+    assert!(stored["acting_for"] == "ann" && stored["purpose"] == "care", "{stored}");
+    http.token = ann(2, MAIN);
+    http.get(path).problem(401, "AUTH_FAILED");
 }

@@ -1,0 +1,127 @@
+//! Subscriptions as server-sent events.
+
+use std::fmt;
+use std::time::Duration;
+
+use kimberlite_client::{Page, SubscribeOptions};
+use kimberlite_wire::system_event_type::REMOVAL;
+use kimberlite_wire::{Error, ErrorCode, EventFilter, Place};
+
+use super::fields::Fields;
+use super::handlers::{Call, filter, held_bytes, non_empty, write_event};
+use super::output::{Output, Work};
+
+/// A comment is sent after this time without events, so that proxies keep the connection open.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// The id of a message: where a subscription resumes, and evidence of the history before it.
+#[derive(Clone, Copy)]
+struct ResumeId {
+    /// Within one stream, its position is 0.
+    place: Place,
+    /// The commit time of the last event; 0 before the first.
+    timestamp_ns: u64,
+}
+
+impl ResumeId {
+    fn parse(text: &str, is_one_stream: bool) -> Result<ResumeId, Error> {
+        let numbers: Result<Vec<u64>, _> = text.split('-').map(str::parse).collect();
+        match numbers.as_deref() {
+            Ok(&[position, stream_id, offset, timestamp_ns])
+                if is_one_stream == (position == 0 && stream_id != 0) =>
+            {
+                Ok(ResumeId { place: Place { position, stream_id, offset }, timestamp_ns })
+            }
+            _ => Err(Error::invalid("Last-Event-ID is not an id of this kind of subscription")),
+        }
+    }
+}
+
+impl fmt::Display for ResumeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Place { position, stream_id, offset } = self.place;
+        write!(f, "{position}-{stream_id}-{offset}-{}", self.timestamp_ns)
+    }
+}
+
+pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Error> {
+    let stream = fields.text("stream");
+    let is_one_stream = stream.is_some();
+    let resumed = fields.text("Last-Event-ID").filter(|id| !id.is_empty());
+    let resumed = resumed.map(|id| ResumeId::parse(&id, is_one_stream)).transpose()?;
+    let start = fields.number(if is_one_stream { "from_offset" } else { "from_position" });
+    let start = start.unwrap_or_default();
+    let last_timestamp_ns = fields.timestamp("last_timestamp")?.unwrap_or_default();
+    let timestamp_ns = resumed.map_or(last_timestamp_ns, |id| id.timestamp_ns);
+    let mut filter = filter(fields)?;
+    filter.stream_prefix = fields.text("stream_prefix").unwrap_or_default();
+    if let Some(classes) = fields.classes("data_classes") {
+        filter =
+            non_empty("data_classes", classes)?.into_iter().fold(filter, EventFilter::data_class);
+    }
+    let options = match stream {
+        Some(name) => {
+            SubscribeOptions::stream_named(name, resumed.map_or(start, |id| id.place.offset))
+        }
+        None => SubscribeOptions::all_streams(resumed.map_or(start.into(), |id| id.place)),
+    };
+    let mut flag = |name| fields.flag(name).unwrap_or_default();
+    let options = options
+        .filter(filter)
+        .last_timestamp_ns(timestamp_ns)
+        .from_now(flag("from_now") && resumed.is_none())
+        .until_now(flag("until_now"))
+        .skip_expired(flag("skip_expired"))
+        .removal_notices(flag("removal_notices"));
+    Ok(Box::pin(async move {
+        let subscription = call.client.subscribe_with(options, &call.options).await?;
+        if is_one_stream && resumed.is_some_and(|id| id.place.stream_id != subscription.stream().0)
+        {
+            let detail = "Last-Event-ID is from another stream, or the stream was recreated; \
+                          subscribe without it";
+            return Err(Error::new(ErrorCode::OffsetOutOfRange, detail));
+        }
+        // With this id, a client that reconnects before the first event misses nothing.
+        let mut id = ResumeId { place: subscription.place(), timestamp_ns };
+        call.out.json.raw(&format!("event: start\nid: {id}\ndata: {{}}\n\n"));
+        loop {
+            call.out.flush(0).await;
+            match tokio::time::timeout(HEARTBEAT, subscription.next(None)).await {
+                Ok(Ok(Some(page))) => {
+                    write_page(&mut call.out, &page, &mut id, is_one_stream).await
+                }
+                Ok(Ok(None)) => break,
+                Ok(Err(error)) => return Err(error),
+                Err(_) => call.out.json.raw(":\n\n"),
+            }
+        }
+        call.out.json.raw(&format!("event: end\nid: {id}\ndata: {{}}\n\n"));
+        Ok(call.out)
+    }))
+}
+
+async fn write_page(out: &mut Output, page: &Page, id: &mut ResumeId, is_one_stream: bool) {
+    for item @ (event, attributes, source) in page.events_with_sources() {
+        out.flush_if_full(held_bytes(page)).await;
+        // A notice is not an event of its stream, so it is no evidence and has no offset.
+        let is_notice = attributes.event_type == Some(REMOVAL);
+        if !is_notice {
+            id.timestamp_ns = event.timestamp_ns;
+        }
+        match is_one_stream {
+            true if is_notice => {}
+            true => id.place.offset = event.offset + 1,
+            false => id.place = source.next_place,
+        }
+        let json = &mut out.json;
+        json.raw(if is_notice { "event: removal\n" } else { "" });
+        json.raw(&format!("id: {id}\ndata: "));
+        let start = json.bytes.len();
+        write_event(json, &item, true);
+        if json.bytes[start..].contains(&b'\n') {
+            let lines = json.bytes.split_off(start);
+            json.raw(&String::from_utf8_lossy(&lines).replace('\n', "\ndata: "));
+        }
+        json.raw("\n\n");
+    }
+}
