@@ -59,6 +59,8 @@ pub enum Experiment {
     Follow,
     /// Four workers of a group versus one.
     Workers,
+    /// Server CPU per command over HTTP versus the native protocol.
+    Http,
     /// Starts, memory and cold reads against the size of the log; writes 20 GB.
     Logs,
     /// Three members beside a single node and other clusters, near each other and far apart.

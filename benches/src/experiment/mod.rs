@@ -12,6 +12,8 @@ mod encryption;
 pub mod everyday;
 mod follow;
 mod grants;
+#[cfg(target_os = "linux")]
+mod http;
 mod index;
 mod join;
 mod load;
@@ -71,6 +73,8 @@ pub enum Experiment {
     Follow,
     /// Four workers of a group versus one.
     Workers,
+    /// Server CPU per command over HTTP versus the native protocol.
+    Http,
     /// Startup, memory and cold reads by the size of the log.
     Logs,
     /// Three members beside a single node and other clusters, near each other and far apart.
@@ -102,6 +106,7 @@ impl Experiment {
             | Experiment::Aged
             | Experiment::SqlJoins
             | Experiment::Compression
+            | Experiment::Http
             | Experiment::Years => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
             Experiment::Load => load::run(context),
@@ -120,6 +125,8 @@ impl Experiment {
             Experiment::Sdks => sdks::run(context),
             Experiment::Follow => follow::run(context),
             Experiment::Workers => workers::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Http => http::run(context),
             Experiment::Logs => logs::run(context),
             Experiment::Cluster => cluster::run(context),
             Experiment::Join => join::run(context),
