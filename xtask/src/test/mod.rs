@@ -2,6 +2,7 @@
 
 mod alerts;
 mod deny;
+mod http;
 mod oidc;
 mod parts;
 mod postgresql;

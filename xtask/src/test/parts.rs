@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PGXS, POSTGRES,
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGXS, POSTGRES,
     POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{alerts, deny, oidc, postgresql, proofs, vault, workflows};
+use super::{alerts, deny, http, oidc, postgresql, proofs, vault, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -116,6 +116,8 @@ pub static PARTS: &[Part] = {
         ]),
         part(Check, "sql-postgres", "SQL results compared with PostgreSQL's", python::sql_postgres)
             .needing(&[PYTHON, POSTGRES]),
+        part(Check, "http", "the HTTP API with curl, Chromium and schemathesis", http::test)
+            .needing(&[PYTHON, CURL, CHROMIUM]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),

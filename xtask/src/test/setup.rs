@@ -62,6 +62,8 @@ pub const WEBSOCKET: Toolchain = &[need("Node 20.10 or newer, or micromamba", ""
     .enabled_by("see https://nodejs.org/en/download or https://mamba.readthedocs.io")];
 pub const OPENSSL: Toolchain =
     &[need("OpenSSL's command, for certificates", "openssl", || exists("openssl"))];
+pub const CURL: Toolchain =
+    &[need("curl 7.82 or newer, and jq", "curl jq", || exists("curl") && exists("jq"))];
 pub const RPM: Toolchain = &[need("the tools for .deb and .rpm packages", "dpkg rpm cpio", || {
     !cfg!(target_os = "linux")
         || ["dpkg-deb", "rpmbuild", "rpm2cpio", "cpio"].into_iter().all(exists)
