@@ -174,6 +174,7 @@ def test_schemathesis(origin: str, tmp_path: Path) -> None:
         f"run {origin}/v1/openapi.json --checks {checks} --phases fuzzing --max-examples 25 "
         "--seed 1 --generation-database none --exclude-path-regex subscribe"
     )
-    program = Path(sys.executable).with_name("schemathesis")
-    command = [str(program), *flags.split(), "--header", f"Authorization: Bearer {TOKEN}"]
-    subprocess.run(command, cwd=tmp_path, env={**os.environ, "no_proxy": "*"}, check=True)
+    tool, header = os.environ["KIMBERLITE_SCHEMATHESIS"], f"Authorization: Bearer {TOKEN}"
+    command = [sys.executable, f"{tool}/bin/schemathesis", *flags.split(), "--header", header]
+    environment = {**os.environ, "PYTHONPATH": tool, "no_proxy": "*"}
+    subprocess.run(command, cwd=tmp_path, env=environment, check=True)
