@@ -106,7 +106,7 @@ func (d dollars) InexactFloat64() float64 {
 // Decimals keep their digits in both directions, and can be read as other numbers.
 func TestDecimals(t *testing.T) {
 	client := kimberlitetest.Open(t)
-	const cast, long = "SELECT CAST(? AS DECIMAL(38, 2))", "-123456789012345678901234567890.12"
+	const cast, long = "SELECT decimal(?, 38, 2)", "-123456789012345678901234567890.12"
 	exact, _ := new(big.Rat).SetString(long)
 	expect(t, client, any(long), cast, exact)
 	expect(t, client, long, cast, dollars(long))

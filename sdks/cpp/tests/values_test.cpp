@@ -217,7 +217,7 @@ TEST_F(ValuesTest, JsonHasTheValues) {
 
 // A decimal is read as its digits, or as a number.
 TEST_F(ValuesTest, Decimals) {
-  const std::string cast = "SELECT CAST(? AS DECIMAL(38, 2))";
+  const std::string cast = "SELECT decimal(?, 38, 2)";
   EXPECT_EQ(one<std::string>(cast, {"12345678901234567890.1"}), "12345678901234567890.10");
   EXPECT_EQ(one<double>(cast, {"-0.1"}), -0.1);
   EXPECT_EQ(one<float>(cast, {"-0.1"}), -0.1F);

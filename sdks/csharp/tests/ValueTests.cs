@@ -159,7 +159,7 @@ namespace Kimberlite.Client.Tests
         public async Task DecimalsAreExact()
         {
             await using KimberliteClient client = await KimberliteClient.ConnectAsync("memory:");
-            const string Cast = "SELECT CAST(? AS DECIMAL(38, 9))";
+            const string Cast = "SELECT decimal(?, 38, 9)";
             async Task<Row> RowOf(object value) =>
                 (await client.QueryAsync(Cast, new[] { value }))[0];
             foreach (decimal value in new[] { -12.5m, 0m, 1234567890123456.789m, decimal.MinValue })

@@ -40,7 +40,7 @@ func TestViews(t *testing.T) {
 // A decimal is its exact digits, and its column has a precision and a scale.
 func TestDecimals(t *testing.T) {
 	db, _ := clinic(t)
-	const statement = "SELECT CAST('-12.5' AS DECIMAL(12, 2))"
+	const statement = "SELECT decimal('-12.5', 12, 2)"
 	expect(t, db.QueryRow(statement), "-12.50")
 	expect(t, db.QueryRow(statement), -12.5)
 	rows := must(db.Query(statement))

@@ -58,7 +58,7 @@ def test_typed_rows(client: Client) -> None:
         either: Union[int, float]  # noqa: UP007
 
     sql = """SELECT x AS exact, x / 3 AS third, x / 1e9 AS text, x AS whole, x AS either
-    FROM (SELECT CAST(? AS DECIMAL(9, 2)) AS x)"""
+    FROM (SELECT decimal(?, 9, 2) AS x)"""
     row = client.query(sql, [100], row_type=Fields)[0]
     assert repr(row) == repr(Fields(Decimal("100.00"), 100 / 3, "0.0000001000000000", 100, 100))
     with pytest.raises(InvalidArgumentError, match="whole holds a decimal, not an integer"):
@@ -70,7 +70,7 @@ def test_typed_rows(client: Client) -> None:
 )
 def test_parameters(client: Client, digits: str) -> None:
     """A parameter is exact in arithmetic, and still matches a JSON number."""
-    sql = f"SELECT CAST(0 AS DECIMAL(9, 2)) + ?1, '{{\"a\": {digits}}}' ->> 'a' = ?1"
+    sql = f"SELECT decimal(0, 9, 2) + ?1, '{{\"a\": {digits}}}' ->> 'a' = ?1"
     assert client.query(sql, [Decimal(digits)])[0] == (Decimal(digits), 1)
 
 
@@ -121,7 +121,7 @@ def test_drivers() -> None:
 @pytest.mark.parametrize("name", ["arrow", "parquet"])
 def test_files(name: str) -> None:
     """The CLI's files have decimal128 columns."""
-    sql = f"""SELECT CAST(value AS DECIMAL(38, 2)) AS a, CAST(key AS DECIMAL(3, 1)) AS b
+    sql = f"""SELECT decimal(value, 38, 2) AS a, decimal(key, 3, 1) AS b
     FROM json_each('[null, "-12.5", "{LONG}"]')"""
     command = [str(CLI), "query", sql, "--format", name, "--address", "memory:"]
     data = BytesIO(subprocess.run(command, capture_output=True, check=True).stdout)

@@ -187,7 +187,7 @@ withStream('`repeated` survives JSON, and with reportRepeat every copy', async (
 
 withStream('a decimal is a string with its exact digits', async (client) => {
   const digits = '-12345678901234567890.5';
-  const rows = await client.query('SELECT CAST(? AS DECIMAL(38, 2)) AS amount', [digits]);
+  const rows = await client.query('SELECT decimal(?, 38, 2) AS amount', [digits]);
   assert.deepEqual(rows.tuples, [[`${digits}0`]]);
   assert.equal(rows.columns[0]?.declaredType, 'DECIMAL(38,2)');
 });

@@ -105,8 +105,7 @@ fn a_single_node_has_no_cluster() {
 #[test]
 fn decimals_are_read() {
     let client = testing::database().unwrap();
-    let sql =
-        "SELECT CAST(?1 AS DECIMAL(38, 2)), CAST(7 AS DECIMAL(4, 2)), CAST(?2 AS DECIMAL(38)), '7'";
+    let sql = "SELECT decimal(?1, 38, 2), decimal(7, 4, 2), decimal(?2, 38), '7'";
     let result = client.query(sql, ("-12.5", "9".repeat(38))).unwrap();
     let row = result.rows().next().unwrap();
     assert_eq!((row.str(0), row.f64(0), row.i64(1)), (Ok("-12.50"), Ok(-12.5), Ok(7)));

@@ -108,7 +108,7 @@ class JdbcTest {
     @Test
     void decimals() throws SQLException {
         client.createView(
-                "fees", "SELECT CAST(data ->> 'temp' AS DECIMAL(12, 2)) AS fee FROM visits");
+                "fees", "SELECT decimal(data ->> 'temp', 12, 2) AS fee FROM visits");
         ResultSet row = first("SELECT fee, fee * 10, fee / 1000000000 FROM fees");
         assertEquals(new BigDecimal("36.60"), row.getObject(1));
         assertEquals(new BigDecimal("36.60"), row.getBigDecimal(1));

@@ -190,8 +190,8 @@ class ValuesTest {
     void decimals() {
         BigDecimal large = new BigDecimal("-123456789012345678901234567890123456.70");
         String sql =
-                "SELECT CAST(? AS DECIMAL(38, 2)) AS exact, x / 3 AS third, x AS whole"
-                        + " FROM (SELECT CAST(100 AS DECIMAL(9, 2)) AS x)";
+                "SELECT decimal(?, 38, 2) AS exact, x / 3 AS third, x AS whole"
+                        + " FROM (SELECT decimal(100, 9, 2) AS x)";
         Amounts amounts = client.query(sql, List.of(large), Amounts.class).get(0);
         assertEquals(new Amounts(large, 100 / 3.0, 100), amounts);
         Row row = row(sql, large);
