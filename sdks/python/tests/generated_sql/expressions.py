@@ -93,6 +93,11 @@ class Expressions:
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
 
+    def spelled(self, value: Sql) -> str:
+        """The text of an expression, or the value of a parameter as a literal."""
+        text = value.kimberlite
+        return repr(self.parameters[int(text[1:-1])]) if text.startswith("«") else text
+
     def constant(self, kind: str) -> Sql:
         digits, scale = self.random.choice([(3, 0), (3, 2), (3, 2), (2, 5), (18, 3)])
         digits, scale = (digits, scale) if kind == DECIMAL else (3, 0)
@@ -302,6 +307,10 @@ class Expressions:
             result = self.comparison(scope, depth, 1 if form else 2)
         elif form == 6:
             bounds = [self.operand(scope, value.kind, depth) for _ in range(2)]
+            low, high = map(self.spelled, bounds)
+            # A range from a day to the same day is an equality with a date, which is rejected.
+            if (value.kind, bounds[0].kind) == (TIMESTAMP, DATE) and low == high:
+                bounds[1] = value
             result = sql("({} {}BETWEEN {} AND {})", value, negation, *bounds)
         elif form == 7:
             items = [self.equated(scope, value.kind, 0) for _ in range(self.random.randint(1, 4))]
