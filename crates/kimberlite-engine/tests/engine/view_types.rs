@@ -239,6 +239,7 @@ fn text_is_compared_as_text() {
         ("a IN (SELECT value FROM json_each('[\"2026-01-31\"]'))", 1),
         ("a < '2026-02-01'", 3),
         ("upper(a) = '2026-01-31'", 1),
+        ("length(a) = 10 AND a || ' ' || substr(a, 6, 2) || ':00' > '2026-01-31T00:30'", 1),
         ("upper(a) IN (SELECT '2026-01-31')", 1),
         ("'20260131' IN (trim(a), a || '')", 1),
         ("CAST(a AS TEXT) >= '2026-01-31T00:00+01:00'", 2),

@@ -269,11 +269,7 @@ impl<'a> Rewriter<'a> {
             Operator::Modulus => "%",
             Operator::ArrowRight => return Ok(Operand::new(sql(), Kind::Json)),
             Operator::ArrowRightShift => return Ok(self.extraction(&left, &right)),
-            Operator::Concat => {
-                let is_text = left.is_from_text() || right.is_from_text();
-                let value_type = if is_text { ValueType::Text } else { ValueType::Unknown };
-                return Ok(Operand { value_type, ..Operand::new(sql(), Kind::Any) });
-            }
+            Operator::Concat => return Ok(concatenation(sql(), &left, &right)),
             _ => return Ok(predicate(sql(), false)),
         };
         if left.kind == Kind::Decimal || right.kind == Kind::Decimal {
@@ -398,6 +394,16 @@ impl<'a> Rewriter<'a> {
         let message = || format!("no such collation sequence: {}", name.text);
         known.ok_or_else(|| syntax_error(&message(), Some(name.at)))
     }
+}
+
+/// `left || right` is text if a part is, unless it may build a time, as `day || ' ' || clock` does.
+fn concatenation(sql: Sql, left: &Operand, right: &Operand) -> Operand {
+    let is_chain = matches!(left.sql.shape(), Shape::Infix(symbol) if symbol == "||");
+    let may_be_time =
+        matches!(right.string.as_deref(), Some(" " | "T")) || is_chain && !left.is_from_text();
+    let is_text = (left.is_from_text() || right.is_from_text()) && !may_be_time;
+    let value_type = if is_text { ValueType::Text } else { ValueType::Unknown };
+    Operand { value_type, ..Operand::new(sql, Kind::Any) }
 }
 
 fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
