@@ -3,9 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use kimberlite_client::{Page, SubscribeOptions};
+use bytes::Bytes;
+use kimberlite_client::{Executor, Page, SubscribeOptions};
 use kimberlite_wire::system_event_type::REMOVAL;
-use kimberlite_wire::{Error, ErrorCode, EventFilter, Place};
+use kimberlite_wire::{
+    CheckHistoryRequest, Error, ErrorCode, EventFilter, Place, Request, Response,
+};
 
 use super::fields::Fields;
 use super::handlers::{Call, filter, held_bytes, non_empty, write_event};
@@ -19,7 +22,7 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 struct ResumeId {
     /// Within one stream, its position is 0.
     place: Place,
-    /// The commit time of the last event; 0 before the first.
+    /// The commit time of the last event, or of what precedes the start; 0 if nothing does.
     timestamp_ns: u64,
 }
 
@@ -66,11 +69,17 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
         None => SubscribeOptions::all_streams(resumed.map_or(start.into(), |id| id.place)),
     };
     let mut flag = |name| fields.flag(name).unwrap_or_default();
+    let until_now = flag("until_now");
+    if until_now && is_one_stream {
+        return Err(Error::invalid(
+            "until_now cannot be used with stream; read the stream instead",
+        ));
+    }
     let options = options
         .filter(filter)
         .last_timestamp_ns(timestamp_ns)
         .from_now(flag("from_now") && resumed.is_none())
-        .until_now(flag("until_now"))
+        .until_now(until_now)
         .skip_expired(flag("skip_expired"))
         .removal_notices(flag("removal_notices"));
     Ok(Box::pin(async move {
@@ -83,6 +92,9 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
         }
         // With this id, a client that reconnects before the first event misses nothing.
         let mut id = ResumeId { place: subscription.place(), timestamp_ns };
+        if timestamp_ns == 0 && (id.place.offset > 0 || id.place.position > 1) {
+            id.timestamp_ns = time_before(&mut call, id.place).await?;
+        }
         call.out.json.raw(&format!("event: start\nid: {id}\ndata: {{}}\n\n"));
         loop {
             call.out.flush(0).await;
@@ -98,6 +110,16 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
         call.out.json.raw(&format!("event: end\nid: {id}\ndata: {{}}\n\n"));
         Ok(call.out)
     }))
+}
+
+/// The commit time before a place, by which a resumed subscription detects a restore.
+async fn time_before(call: &mut Call, place: Place) -> Result<u64, Error> {
+    let request = Request::CheckHistory(CheckHistoryRequest { place, ..Default::default() });
+    let timeout = Duration::from_millis(call.options.timeout_ms.unwrap_or(u32::MAX.into()));
+    match call.executor.clone().execute(request.into(), Bytes::new(), timeout).await?.0.body {
+        Response::CheckHistory(response) => Ok(response.timestamp_ns),
+        _ => Err(Error::new(ErrorCode::Internal, "check_history has another kind of response")),
+    }
 }
 
 async fn write_page(out: &mut Output, page: &Page, id: &mut ResumeId, is_one_stream: bool) {

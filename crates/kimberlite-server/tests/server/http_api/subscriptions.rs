@@ -128,3 +128,19 @@ fn a_recreated_stream_is_never_skipped() {
         resumed.problem(409, "OFFSET_OUT_OF_RANGE");
     }
 }
+
+/// Before any event, an id already has the commit time that a restore would lose.
+#[test]
+fn the_first_id_detects_another_history() {
+    let (_server, mut http) = start("");
+    for query in ["stream=visits&from_now=true", "stream=visits&from_offset=1", "from_now=true"] {
+        append(&mut http, "visits", "p", &[1]);
+        let (_live, id) = http.subscribe(query, &[]);
+        let (place, time) = id.rsplit_once('-').unwrap();
+        let lost = format!("{place}-{}", time.parse::<u64>().unwrap() - 1);
+        assert_eq!(http.subscribe(query, &[("Last-Event-ID", &id)]).1, id);
+        let resumed =
+            http.call("GET", &format!("subscribe?{query}"), &[("Last-Event-ID", &lost)], b"");
+        resumed.problem(409, "OFFSET_OUT_OF_RANGE");
+    }
+}
