@@ -116,6 +116,7 @@ struct FieldShape {
     /// Whether its name says that its digits are a code.
     is_code: bool,
     has_json_booleans: bool,
+    has_json_reals: bool,
     /// What SQL must be told to read its times.
     hints: Option<TimeHints>,
     /// Whether SQL would read a time differently than the import does.
@@ -147,7 +148,10 @@ impl FieldShape {
                 Ok(text) => self.add_string(&text, settings),
                 Err(_) => FieldType::Text,
             },
-            _ => self.add_number(json),
+            _ => {
+                self.has_json_reals |= json.contains(['.', 'e', 'E']);
+                self.add_number(json)
+            }
         };
         self.has_large_decimals |= found == FieldType::LargeDecimal && !json.starts_with('"');
         let merged = match self.field_type.map_or(found, |known| known.with(found)) {
@@ -280,7 +284,11 @@ impl FieldShape {
             Some(FieldType::Object | FieldType::Json) => {
                 return (format!("data -> '{path}'"), "json".into());
             }
-            // The operator ->> would turn true into 1.
+            // The operator ->> would turn 250.10 into 250.1, and true into 1.
+            Some(FieldType::Text) if self.has_json_reals => {
+                let is_changed = format!("json_type(data, '{path}') IN ('real', 'true', 'false')");
+                return (format!("iif({is_changed}, data -> '{path}', {value})"), "text".into());
+            }
             Some(FieldType::Text) if self.has_json_booleans => {
                 let words = "WHEN 'true' THEN 'true' WHEN 'false' THEN 'false'";
                 return (format!("CASE data -> '{path}' {words} ELSE {value} END"), "text".into());
@@ -543,6 +551,13 @@ mod tests {
             let view = propose(values.split(' ').map(|value| format!("{{\"a\":{value}}}")));
             assert_eq!(view.columns, format!("\"a\" {expected}"), "{values}");
         }
+    }
+
+    /// Codes that are written as JSON numbers keep their trailing zeros.
+    #[test]
+    fn text_keeps_the_digits_of_numbers() {
+        let view = propose(["250.10", "\"V58.6\""].map(|value| format!("{{\"dx\":{value}}}")));
+        assert!(view.sql.contains("'false'), data -> '$.dx', data ->> '$.dx')"), "{}", view.sql);
     }
 
     /// Any number of fields gives a definition that can be saved.

@@ -95,8 +95,8 @@ struct CreateArgs {
     /// One SELECT statement [default: standard input]
     sql: Option<String>,
 
-    /// The types of its columns, as in 'cost real, born date or null': integer, real, text,
-    /// boolean, timestamp, timestamp_ns, date, json or blob
+    /// The types of its columns, as in 'cost real, born date or null': integer, real,
+    /// decimal(12, 2), text, boolean, timestamp, timestamp_ns, date, json or blob
     #[arg(long, value_name = "TYPES")]
     columns: Vec<String>,
 
