@@ -140,8 +140,8 @@ impl DecimalError {
                  CAST(x AS DECIMAL(12, 2)))"
             }
             Self::Inexact => {
-                "is a floating-point number that may have lost digits (convert the JSON field \
-                 itself, before any other operation)"
+                "is a floating-point number that may have lost digits (convert a field, as in \
+                 data ->> 'amount', before any other operation, or store it as a string)"
             }
         }
     }
@@ -152,6 +152,11 @@ impl DecimalError {
 pub struct Decimal {
     units: i128,
     scale: u8,
+}
+
+/// Whether a real's reliable digits include `scale` digits after the point.
+fn reaches(real: f64, scale: u8) -> bool {
+    real.abs() * 10_f64.powi(scale.into()) < 1e15
 }
 
 fn power(exponent: u8) -> I256 {
@@ -184,14 +189,14 @@ impl Decimal {
     /// with few digits is taken to be exact.
     fn check_real(value: Scalar<'_>, scale: u8, may_round: bool) -> Result<(), DecimalError> {
         let Scalar::Real(real) = value else { return Ok(()) };
-        let is_short = || may_round && Decimal::certain_digits(real).parse() == Ok(real);
-        let is_certain = real.abs() * 10_f64.powi(scale.into()) < 1e15 || is_short();
-        is_certain.then_some(()).ok_or(DecimalError::Inexact)
+        let is_short = || may_round && format!("{real:.*e}", REAL_DIGITS - 1).parse() == Ok(real);
+        (reaches(real, scale) || is_short()).then_some(()).ok_or(DecimalError::Inexact)
     }
 
-    /// A real without the digits that floating-point arithmetic makes unreliable.
-    pub fn certain_digits(real: f64) -> String {
-        format!("{real:.*e}", REAL_DIGITS - 1)
+    /// A real without the digits that floating-point arithmetic makes unreliable. `None` if that
+    /// would drop any of the first `scale` digits after the point.
+    pub fn certain_digits(real: f64, scale: u8) -> Option<String> {
+        reaches(real, scale).then(|| format!("{real:.*e}", REAL_DIGITS - 1))
     }
 
     /// Reads a value with at most `max_scale` digits after the point, and says if that rounded it.

@@ -50,6 +50,7 @@ fn expressions_are_exact() {
         ("nullif(amount, 0.2)", "decimal(12,2)", "-"),
         ("decimal(raw, 3, 1)", "decimal(3,1)", "0.3"),
         ("CAST(rate AS DECIMAL(3, 1))", "decimal(3,1)", "0.3"),
+        ("printf('%.1f %s', r * 2, amount)", "-", "0.5 0.20"),
         ("json_array(amount)", "-", "[0.20]"),
         // Without a view's decimal, a CAST computes exactly, but returns a number.
         ("CAST(raw AS DECIMAL(3, 1)) - 0.1", "number", "Float64(0.2)"),
@@ -150,6 +151,13 @@ fn long_numbers_keep_their_digits() {
         assert_eq!(run(&admin, sql, &[]), ["12345678901234500.01"], "{sql}");
     }
     assert!(admin.query("SELECT y FROM v").unwrap_err().detail.contains("may have lost digits"));
+    admin.append(admin.stream("u"), &[br#"{"x": 12345678901234.56}"#]).unwrap();
+    admin.set_view("w", "SELECT -(data ->> 'x') AS x FROM u", "x decimal(18, 2)").unwrap();
+    for sql in ["SELECT x FROM w", "SELECT decimal(abs(data ->> 'x'), 18, 2) FROM u"] {
+        assert!(admin.query(sql).unwrap_err().detail.contains("may have lost digits"), "{sql}");
+    }
+    let cast = "SELECT CAST(abs(data ->> 'x') AS DECIMAL(18, 2)) || '' FROM u";
+    assert_eq!(run(&admin, cast, &[]), ["12345678901234.56"]);
     let rounded = admin.query("SELECT CAST(x AS DECIMAL(20, 2)) FROM raw").unwrap_err();
     assert!(rounded.detail.contains("write decimal("), "{rounded}");
 }
@@ -171,6 +179,7 @@ fn inexact_results_are_errors() {
         ("CAST(rate AS DECIMAL(38, 20)) * CAST(rate AS DECIMAL(38, 20))", QuerySyntax),
         ("coalesce(amount, 'none')", QuerySyntax),
         ("amount > date('now')", QuerySyntax),
+        ("printf('%d%% %*.2f', id, 9, amount)", QuerySyntax),
         ("count(*) OVER (ORDER BY amount RANGE 1 PRECEDING)", QuerySyntax),
     ] {
         assert_eq!(code(admin.query(&format!("SELECT {result} FROM v"))), expected, "{result}");

@@ -289,6 +289,20 @@ fn intervals_are_searched() {
     assert_eq!(metered(&sql, "b.id"), (202, 202));
 }
 
+/// Intervals without an end are searched too, and those without a start do not prevent that.
+#[test]
+fn open_intervals_are_searched() {
+    let typed = "(SELECT id, n, CAST(nullif(id - n, 0) AS INTEGER) AS since, \
+        CAST(iif(id > 3 AND id < 196, id - n + 4) AS INTEGER) AS until FROM i)";
+    let sql = format!(
+        "SELECT count(b.id) FROM i LEFT JOIN {typed} b \
+         ON b.n = i.n AND $ AND b.since <= i.id AND (b.until IS NULL OR i.id < b.until)"
+    );
+    // The search includes an interval that ends at the value, which the condition then rejects.
+    let (matches, pairs) = metered(&sql, "b.id");
+    assert!(matches == 196 && pairs <= 250, "{matches} of {pairs}");
+}
+
 /// A plan says when it compares all pairs of two large tables.
 #[test]
 fn quadratic_plans_are_explained() {
@@ -298,6 +312,7 @@ fn quadratic_plans_are_explained() {
         ("o JOIN i ON i.k = o.k AND i.id < o.id", false),
         ("o JOIN i ON i.k = o.k AND i.n < o.k", true),
         ("o, (SELECT k, count(*) FROM i GROUP BY k) g WHERE g.k > o.k", true),
+        ("o WHERE (SELECT n FROM i WHERE n = o.k AND id < o.id ORDER BY id, s LIMIT 1)", true),
         ("o, meter", false),
         ("o, (SELECT avg(k) FROM i)", false),
     ] {

@@ -83,6 +83,8 @@ impl Block {
 pub(crate) struct Context<'a> {
     /// The block's number in its statement.
     pub(crate) block: usize,
+    /// Whether it is ordered by several terms, which a lookup cannot do for it.
+    pub(crate) has_tie_breaker: bool,
     /// See [`Catalog::is_crowded`](crate::Catalog::is_crowded).
     pub(crate) is_crowded: &'a dyn Fn(JoinKey) -> bool,
     /// The expression of a result column's alias, which conditions may use.

@@ -3,7 +3,7 @@
 use super::block::{Block, Context, Estimate, HINT, Join, Source};
 use crate::interface::Comparison::{Equal, Is, Less, LessOrEqual};
 use crate::interface::{Index, JoinKey, SortType};
-use crate::tree::{Compared, Evaluation, Shape, Sortable, Sql, Trait, sql};
+use crate::tree::{Compared, Evaluation, Shape, Sortable, Sql, Trait, call, sql};
 
 /// A set of a block's tables, with a bit for each of at most 64.
 pub(super) type Tables = u128;
@@ -47,6 +47,10 @@ pub(super) struct Bound {
     pub(super) sort_type: SortType,
     /// Whether the column must be below the other operand, rather than above it.
     pub(super) is_upper: bool,
+    /// The other operand.
+    pub(super) probe: Sql,
+    /// Whether the statement also accepts NULL, which `own` turns into the largest value.
+    pub(super) is_open: bool,
     /// Whether reading it involves no computation that could fail.
     pub(super) is_stored: bool,
 }
@@ -210,6 +214,7 @@ impl<'a> Graph<'a> {
         for term in conditions.iter().flat_map(Sql::conjuncts) {
             self.add_term(term, owner);
             let implied = implied(term);
+            self.add_open_end(term, owner);
             if let Some(compared) = null_safe_equality(term) {
                 self.add_links(&compared, owner, false);
             } else if implied.is_empty() && allows_copies {
@@ -219,6 +224,46 @@ impl<'a> Graph<'a> {
                 self.add_links(compared, owner, term.compared().is_some());
             }
         }
+    }
+
+    /// Recognizes `end IS NULL OR x < end`, the end of an interval that may still be open.
+    fn add_open_end(&mut self, term: &Sql, owner: Option<usize>) -> Option<()> {
+        let [left, right] = term.branches()?;
+        let ([a], [b]) = (&left[..], &right[..]) else { return None };
+        let (compared, test) = [(a, b), (b, a)].into_iter().find_map(|(range, test)| {
+            Some((
+                range.compared().filter(|it| it.is_direct && !it.comparison.is_equality())?,
+                test,
+            ))
+        })?;
+        let end = usize::from(matches!(compared.comparison, Less | LessOrEqual));
+        let [Some(own), Some(other)] = [end, 1 - end].map(|side| compared.sortable[side]) else {
+            return None;
+        };
+        let [column, probe] =
+            [end, 1 - end].map(|side| self.without_aliases(&compared.sides[side]));
+        let is_column = own.is_converted || column.as_column().is_some();
+        (is_column && own.sort_type == other.sort_type && tests_null(test, &compared.sides[end]))
+            .then_some(())?;
+        let (node, needs) = (self.node_of(self.reads(&column).0, owner)?, self.reads(&probe).0);
+        let largest = match own.sort_type {
+            SortType::Integer => "9223372036854775807",
+            SortType::Real => "9e999",
+            SortType::Date => "'9999-12-31'",
+        };
+        let (sort_type, own, node) =
+            (own.sort_type, call!("ifnull", column, largest), &mut self.nodes[node]);
+        let bound = Bound {
+            own,
+            needs,
+            sort_type,
+            is_upper: false,
+            probe,
+            is_open: true,
+            is_stored: false,
+        };
+        (needs != 0 && needs & node.tables == 0 && node.bounds.len() < MAX_LINKS)
+            .then(|| node.bounds.push(bound))
     }
 
     /// The node that has all these tables, if a condition with this owner restricts it.
@@ -295,7 +340,15 @@ impl<'a> Graph<'a> {
                 && node.bounds.len() < MAX_LINKS
             {
                 let is_upper = matches!(comparison, Less | LessOrEqual);
-                node.bounds.push(Bound { own, needs, sort_type, is_upper, is_stored });
+                node.bounds.push(Bound {
+                    own,
+                    needs,
+                    sort_type,
+                    is_upper,
+                    probe,
+                    is_open: false,
+                    is_stored,
+                });
             } else {
                 node.unsorted_ranges |= needs;
             }
@@ -315,6 +368,12 @@ fn implied(term: &Sql) -> Vec<&Compared> {
     left
 }
 
+/// Whether a term is `value IS NULL`.
+fn tests_null(term: &Sql, value: &Sql) -> bool {
+    let null = Sql::leaf(Shape::Literal("NULL".into()));
+    *term == sql!("({} ISNULL)", value) || *term == value.infix("IS", null)
+}
+
 /// Recognizes `x = y OR x IS NULL AND y IS NULL`, which has the key of `x IS y`.
 fn null_safe_equality(term: &Sql) -> Option<Compared> {
     let [left, right] = term.branches()?;
@@ -324,9 +383,7 @@ fn null_safe_equality(term: &Sql) -> Option<Compared> {
     let is_null = |side: &Sql| {
         let is_key = side.function() == Some("kimberlite_decimal_key");
         let side = if is_key { &side.children()[0] } else { side };
-        let tests =
-            [sql!("({} ISNULL)", side), side.infix("IS", Sql::leaf(Shape::Literal("NULL".into())))];
-        nulls.iter().any(|term| tests.contains(term))
+        nulls.iter().any(|term| tests_null(term, side))
     };
     compared.sides.iter().all(is_null).then(|| Compared { comparison: Is, ..compared.clone() })
 }

@@ -114,6 +114,13 @@ fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
             "QUADRATIC: no equality finds the rows of {alias}, so each outer row reads all"
         ));
     }
+    let is_latest = step.is_lookup && step.bounds.len() == 1 && step.bounds[0].needs == OUTER;
+    if is_latest && graph.context.has_tie_breaker {
+        return Some(format!(
+            "QUADRATIC if many rows of {alias} share a key: ORDER BY has several terms, so each \
+             outer row sorts its whole range; first find the range's max() or min() in a subquery"
+        ));
+    }
     let is_unique = step.keys.iter().any(|key| key.index == Index::Unique);
     (node.unsorted_ranges & step.placed != 0 && !step.keys.is_empty() && !is_unique).then(|| {
         format!(

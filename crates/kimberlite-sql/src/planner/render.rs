@@ -70,6 +70,10 @@ pub(crate) fn render(
         if step.is_lookup && (!step.keys.is_empty() || step.alternatives.is_some()) {
             let terms = if node.owner.is_some() { on } else { &mut block.filter };
             terms.insert(0, renderer.probe(at, alias));
+            if let [_, Some(end @ Bound { is_open: true, .. })] = sorting_bounds(step) {
+                // The statement's own condition implies this one, but a table cannot see an OR.
+                terms.push(renderer.redirect(&end.own.infix(">=", &end.probe)));
+            }
             let uses = step.alternatives.map_or(1, |alternatives| alternatives.keys.len());
             for key in step.keys.iter().filter(|key| key.needs == OUTER) {
                 outer_probes.extend(std::iter::repeat_n(key.probe.clone(), uses));
@@ -108,11 +112,17 @@ fn sources_of(graph: &Graph<'_>, step: &Step<'_>) -> Vec<Source> {
 /// that must contain a value, that column is its start, and the second inequality has its end.
 fn sorting_bounds<'a>(step: &Step<'a>) -> [Option<&'a Bound>; 2] {
     let bounds = || step.bounds.iter().copied().filter(|_| step.is_lookup);
-    let ends = |start: &'a Bound| bounds().filter(move |end| start.is_upper && !end.is_upper);
+    let ends = |start: &'a Bound| {
+        // The start's inequality rejects a NULL probe, which an open end would accept.
+        let applies = move |end: &&Bound| !end.is_open || end.probe == start.probe;
+        bounds().filter(move |end| start.is_upper && !end.is_upper).filter(applies)
+    };
     let pairs = bounds().flat_map(|start| ends(start).map(move |end| (start, end)));
     match pairs.min_by_key(|(start, end)| start.own != end.own) {
         Some((start, end)) => [Some(start), Some(end).filter(|end| end.own != start.own)],
-        None => [bounds().min_by_key(|bound| !bound.is_stored), None],
+        None => {
+            [bounds().filter(|bound| !bound.is_open).min_by_key(|bound| !bound.is_stored), None]
+        }
     }
 }
 

@@ -50,7 +50,7 @@ impl Conversion {
 
     pub(super) fn apply(&self, value: Operand) -> Operand {
         if let Some(to) = self.declared.decimal {
-            let digits = decimals::digits(&value).map_or(value.sql, |(digits, _)| digits);
+            let digits = decimals::digits(&value, to.scale).map_or(value.sql, |(digits, _)| digits);
             return decimals::converted(digits, to, Some((&self.label, self.declared.is_strict)));
         }
         let value_type = ValueType::Declared(self.to);

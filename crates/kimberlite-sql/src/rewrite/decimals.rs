@@ -8,6 +8,8 @@ use crate::errors::{Result, syntax_error};
 use crate::scalar::Scalar;
 use crate::tree::{Sql, call};
 
+/// Up to this scale, the digits of a computed real are never taken for a rounding error.
+const OPERAND_SCALE: u8 = 8;
 const ADVICE: &str = "use a number such as 12.50, or convert the decimal with CAST(x AS TEXT)";
 
 pub(super) fn decimal(sql: Sql, own: DecimalType) -> Operand {
@@ -29,8 +31,8 @@ fn to_real(value: &Operand) -> Operand {
 }
 
 /// An operand with all the digits that it has, and the type that holds them. `None` if it cannot
-/// be a number.
-pub(super) fn digits(value: &Operand) -> Option<(Sql, DecimalType)> {
+/// be a number. A computed real loses its rounding error, but no digit within `scale`.
+pub(super) fn digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
     let spelled = value.string.as_ref().map(|text| Decimal::of(Scalar::Text(text.as_bytes()), 0));
     if let Some(constant) = value.exact.map(Ok).or(spelled) {
         let constant = constant.ok()?;
@@ -44,15 +46,24 @@ pub(super) fn digits(value: &Operand) -> Option<(Sql, DecimalType)> {
         kind => {
             let is_computed = kind.is_numeric() && value.sql.as_parameter().is_none();
             let source = value.json().or((is_computed || kind == Kind::Json).then_some(&value.sql));
-            let sql = source.map_or(value.sql.clone(), |source| call!("kimberlite_digits", source));
+            let sql = source
+                .map_or(value.sql.clone(), |source| call!("kimberlite_digits", source, scale));
             (sql, DecimalType::UNSIZED)
         }
     })
 }
 
+/// Like [`digits`], but a computed real that is too long for `scale` keeps whatever digits it has,
+/// instead of being an error.
+fn lenient_digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
+    let (sql, own) = digits(value, scale)?;
+    Some((if own.is_rounded && value.kind.is_numeric() { sql.cast("TEXT") } else { sql }, own))
+}
+
 /// The digits of an operand that is used with `other`.
 fn number(value: &Operand, other: &Operand) -> Result<(Sql, DecimalType)> {
-    digits(value).ok_or_else(|| value.rejected("is not a number, unlike", &other.label, ADVICE))
+    let rejected = || value.rejected("is not a number, unlike", &other.label, ADVICE);
+    lenient_digits(value, OPERAND_SCALE).ok_or_else(rejected)
 }
 
 /// Converts digits to a type. For a view's `column`, given by its label and whether it is strict, a
@@ -71,7 +82,8 @@ pub(super) fn cast(value: &Operand, to: DecimalType) -> Result<Operand> {
     let rejected = || value.rejected("is not a number, unlike", "a decimal", "write '12.50'");
     let stays = value.decimal_type().is_some_and(|own| own.returned == Returned::AsDecimal);
     let to = if stays { to.at_least(Returned::AsDecimal) } else { to };
-    Ok(converted(digits(value).ok_or_else(rejected)?.0, to, None))
+    let read = if to.returned == Returned::AsDecimal { digits } else { lenient_digits };
+    Ok(converted(read(value, to.scale).ok_or_else(rejected)?.0, to, None))
 }
 
 /// The type that a precision and an optional scale denote.
@@ -141,7 +153,7 @@ pub(super) fn unify(branches: &mut [&mut Operand]) -> Result<()> {
         branches.iter_mut().for_each(|branch| **branch = to_real(branch));
         return Ok(());
     }
-    if branches.iter().any(|branch| branch.is_text() || digits(branch).is_none()) {
+    if branches.iter().any(|branch| branch.is_text() || digits(branch, 0).is_none()) {
         // With a branch such as 'none', the result has no type.
         for branch in branches.iter_mut() {
             as_number(branch).into_iter().for_each(|number| **branch = number);
@@ -166,6 +178,11 @@ pub(super) fn scalar_call(name: &str, arguments: &[Operand]) -> Result<Option<Op
     if let ("mod", [left, right]) = (name, arguments) {
         return arithmetic(left, "%", right).map(Some);
     }
+    if let ("printf" | "format", [Operand { string: Some(format), .. }, values @ ..]) =
+        (name, arguments)
+    {
+        return check_format(format, values).map(|()| None);
+    }
     let Some(own) = arguments[0].decimal_type() else { return Ok(None) };
     let (places, to) = match (name, &arguments[1..]) {
         ("abs", []) => (Sql::from(0_u8), own),
@@ -184,6 +201,28 @@ pub(super) fn scalar_call(name: &str, arguments: &[Operand]) -> Result<Option<Op
         places,
         to.at_least(own.returned),
     )))
+}
+
+/// Rejects `printf('%.2f', x)` for a decimal, which it would first convert to a real.
+fn check_format(format: &str, values: &[Operand]) -> Result<()> {
+    let format = format.replace("%%", "");
+    let conversions = format.split('%').skip(1).flat_map(|rest| {
+        let end = rest.find(|c: char| c.is_ascii_alphabetic() && c != 'l').map_or(0, |at| at + 1);
+        // A star takes the width or the precision from an argument.
+        rest[..end].matches(|c: char| c == '*' || c.is_ascii_alphabetic() && c != 'l')
+    });
+    let is_exact = |value: &Operand| value.kind == Kind::Decimal && as_number(value).is_none();
+    match conversions
+        .zip(values)
+        .find(|(letter, value)| "feEgG".contains(letter) && is_exact(value))
+    {
+        Some((_, value)) => Err(value.rejected(
+            "would be rounded as a real by",
+            "printf",
+            "use %s with round(x, 2)",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Adapts the name and the arguments of a function that ranks or sums decimals. Returns what turns

@@ -66,6 +66,8 @@ impl Rewriter<'_> {
         self.blocks += 1;
         let context = Context {
             block: self.blocks,
+            // The last clause is not a term of ORDER BY.
+            has_tie_breaker: clauses.len() > 2,
             is_crowded: &|key| self.catalog.is_crowded(key),
             result: &|name| result(name).cloned(),
             is_outer: &|name| self.scopes.iter().any(|outer| outer.defines(name)),

@@ -12,7 +12,7 @@ use super::compare::scalar;
 type Result<T> = std::result::Result<T, FunctionResult>;
 
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
-    function(c"kimberlite_digits", 1, digits),
+    function(c"kimberlite_digits", 2, digits),
     function(c"kimberlite_to_decimal", -1, convert),
     function(c"kimberlite_decimal", 4, |call| apply(call).unwrap_or_else(|result| result)),
     function(c"kimberlite_decimal_integer", 1, |call| {
@@ -60,10 +60,14 @@ fn operand(call: &FunctionCall<'_>, at: usize, scale: u8) -> Result<Decimal> {
     Decimal::of(scalar(call, at).ok_or(FunctionResult::Null)?, scale).map_err(failure)
 }
 
-/// The digits of a JSON number or string, or the reliable ones of a computed real.
+/// The digits of a JSON number or string, or the reliable ones of a computed real if they reach
+/// the scale in the second argument.
 fn digits(call: &FunctionCall<'_>) -> FunctionResult {
     match scalar(call, 0) {
-        Some(Scalar::Real(real)) => call.return_text(Decimal::certain_digits(real).as_bytes()),
+        Some(Scalar::Real(real)) => match Decimal::certain_digits(real, call.integer(1) as u8) {
+            Some(digits) => call.return_text(digits.as_bytes()),
+            None => call.return_argument(0),
+        },
         Some(Scalar::Text(b"null")) => FunctionResult::Null,
         Some(Scalar::Text([b'"', string @ .., b'"'])) => call.return_text(string),
         _ => call.return_argument(0),

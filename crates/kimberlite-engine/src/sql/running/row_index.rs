@@ -192,7 +192,10 @@ impl RowIndex {
             let reach = self.order.iter().scan((0, i64::MIN), |latest, offset| {
                 let (hash, fields) = self.row(*offset);
                 let earlier = if latest.0 == hash { latest.1 } else { i64::MIN };
-                *latest = (hash, earlier.max(position(fields, 1)));
+                // An interval without a start contains nothing.
+                let has_start = values(fields).nth(1).flatten().is_some();
+                *latest =
+                    (hash, if has_start { earlier.max(position(fields, 1)) } else { earlier });
                 Some(latest.1)
             });
             self.reach = reach.collect();
