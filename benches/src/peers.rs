@@ -31,13 +31,8 @@ pub fn appends(
     Ok((*rate, Latencies::from_micros(latencies)))
 }
 
-/// Measures each of them once, and compares Kimberlite's figures of the same round.
-pub fn measure(
-    context: &BenchContext,
-    table: &mut Table,
-    program: &Path,
-    round: usize,
-) -> Result<(), Failure> {
+/// Measures each server once, and compares Kimberlite's figures of the same round.
+pub fn measure(context: &BenchContext, table: &mut Table, program: &Path) -> Result<(), Failure> {
     let flags = ["-events", context.amount("300000", "20000")];
     for (peer, work, figure) in figures(context, program, &flags)? {
         // Single appends to PostgreSQL were measured in turn with ours.
@@ -45,6 +40,15 @@ pub fn measure(
             add_comparison(table, "server", &peer, &work, figure);
         }
     }
+    Ok(())
+}
+
+/// Measures SQLite once, and compares the embedded database's figures of the same round.
+pub fn measure_sqlite(
+    context: &BenchContext,
+    table: &mut Table,
+    round: usize,
+) -> Result<(), Failure> {
     let events = context.amount(200_000, 20_000);
     let sqlite = sqlite::measure(&context.path(&format!("sqlite-{round}.db")), events)?;
     for (work, figure) in [

@@ -43,8 +43,9 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         embedded.close(60_000)?;
 
         if let Some(program) = &context.arguments.peers {
-            peers::measure(context, &mut table, program, round)?;
+            peers::measure(context, &mut table, program)?;
         }
+        peers::measure_sqlite(context, &mut table, round)?;
         // Comes last, because a disk is busy for a while after space is freed.
         context::remove(&folder)?;
     }
