@@ -8,7 +8,6 @@ import (
 	"math/big"
 	"reflect"
 	"strconv"
-	"strings"
 	"time"
 	"unsafe"
 
@@ -64,8 +63,6 @@ func plain(arg any) (any, error) {
 			return nil, fmt.Errorf("it is outside the years 0 to %d", lastYear)
 		}
 		return text, nil
-	case big.Rat:
-		return exactNumber(&known)
 	case driver.Valuer:
 		value, err := value(known)
 		if text, ok := value.(string); ok && err == nil {
@@ -86,41 +83,29 @@ func plain(arg any) (any, error) {
 }
 
 // decimal is the common interface of decimal number types, such as the popular one of shopspring.
-// Their Value method returns text, which SQL does not treat as a number everywhere.
+// Their Value method returns text, which never equals a number in SQL or JSON.
 type decimal interface{ InexactFloat64() float64 }
 
-// number converts a decimal, and returns the text of any other valuer unchanged.
+// number converts a decimal to the number that JSON and SQL write with the same digits, and returns
+// the text of any other valuer unchanged.
 func number(valuer driver.Valuer, text string) (any, error) {
-	if _, ok := valuer.(decimal); !ok {
+	known, ok := valuer.(decimal)
+	if !ok {
 		return text, nil
 	}
 	exact, ok := new(big.Rat).SetString(text)
 	if !ok {
 		return text, nil
 	}
-	return exactNumber(exact)
-}
-
-// exactNumber converts a fraction to a number with the same digits, or to a string if it has too
-// many.
-func exactNumber(exact *big.Rat) (any, error) {
-	const realDigits, decimalDigits = 15, 38
 	if exact.IsInt() && exact.Num().IsInt64() {
 		return exact.Num().Int64(), nil
 	}
-	if scale, isFinite := exact.FloatPrec(); isFinite && scale <= decimalDigits {
-		text := exact.FloatString(scale)
-		digits := strings.TrimLeft(strings.Replace(text, ".", "", 1), "-0")
-		if len(digits) <= decimalDigits && len(strings.TrimRight(digits, "0")) > realDigits {
-			return text, nil
-		}
-	}
-	nearest, _ := exact.Float64()
+	nearest := known.InexactFloat64()
 	digits := strconv.FormatFloat(nearest, 'g', -1, 64)
 	if back, ok := new(big.Rat).SetString(digits); ok && back.Cmp(exact) == 0 {
 		return nearest, nil
 	}
-	return nil, fmt.Errorf("SQL has no exact equivalent; round it to 38 digits, or pass its " +
+	return nil, fmt.Errorf("SQL has no exact equivalent; round it to 15 digits, or pass its " +
 		"text if the data holds text")
 }
 

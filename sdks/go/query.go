@@ -81,7 +81,7 @@ type QueryOptions struct {
 // SQLite's JSON functions can read.
 //
 // Arguments fill in ? and ?1. They can be nil, integers, floating-point numbers, booleans, strings,
-// []byte, a [time.Time], which compares with timestamp, a big.Rat, any [driver.Valuer], and
+// []byte, a [time.Time], which compares with timestamp, any [driver.Valuer], and
 // pointers to these. For a list, write IN (SELECT value FROM json_each(?)) and pass its JSON. It
 // returns [ErrQuerySyntax], whose [Error.Value] is the byte offset in the statement, or
 // [ErrQueryExecution].

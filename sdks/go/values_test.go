@@ -108,11 +108,11 @@ func TestDecimals(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	const cast, long = "SELECT decimal(?, 38, 2)", "-123456789012345678901234567890.12"
 	exact, _ := new(big.Rat).SetString(long)
-	expect(t, client, any(long), cast, exact)
-	expect(t, client, long, cast, dollars(long))
+	expect(t, client, any(long), cast, long)
+	expect(t, client, "12.50", cast, dollars("12.5"))
 	expect(t, client, *exact, cast, long)
 	expect(t, client, struct{ X *big.Rat }{exact}, cast+" AS x", long)
-	expect(t, client, 0.1, cast, big.NewRat(1, 10))
+	expect(t, client, 0.1, cast, dollars("0.1"))
 	expect(t, client, sql.NullFloat64{Float64: 0.1, Valid: true}, cast, "0.1")
 	expect(t, client, sql.NullString{String: "0.10", Valid: true}, cast, "0.1")
 	expect(t, client, sql.NullInt64{Int64: 70, Valid: true}, cast, 70)
@@ -138,7 +138,7 @@ func TestArgumentsOfManyTypes(t *testing.T) {
 	expect(t, client, any("x"), "SELECT ?", sql.Null[string]{V: "x", Valid: true})
 	const list = "IN (SELECT value FROM json_each(?))"
 	refused[any](t, client, list, "SELECT ?", []string{"a"})
-	refused[any](t, client, "round it to 38 digits", "SELECT ?", big.NewRat(1, 3))
+	refused[any](t, client, "round it to 15 digits", "SELECT ?", dollars("0.1234567890123456789"))
 	refused[any](t, client, "2^63 - 1", "SELECT ?", ^uint64(0))
 	refused[any](t, client, "a time.Time", "SELECT ?", struct{}{})
 	ids, err := json.Marshal([]int{2, 3})

@@ -103,7 +103,7 @@ namespace Kimberlite.Client
                 case DateTime time when time.Kind != DateTimeKind.Unspecified:
                     return Times.Iso(time);
                 case decimal number:
-                    return Number(number);
+                    return Number(number, key);
                 case Guid id:
                     return id.ToString();
                 case ReadOnlyMemory<byte> bytes:
@@ -131,20 +131,24 @@ namespace Kimberlite.Client
                     + "a DateTimeOffset, a Guid, an enum or a StreamId",
             };
 
-        /// <summary>Converts a decimal to a number with the same digits, or to a string if it has
-        /// too many.</summary>
-        private static object Number(decimal number)
+        /// <summary>Converts a decimal to the number that JSON and SQL write with the same
+        /// digits.</summary>
+        private static object Number(decimal number, object key)
         {
             if (decimal.Truncate(number) == number
                 && number >= long.MinValue && number <= long.MaxValue)
             {
                 return (long)number;
             }
-            // A double keeps 15 digits. Its conversion from a decimal is less exact than parsing.
-            string text = number.ToString(CultureInfo.InvariantCulture);
-            return text.Replace(".", "").Trim('-', '0').Length > 15
-                ? text
-                : (object)double.Parse(text, CultureInfo.InvariantCulture);
+            var nearest = (double)number;
+            string digits = nearest.ToString("R", CultureInfo.InvariantCulture);
+            return decimal.TryParse(
+                digits, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal back)
+                && back == number
+                ? nearest
+                : throw new InvalidArgumentException(
+                    $"parameters[{key}] is a decimal with no exact SQL representation; round it "
+                    + "to 15 digits, or pass it as text if the data holds text");
         }
 
         private KmbBytes Pin(byte[] bytes)

@@ -164,8 +164,8 @@ namespace Kimberlite.Client.Tests
                 (await client.QueryAsync(Cast, new[] { value }))[0];
             foreach (decimal value in new[] { -12.5m, 0m, 1234567890123456.789m, decimal.MinValue })
             {
-                Check.Equal(value, (await RowOf(value))[0]);
-                object[] values = { value };
+                object[] values = { FormattableString.Invariant($"{value}") };
+                Check.Equal(value, (await RowOf(values[0]))[0]);
                 Check.Equal(value, (await client.QueryAsync<decimal>(Cast, values))[0]);
             }
             Check.Equal(-12.5, (await RowOf(-12.5m)).GetDouble(0));
@@ -192,6 +192,7 @@ namespace Kimberlite.Client.Tests
 
             await Refused(new[] { 1, 2 }, "IN (SELECT value FROM json_each(?))");
             await Refused(new DateTime(2026, 1, 2), "it has no time zone");
+            await Refused(0.1234567890123456789m, "round it to 15 digits");
             await Refused(ulong.MaxValue, "2^63 - 1");
             await Refused(TimeSpan.Zero, "a DateTimeOffset");
             object[] list = { JsonSerializer.Serialize(new[] { 1, 3 }) };

@@ -66,12 +66,13 @@ def test_typed_rows(client: Client) -> None:
 
 
 @pytest.mark.parametrize(
-    "digits", ["0.1", "7.000", "1E+20", "123456789012345.67", "-1234567890123456789012.30"]
+    "digits",
+    [*map(Decimal, ["0.1", "7.000", "1E+20"]), "123456789012345.67", "-1234567890123456789012.30"],
 )
-def test_parameters(client: Client, digits: str) -> None:
-    """A parameter is exact in arithmetic, and still matches a JSON number."""
+def test_parameters(client: Client, digits: Decimal | str) -> None:
+    """A Decimal, or a longer string, is exact in arithmetic, and still matches a JSON number."""
     sql = f"SELECT decimal(0, 9, 2) + ?1, '{{\"a\": {digits}}}' ->> 'a' = ?1"
-    assert client.query(sql, [Decimal(digits)])[0] == (Decimal(digits), 1)
+    assert client.query(sql, [digits])[0] == (Decimal(digits), 1)
 
 
 def test_columns(client: Client) -> None:

@@ -104,7 +104,7 @@ def test_an_invalid_time_is_refused(client: Client, param: Any) -> None:
         client.query("SELECT ?", [param])
 
 
-@pytest.mark.parametrize("digits", ["0." + "1" * 39, "NaN", "Infinity", "1E+999"])
+@pytest.mark.parametrize("digits", ["0.12345678901234567890123", "NaN", "Infinity", "1E+999"])
 def test_a_decimal_loses_no_digit(client: Client, digits: str) -> None:
     """A decimal that no SQL number holds exactly is refused, without showing its value."""
     with pytest.raises(InvalidArgumentError, match=r"params\[0\] is a Decimal") as caught:

@@ -14,8 +14,6 @@ from typing import Any, Final, Union, cast
 from kimberlite._generated import InvalidArgumentError
 
 _I64_END: Final = 2**63
-_REAL_DIGITS: Final = 15
-_DECIMAL_DIGITS: Final = 38
 _NO_ZONE: Final = "has no time zone; use datetime.now(timezone.utc), or astimezone() for local time"
 
 _Plain = Union[None, bool, int, float, str, bytes, bytearray, memoryview]
@@ -74,21 +72,15 @@ def _time(value: datetime.datetime, name: str) -> str:
     return f"{in_utc.isoformat(timespec='microseconds')}Z"
 
 
-def _number(value: Decimal, name: str) -> int | float | str:
-    """Converts a decimal to a number with the same digits, or to a string if it has too many."""
+def _number(value: Decimal, name: str) -> int | float:
+    """Converts a decimal to the number that JSON and SQL write with the same digits."""
     if value.is_finite():
-        if value == value.to_integral_value() and value.copy_abs() < _I64_END:
+        if value == value.to_integral_value() and abs(value) < _I64_END:
             return int(value)
-        digits = len(bytes(value.as_tuple().digits).rstrip(b"\0"))
-        whole = value.adjusted() + 1
-        scale = max(digits - whole, 0)
-        fits = max(whole, 0) + scale <= _DECIMAL_DIGITS
-        if fits and digits > _REAL_DIGITS:
-            return f"{value:.{scale}f}"
         nearest = float(value)
         if math.isfinite(nearest) and Decimal(repr(nearest)) == value:
             return nearest
     raise InvalidArgumentError(
-        f"{name} is a Decimal with no exact SQL representation; round it to 38 digits, or pass"
+        f"{name} is a Decimal with no exact SQL representation; round it to 15 digits, or pass"
         " str(…) of it if the data holds text"
     )

@@ -13,6 +13,7 @@ from sqlalchemy.dialects.sqlite.json import JSONIndexType, JSONPathType
 from sqlalchemy.sql import operators
 
 TIMESTAMP: Final = types.TIMESTAMP(timezone=True)
+_REAL_DIGITS: Final = 15
 _DECIMAL_DIGITS: Final = 38
 
 
@@ -75,6 +76,8 @@ class _Numeric(types.Numeric[Any]):
             # Longer ones, such as Decimal(0.1), have no exact equivalent in SQL.
             is_exact = isinstance(value, Decimal) and value.is_finite()
             is_exact = is_exact and len(value.as_tuple().digits) <= _DECIMAL_DIGITS
+            if is_exact and len(value.as_tuple().digits) > _REAL_DIGITS:
+                return f"{value:f}"
             return value if is_exact or value is None else float(value)
 
         return process

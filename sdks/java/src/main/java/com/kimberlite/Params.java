@@ -30,9 +30,6 @@ final class Params {
      */
     private static final int DIGITS = 20;
 
-    private static final int REAL_DIGITS = 15;
-    private static final int DECIMAL_DIGITS = 38;
-
     /** The type of each parameter. */
     final byte[] types;
 
@@ -186,7 +183,7 @@ final class Params {
                 String.format("%s is a time outside the years 0 to %d", label, LAST_YEAR));
     }
 
-    /** Converts a decimal to a number with the same digits, or to a string if it has too many. */
+    /** Converts a decimal to the number that JSON and SQL write with the same digits. */
     private static Object number(String label, BigDecimal number) {
         BigDecimal plain = number.stripTrailingZeros();
         if (plain.scale() <= 0 && plain.precision() - plain.scale() < DIGITS) {
@@ -194,10 +191,6 @@ final class Params {
             if (whole.bitLength() < Long.SIZE) {
                 return whole.longValue();
             }
-        }
-        long width = Math.max(plain.precision() - Math.min(plain.scale(), 0L), plain.scale());
-        if (plain.precision() > REAL_DIGITS && width <= DECIMAL_DIGITS) {
-            return plain.toPlainString();
         }
         double nearest = plain.doubleValue();
         if (Double.isFinite(nearest)) {
@@ -208,7 +201,7 @@ final class Params {
         }
         throw new InvalidArgumentException(
                 String.format(
-                        "%s is a decimal with no exact SQL representation; round it to 38"
+                        "%s is a decimal with no exact SQL representation; round it to 15"
                                 + " digits, or pass its text if the data holds text",
                         label));
     }

@@ -107,8 +107,7 @@ class JdbcTest {
     /** A decimal has its precision and scale in metadata, and getters convert it. */
     @Test
     void decimals() throws SQLException {
-        client.createView(
-                "fees", "SELECT decimal(data ->> 'temp', 12, 2) AS fee FROM visits");
+        client.createView("fees", "SELECT decimal(data ->> 'temp', 12, 2) AS fee FROM visits");
         ResultSet row = first("SELECT fee, fee * 10, fee / 1000000000 FROM fees");
         assertEquals(new BigDecimal("36.60"), row.getObject(1));
         assertEquals(new BigDecimal("36.60"), row.getBigDecimal(1));

@@ -192,9 +192,9 @@ class ValuesTest {
         String sql =
                 "SELECT decimal(?, 38, 2) AS exact, x / 3 AS third, x AS whole"
                         + " FROM (SELECT decimal(100, 9, 2) AS x)";
-        Amounts amounts = client.query(sql, List.of(large), Amounts.class).get(0);
+        Amounts amounts = client.query(sql, List.of(large.toString()), Amounts.class).get(0);
         assertEquals(new Amounts(large, 100 / 3.0, 100), amounts);
-        Row row = row(sql, large);
+        Row row = row(sql, large.toString());
         assertEquals(large, row.get("exact"));
         assertEquals(large, row.getBigDecimal("exact"));
         assertEquals("100.00", row.getString("whole"));
@@ -208,8 +208,8 @@ class ValuesTest {
         refused("IN (SELECT value FROM json_each(?))", () -> row("SELECT ?", List.of(1, 2)));
         refused("IN (SELECT value FROM json_each(?))", () -> row("SELECT ?", new long[1]));
         refused("it has no time zone", () -> row("SELECT ?", LocalDateTime.MIN));
-        refused("38 digits", () -> row("SELECT ?", new BigDecimal("0." + "1".repeat(39))));
-        refused("38 digits", () -> row("SELECT ?", new BigDecimal("1e1000000000")));
+        refused("15 digits", () -> row("SELECT ?", new BigDecimal("0.1234567890123456789")));
+        refused("15 digits", () -> row("SELECT ?", new BigDecimal("1e1000000000")));
         refused("use null, a Boolean", () -> row("SELECT ?", new Object()));
         String sql =
                 "WITH t AS (SELECT 1 AS id UNION SELECT 2) SELECT id FROM t"
