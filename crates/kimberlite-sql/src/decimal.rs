@@ -31,6 +31,7 @@ pub struct DecimalType {
 /// How a result column returns a decimal. `CAST(x AS DECIMAL(9, 2))` has always returned a number,
 /// and programs depend on that. Of two operands, the later variant applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(clippy::enum_variant_names)] // `Returned::AsNumber` reads as a phrase.
 pub(crate) enum Returned {
     /// As an integer or real that has the same digits, or else it fails.
     AsNumber,

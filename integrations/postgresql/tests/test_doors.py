@@ -30,7 +30,8 @@ def mcp(box: Sandbox, tool: str, subject: str) -> list[dict[str, Any]]:
     call = {"name": tool, "arguments": {"subject": subject}}
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=environment) as server:
-        assert server.stdin and server.stdout
+        assert server.stdin
+        assert server.stdout
         for message in (
             {"id": 1, "method": "initialize", "params": hello},
             {"method": "notifications/initialized"},
@@ -41,7 +42,7 @@ def mcp(box: Sandbox, tool: str, subject: str) -> list[dict[str, Any]]:
         result = json.loads(server.stdout.readline())["result"]
     assert not result.get("isError"), result
     table = json.loads(result["content"][0]["text"])
-    return [dict(zip(table["columns"], row)) for row in table["rows"]]
+    return [dict(zip(table["columns"], row, strict=True)) for row in table["rows"]]
 
 
 def test_an_event_is_found_audited_and_erased_through_every_door(
