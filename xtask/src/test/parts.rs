@@ -108,7 +108,7 @@ pub static PARTS: &[Part] = {
         part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
-            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL]),
+            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL, CURL]),
         part(Check, "postgresql-lint", "style, clang-tidy and types", postgresql::lint).needing(&[
             PYTHON,
             PGXS,
@@ -191,7 +191,7 @@ pub static PARTS: &[Part] = {
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)
             .needing(&[JAVA, POSTGRES]),
         part(Long, "postgresql-long", "JDBC, ODBC and the newest PostgreSQL", postgresql::long)
-            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL, JAVA, POSTGRES_DRIVERS, CONDA]),
+            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL, CURL, JAVA, POSTGRES_DRIVERS, CONDA]),
         part(Long, "csharp-versions", "oldest and newest .NET", csharp::versions)
             .needing(&[DOTNET, CONDA]),
         part(Manual, "spark", "Spark reads through JDBC and from Parquet", java::spark)
