@@ -22,7 +22,7 @@ fn leaks(leak: &str) -> (bool, String) {
     (output.status.success(), output_text.into_owned())
 }
 
-#[test]
+#[test] // slow
 fn a_program_without_leaks_passes() {
     let (passed, output) = leaks("");
     assert!(passed, "{output}");
@@ -34,17 +34,17 @@ fn assert_found(leak: &str, phase: &str, words: &str) {
     assert!(!passed && output.contains(phase) && output.contains(words), "{output}");
 }
 
-#[test]
+#[test] // slow
 fn a_memory_leak_is_found() {
     assert_found("memory", "calls, client", "memory grows");
 }
 
-#[test]
+#[test] // slow
 fn a_file_leak_is_found() {
     assert_found("file", "connects, client", "files");
 }
 
-#[test]
+#[test] // slow
 fn a_thread_leak_is_found() {
     assert_found("thread", "connects, client", "threads");
 }

@@ -215,7 +215,7 @@ mod tests {
     }
 
     /// The quickstart compiles only what it runs, and the tests need not compile any of it again.
-    #[test]
+    #[test] // slow
     fn the_quickstart_builds_a_subset_of_the_tests() {
         let root = &crate::root();
         let tests = crates(&mut cargo(root, words!("test --workspace --lib --bins --tests")));

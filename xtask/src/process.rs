@@ -185,8 +185,41 @@ pub fn quiet(mut command: impl BorrowMut<Command>) -> Result<String, String> {
 
 /// The same with standard input, which passes through a temporary file, and a time limit.
 pub fn captured(command: &mut Command, input: &[u8], limit: Duration) -> Result<String, String> {
+    capture(command, input, |command| run_within(command, limit))
+}
+
+/// Like [`quiet`], but also returns the CPU time as last sampled, at most 0.1 s before the exit.
+pub fn metered(command: &mut Command, limit: Duration) -> (Result<String, String>, Duration) {
+    let mut cpu = Duration::ZERO;
+    let output = capture(command, b"", |command| {
+        let status = command.spawn().and_then(|mut child| {
+            let id = child.id();
+            deadline::wait(&mut child, limit, || cpu = cpu_time(id).unwrap_or(cpu))
+        });
+        match status.map_err(|e| format!("{}: {e}", shown(command)))? {
+            status if status.success() => Ok(()),
+            status => Err(format!("{} failed with {status}", shown(command))),
+        }
+    });
+    (output, cpu)
+}
+
+/// The CPU time of a process and of the children that it has waited for. Only Linux reports it.
+pub fn cpu_time(id: u32) -> Option<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+    // Fields 14 to 17 count hundredths of a second. The second field is a name in parentheses.
+    let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
+    let ticks: Option<u64> = fields.map(|field| field.parse::<u64>().ok()).sum();
+    Some(Duration::from_millis(10 * ticks?))
+}
+
+fn capture(
+    command: &mut Command,
+    input: &[u8],
+    run: impl FnOnce(&mut Command) -> Result<(), String>,
+) -> Result<String, String> {
     let (input, output, errors) = (stream(input)?, stream(b"")?, stream(b"")?);
-    let result = run_within(command.stdin(input.1).stdout(output.1).stderr(errors.1), limit);
+    let result = run(command.stdin(input.1).stdout(output.1).stderr(errors.1));
     let read = |file: NamedTempFile| match std::fs::read(&file) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) => Err(format!("{}: {error}", file.path().display())),
@@ -260,6 +293,16 @@ mod tests {
         let error = deadline::wait(&mut child, Duration::from_millis(200), || ()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert_eq!(io::read_to_string(pipe).unwrap(), "");
+    }
+
+    /// The CPU time includes that of a child, and excludes waiting.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn cpu_time_is_metered() {
+        let script = "(ulimit -t 1; while :; do :; done); sleep 2";
+        let (output, cpu) = metered(&mut command("sh", ["-c", script]), DEFAULT_LIMIT);
+        output.unwrap();
+        assert!((0.8..2.0).contains(&cpu.as_secs_f64()), "{cpu:?}");
     }
 
     /// Errors name the command and include its output, even if that is not UTF-8.

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     /// A few days of the simulation expire events, delete carts, and leave a history that verifies.
-    #[test]
+    #[test] // slow
     fn short_years_expire_and_verify() {
         let folder = tempfile::tempdir().unwrap();
         let mut simulation = Simulation::new(folder.path().join("years"), 2 * YEARS, 1).unwrap();

@@ -79,15 +79,24 @@ macro_rules! targets {
 }
 
 targets! {
+    // slow
     blocks: 20_000,
+    // slow
     compaction: 4_000,
+    // slow
     config: 3_000,
+    // slow
     encryption: 1_500,
+    // slow
     ffi: 1_000,
     frames: 10_000,
+    // slow
     log: 1_000,
+    // slow
     messages: 50_000,
     proofs: 2_000,
+    // slow
     session: 2_500,
+    // slow
     sql: 4_000,
 }

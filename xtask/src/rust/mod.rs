@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
 
-use self::slow::SlowTests;
+use self::slow::SlowTest;
 use crate::counts::Counts;
 use crate::native;
-use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, words};
+use crate::process::{self, again, cargo, in_parallel, metered, quiet, shown, words};
 
 /// Longer than the tests' own waits, whose errors say what they were waiting for.
 const TEST_LIMIT: Duration = Duration::from_secs(600);
@@ -28,6 +28,12 @@ const LONG_TEST_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Tests that take longer are reported, and still pass.
 const SLOW: Duration = Duration::from_secs(10);
+
+/// An unmarked test that needs more CPU time in the part `rust` is reported, and still passes.
+const CPU_BUDGET: Duration = Duration::from_secs(2);
+
+/// Begins the line that reports such a test.
+pub const OVER_BUDGET: &str = "over budget: ";
 
 /// The test programs that compile first, because they do not need SQLite.
 const FIRST: [&str; 2] = ["--test", "wire"];
@@ -45,6 +51,8 @@ pub struct Suite {
     command: Command,
     /// The time limit of each test.
     limit: Duration,
+    cpu_budget: Duration,
+    slow_tests: Vec<SlowTest>,
 }
 
 /// A test of a [`Suite`].
@@ -54,42 +62,47 @@ struct Test<'a> {
 }
 
 impl Test<'_> {
-    /// How the output and the list of slow tests name it.
     fn label(&self) -> String {
         format!("{} {}", self.suite.name, self.name)
+    }
+
+    fn is_slow(&self) -> bool {
+        self.suite.slow_tests.iter().any(|marked| marked.is(&self.name))
     }
 }
 
 /// The workspace's tests and doctests, except the slow tests.
 pub fn test(root: &Path) -> Result<(), String> {
-    let slow = SlowTests::load(root)?;
-    let run_quick = |suites: &[Suite]| {
+    let run_quick = |suites: &mut [Suite]| {
+        suites.iter_mut().for_each(|suite| suite.cpu_budget = CPU_BUDGET);
         let mut tests = list(suites, &["--skip", C_TESTS])?;
-        tests.retain(|test| !slow.contains(&test.label()));
+        tests.retain(|test| !test.is_slow());
         run_listed(tests, false)
     };
-    let first = build(root, &FIRST)?;
-    let first_result = run_quick(&first);
+    let mut first = build(root, &FIRST)?;
+    let first_result = run_quick(&mut first);
     // Other parts wait for these, and can run while the remaining tests compile.
     native::build_all(root)?;
     let mut others = build(root, &["--tests"])?;
     others.retain(|suite| first.iter().all(|done| done.name != suite.name));
-    let result = run_quick(&others);
+    let result = run_quick(&mut others);
     let doctests = cargo(root, words!("test --quiet --workspace --locked --no-fail-fast --doc"));
     first_result.and(result).and(process::run(doctests))
 }
 
 /// The tests that the part `rust` leaves out.
 pub fn test_slow(root: &Path) -> Result<(), String> {
-    let slow = SlowTests::load(root)?;
     native::build_all(root)?;
     let mut suites = build(root, &["--tests"])?;
     suites.iter_mut().for_each(|suite| suite.limit = SLOW_TEST_LIMIT);
     let mut tests = list(&suites, &[])?;
-    tests.retain(|test| slow.contains(&test.label()));
+    tests.retain(Test::is_slow);
+    let markers = suites.iter().flat_map(|suite| &suite.slow_tests);
+    let unused = markers.filter(|marked| !tests.iter().any(|test| marked.is(&test.name)));
+    let unused = Vec::from_iter(unused.map(SlowTest::label));
     // Other systems do not compile every test.
-    if cfg!(target_os = "linux") {
-        slow.check_all_exist(tests.iter().map(Test::label))?;
+    if cfg!(target_os = "linux") && !unused.is_empty() {
+        return Err(format!("`{}` marks no test: {}", slow::MARKER, unused.join(", ")));
     }
     run_listed(tests, false)
 }
@@ -140,7 +153,9 @@ pub fn compile(
             let kind = if target["kind"][0] == "test" { target["name"].as_str() } else { None };
             let package = package.file_name().unwrap_or_default().display();
             let name = format!("{package}/{}", kind.unwrap_or("src"));
-            suites.push(Suite { name, command, limit: TEST_LIMIT });
+            let slow_tests = slow::find(target["src_path"].as_str().unwrap_or_default().as_ref())?;
+            let (limit, cpu_budget) = (TEST_LIMIT, Duration::MAX);
+            suites.push(Suite { name, command, limit, cpu_budget, slow_tests });
         }
     }
     suites.sort_by(|a, b| a.name.cmp(&b.name));
@@ -173,10 +188,10 @@ fn run_listed(tests: Vec<Test<'_>>, include_ignored: bool) -> Result<(), String>
     let progress = Mutex::new(progress);
     // Many tests wait for the disk or a timer.
     let failures = in_parallel(2 * process::cores(), tests.iter(), |test| {
-        let Suite { name, command, limit } = test.suite;
+        let Suite { name, command, .. } = test.suite;
         let (label, mut command) = (test.label(), again(command));
         command.args(["--exact", &test.name]).args(include_ignored.then_some("--include-ignored"));
-        let counts = run_one(&label, &mut command, *limit);
+        let counts = run_one(&label, &mut command, test.suite);
         let mut progress = process::lock(&progress);
         let (left, sum) = progress.entry(name).or_default();
         *sum += counts;
@@ -190,11 +205,15 @@ fn run_listed(tests: Vec<Test<'_>>, include_ignored: bool) -> Result<(), String>
     if failures.is_empty() { Ok(()) } else { Err(format!("failed: {}", failures.join(", "))) }
 }
 
-fn run_one(label: &str, test: &mut Command, limit: Duration) -> Counts {
+fn run_one(label: &str, test: &mut Command, suite: &Suite) -> Counts {
     let start = Instant::now();
-    let result = captured(test.args(["--nocapture", "--color=never"]), b"", limit);
-    if start.elapsed() > SLOW {
-        println!("slow: {label} took {} s", start.elapsed().as_secs());
+    let (result, cpu) = metered(test.args(["--nocapture", "--color=never"]), suite.limit);
+    let (seconds, cpu_seconds) = (start.elapsed().as_secs(), cpu.as_secs_f64());
+    if cpu > suite.cpu_budget {
+        let marker = slow::MARKER;
+        println!("{OVER_BUDGET}{label} used {cpu_seconds:.1} s of CPU time; mark it `{marker}`");
+    } else if start.elapsed() > SLOW {
+        println!("slow: {label} took {seconds} s, and {cpu_seconds:.0} s of CPU time");
     }
     let summary = |output: String| {
         let counts = output.lines().rev().find_map(Counts::parse);
@@ -222,7 +241,8 @@ mod tests {
             *crashes) kill -KILL $$ ;;
         esac"#;
         let command = process::command("sh", ["-c", script, "sh"]);
-        let suite = Suite { name: "a".into(), command, limit: TEST_LIMIT };
+        let (limit, cpu_budget) = (TEST_LIMIT, CPU_BUDGET);
+        let suite = Suite { name: "a".into(), command, limit, cpu_budget, slow_tests: vec![] };
         assert_eq!(run(&[suite], &[]).unwrap_err(), "failed: a fails, a crashes, a exits");
         assert!(run(&[], &[]).is_err());
     }

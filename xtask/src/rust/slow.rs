@@ -1,52 +1,79 @@
-//! The list that divides the Rust tests between the parts `rust` and `rust-slow`.
+//! The marker that divides the Rust tests between the parts `rust` and `rust-slow`.
+//!
+//! It is a comment rather than `#[ignore]`, so that plain `cargo test` still runs every test.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::files;
 
-const FILE: &str = "xtask/slow-tests.txt";
+/// Ends the line of a `#[test]`. In a macro that defines tests, it is the line above the name.
+pub const MARKER: &str = "// slow";
 
-/// The labels of the slow tests: a suite, a space and a test.
-pub struct SlowTests(BTreeSet<String>);
+/// A test that is marked as slow.
+pub struct SlowTest {
+    file: PathBuf,
+    /// The file's module, as a prefix of its tests' names.
+    module: String,
+    function: String,
+}
 
-impl SlowTests {
-    pub fn load(root: &Path) -> Result<SlowTests, String> {
-        Ok(SlowTests::parse(&files::read(&root.join(FILE))?))
+impl SlowTest {
+    /// Inline modules, such as `tests`, may lie between the file's module and the function.
+    pub fn is(&self, test: &str) -> bool {
+        test.starts_with(&self.module) && test.rsplit("::").next() == Some(&self.function)
     }
 
-    fn parse(text: &str) -> SlowTests {
-        let lines = text.lines().map(str::trim);
-        let labels = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        SlowTests(labels.map(String::from).collect())
+    pub fn label(&self) -> String {
+        format!("{} in {}", self.function, self.file.display())
     }
+}
 
-    pub fn contains(&self, label: &str) -> bool {
-        self.0.contains(label)
-    }
-
-    /// Fails for a listed test that was renamed or deleted, which would otherwise go unnoticed.
-    pub fn check_all_exist(&self, labels: impl Iterator<Item = String>) -> Result<(), String> {
-        let existing = BTreeSet::from_iter(labels);
-        let unknown = Vec::from_iter(self.0.difference(&existing).map(String::as_str));
-        if unknown.is_empty() {
-            return Ok(());
+/// The marked tests of the test program with this root source file.
+pub fn find(main: &Path) -> Result<Vec<SlowTest>, String> {
+    let directory = main.parent().unwrap_or(main);
+    let has_modules = main.ends_with("main.rs") || main.ends_with("lib.rs");
+    let sources = if has_modules { files::below(directory, ".rs", &[]) } else { vec![main.into()] };
+    let mut tests = Vec::new();
+    for file in sources {
+        let path = file.strip_prefix(directory).unwrap_or(&file).with_extension("");
+        let names = path.iter().filter(|name| file != main && *name != "mod");
+        let module = String::from_iter(names.map(|name| format!("{}::", name.display())));
+        for function in marked(&files::read(&file)?) {
+            tests.push(SlowTest { file: file.clone(), module: module.clone(), function });
         }
-        Err(format!("{FILE} lists tests that do not exist:\n{}", unknown.join("\n")))
     }
+    Ok(tests)
+}
+
+/// The name that follows each marker, after any attributes, comments and keywords.
+fn marked(source: &str) -> Vec<String> {
+    let (mut names, mut lines) = (Vec::new(), source.lines().map(str::trim));
+    while lines.any(|line| line == MARKER || (line.starts_with("#[") && line.ends_with(MARKER))) {
+        let item = lines.find(|line| !line.starts_with(['#', '/'])).unwrap_or_default();
+        let mut words = item.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let name = words.find(|word| !["pub", "async", "fn"].contains(word));
+        names.push(name.unwrap_or_default().to_string());
+    }
+    names
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A line selects exactly one test, and one that selects none is named.
+    /// A marker selects the next function of its own file, and no test with a similar name.
     #[test]
-    fn matches_whole_labels() {
-        let slow = SlowTests::parse("# A comment.\r\n\r\nlog/log crash::a \r\nlog/log gone\r\n");
-        assert!(slow.contains("log/log crash::a") && !slow.contains("log/log crash::ab"));
-        let check = |labels: &[&str]| slow.check_all_exist(labels.iter().map(|l| l.to_string()));
-        assert!(check(&["log/log crash::a"]).unwrap_err().ends_with("exist:\nlog/log gone"));
-        assert_eq!(check(&["log/log gone", "log/log crash::a"]), Ok(()));
+    fn markers_select_their_tests() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name, text: &str| {
+            files::write(&directory.path().join(name), &text.replace('@', MARKER)).unwrap();
+        };
+        write("main.rs", "targets! {\n    @\n    sql: 1,\n    log: 2,\n}\n");
+        write("crash/mod.rs", "#[test] @\r\n#[cfg(unix)]\r\nfn a() {}\r\n#[test]\r\nfn b() {}\r\n");
+        write("full.rs", "let delay = 1; @\nfn a() {}\n#[tokio::test] @\nasync fn b() {}\n");
+        let slow = find(&directory.path().join("main.rs")).unwrap();
+        let is_slow = |test: &&str| slow.iter().any(|marked| marked.is(test));
+        assert!(["sql", "crash::a", "crash::encrypted::a", "full::b"].iter().all(is_slow));
+        assert!(!["log", "crash::ab", "crash::b", "crashes::a", "full::a"].iter().any(is_slow));
     }
 }

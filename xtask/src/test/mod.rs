@@ -21,7 +21,7 @@ use self::parts::{PARTS, Part, Tier};
 use self::schedule::{Outcome, clock};
 use crate::counts::Counts;
 use crate::needs::{self, Need};
-use crate::process::{cmd, cores, or_all, target};
+use crate::process::{cmd, cores, cpu_time, or_all, target};
 use crate::scenario::run::ScenarioOptions;
 use crate::scenario::runners::Sdk;
 use crate::{files, once};
@@ -80,7 +80,11 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
         return Ok(());
     }
     if options.in_process {
-        return options.parts.iter().try_for_each(|part| part.run(root, &options.scenarios));
+        options.parts.iter().try_for_each(|part| part.run(root, &options.scenarios))?;
+        if let Some(cpu) = cpu_time(std::process::id()) {
+            println!("CPU time: {}", clock(cpu));
+        }
+        return Ok(());
     }
     let start = Instant::now();
     let mut parts: Vec<&Part> = PARTS.iter().filter(|part| options.selects(part)).collect();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::parts::Part;
 use crate::counts::Counts;
-use crate::{files, process};
+use crate::{files, process, rust};
 
 /// The longest time without output.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
@@ -71,7 +71,8 @@ pub fn run(mut waiting: Vec<(&'static Part, Command)>, jobs: usize, logs: &Path)
         match event {
             Event::Line(line) => {
                 let counts = Counts::parse(&line).filter(|counts| *counts != Counts::default());
-                if counts.is_some() || jobs == 1 || line.starts_with("FAIL") {
+                let is_report = line.starts_with("FAIL") || line.starts_with(rust::OVER_BUDGET);
+                if counts.is_some() || jobs == 1 || is_report {
                     println!("{line}");
                     (slots, last_output) = (jobs, Instant::now());
                 } else if !line.trim().is_empty() {

@@ -101,7 +101,7 @@ pub fn subjects(folder: &Path) -> Vec<String> {
 
 /// Erased events stay erased at every position, whether a generation has their bytes or not, and
 /// even if it ended before the erasures. The first block is shared, and rewritten twice.
-#[test]
+#[test] // slow
 fn no_position_brings_erased_events_back() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));

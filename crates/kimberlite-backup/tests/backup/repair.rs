@@ -46,7 +46,7 @@ fn remove_index(place: &Place) {
 
 /// Each kind of damage in the first, a middle and the last segment, with and without an index. The
 /// new frames move the blocks, which the database must find afterwards.
-#[test]
+#[test] // slow
 fn any_segment_is_repaired() {
     let place = Place::new();
     drop(indexed(&place, "db", 17));

@@ -27,7 +27,7 @@ fn interrupt(place: &Place) -> Vec<PathBuf> {
 }
 
 /// Whatever a crash does to the newest segments, the intact prefix is not downloaded again.
-#[test]
+#[test] // slow
 fn a_restore_resumes_after_its_intact_prefix() {
     let place = backed_up();
     let first_object = &place.objects("large")[0];

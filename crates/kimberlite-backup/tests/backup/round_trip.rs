@@ -11,7 +11,7 @@ use crate::common::*;
 
 /// Each run adds files and changes none; every state in between can be restored, and goes on as a
 /// database of its own.
-#[test]
+#[test] // slow
 fn increments_restore_to_any_point() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));
@@ -58,7 +58,7 @@ fn segments_are_indexed_while_they_are_restored() {
 
 /// Small objects are replaced by larger ones, after which nobody reads them, also if runs differ in
 /// the size of large ones.
-#[test]
+#[test] // slow
 fn many_runs_leave_few_objects_to_read() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));
@@ -107,7 +107,7 @@ fn a_backup_goes_on_after_any_object() {
 
 /// Two backups at a time of a folder that is being written to each have what was acknowledged
 /// before they began.
-#[test]
+#[test] // slow
 fn a_busy_folder_is_backed_up() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));

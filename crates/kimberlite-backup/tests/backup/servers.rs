@@ -28,7 +28,7 @@ async fn connect(server: &Server) -> (Client, StreamId, Source) {
 
 /// Entries longer than a read and than an object arrive whole, and the server learns how far the
 /// backup has come.
-#[test]
+#[test] // slow
 fn the_largest_appends_are_backed_up() {
     let place = Place::new();
     let server = serve(&place, "db", "127.0.0.1:0");
@@ -48,7 +48,7 @@ fn the_largest_appends_are_backed_up() {
 
 /// Expired events cost a backup, its restore and a repair almost no transfer and no space. Clients
 /// that do not ask for packed entries get them at full length.
-#[test]
+#[test] // slow
 fn expired_events_are_neither_sent_nor_stored() {
     const EXPIRED_BYTES: usize = 100 * 30_000;
     let place = Place::new();
@@ -167,7 +167,7 @@ fn a_follower_outlasts_outages_but_not_another_history() {
 
 /// One entry may take longer than the client's timeout while it keeps arriving, but not once its
 /// transfer has stalled.
-#[test]
+#[test] // slow
 fn the_timeout_follows_progress() {
     let place = Place::new();
     let server = serve(&place, "db", "127.0.0.1:0");

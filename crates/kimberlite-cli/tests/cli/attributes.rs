@@ -200,7 +200,7 @@ fn own_files_stay_whole() {
 }
 
 /// Small events whose attributes together exceed the limit of an append are divided.
-#[test]
+#[test] // slow
 fn batches_count_attributes() {
     let home = Home::new();
     let metadata = format!("{{\"k\":\"{}\"}}", "m".repeat(limit::METADATA_BYTES as usize - 8));

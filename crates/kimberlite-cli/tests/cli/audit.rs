@@ -141,7 +141,7 @@ fn embedded_options_are_recorded_when_they_change() {
 }
 
 /// Commands that succeed leave no denial in the trail, whatever restricts the token.
-#[test]
+#[test] // slow
 fn successful_commands_are_never_denied() {
     let tokens = [
         ("reader", "", "inbox orders _ledger"),

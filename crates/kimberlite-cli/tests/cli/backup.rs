@@ -23,7 +23,7 @@ pub fn visits(home: &Home, address: &str) -> String {
 }
 
 /// Followers of a busy server and restores are killed at many moments; the next run finishes.
-#[test]
+#[test] // slow
 fn killed_backups_and_restores_go_on() {
     let server = server();
     let (home, client) = (Home::of(&server), client(&server));
@@ -275,7 +275,7 @@ fn start_members(home: &mut Home, members: &Addresses) -> [Server; 3] {
 
 /// A backup goes on while a member is stopped, repaired from the others and started again; it
 /// restores to a single node with the cluster's events and audit trail, which founds a new cluster.
-#[test]
+#[test] // slow
 fn a_cluster_is_backed_up_and_repairs_its_member() {
     let mut home = Home::new();
     let members = prepare_members(&home);
@@ -315,7 +315,7 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
 
 /// A backup succeeds although each event is intact on only one member. A time before the cluster's
 /// first stream has nothing to restore.
-#[test]
+#[test] // slow
 fn a_backup_combines_the_intact_entries_of_all_members() {
     let mut home = Home::new();
     let members = prepare_members(&home);

@@ -23,7 +23,7 @@ fn ok(home: &Home, line: &str) -> String {
 
 /// An encrypted server is copied only by a program that knows it and is told how, and each command
 /// keeps the backup's keys apart from the directory's.
-#[test]
+#[test] // slow
 fn an_encrypted_server_is_backed_up_restored_and_repaired() {
     let mut home = Home::new();
     ok(&home, "key new data.keys");
@@ -97,7 +97,7 @@ fn key_commands_replace_key_files() {
 
 /// A continuous backup survives an unusable key list, and then moves to a rotated key, which alone
 /// restores it.
-#[test]
+#[test] // slow
 fn a_continuous_backup_applies_a_rotated_key() {
     for option in ["--key-file=backup.keys", "--key-command=cat backup.keys"] {
         let server = server();

@@ -99,7 +99,7 @@ fn term(members: &[Value]) -> u64 {
 
 /// Three members serve as one database. The lead moves on request while a client that knows one
 /// address appends, and a later start has the same members and events.
-#[test]
+#[test] // slow
 fn three_members_in_one_command() {
     let mut home = Home::new();
     // Ports that the system chose could be given to others before the second start.
@@ -148,7 +148,7 @@ fn three_members_in_one_command() {
 
 /// A fourth server is added, catches up, is reported for its other configuration, leads, and is
 /// removed.
-#[test]
+#[test] // slow
 fn a_member_is_added_and_removed() {
     let mut home = Home::new();
     let dev = DevCluster::start(&mut home, "127.0.0.1:0");
@@ -227,7 +227,7 @@ fn without_a_cluster() {
 }
 
 /// When `--now` returns, the events have left the files of all three members.
-#[test]
+#[test] // slow
 fn removals_reach_every_member() {
     let mut home = Home::new();
     let dev = DevCluster::start_with(&mut home, "127.0.0.1:0", &["--allow-removal"]);
@@ -260,7 +260,7 @@ fn removals_reach_every_member() {
 }
 
 /// A new leader enforces a quota, and a restore that reapplies an erasure frees the same usage.
-#[test]
+#[test] // slow
 fn quotas_outlast_the_leader_and_a_restore() {
     let mut home = Home::new();
     let dev = DevCluster::start_with(&mut home, "127.0.0.1:0", &["--allow-removal"]);
@@ -288,7 +288,7 @@ fn quotas_outlast_the_leader_and_a_restore() {
 }
 
 /// Members and backup generations keep a request open, also after a leader change and a restart.
-#[test]
+#[test] // slow
 fn open_erasures_outlast_the_leader() {
     let (mut home, listen) = (Home::new(), kimberlite_testbed::reserve_address().unwrap());
     let dev = DevCluster::start_with(&mut home, &listen, &["--allow-removal"]);
@@ -328,7 +328,7 @@ fn open_erasures_outlast_the_leader() {
 }
 
 /// A backup of any member's directory blocks requests at once, and can be forgotten.
-#[test]
+#[test] // slow
 fn backups_of_member_directories_block_requests() {
     let (mut home, listen) = (Home::new(), kimberlite_testbed::reserve_address().unwrap());
     let dev = DevCluster::start_with(&mut home, &listen, &["--allow-removal"]);

@@ -73,7 +73,7 @@ impl Cluster {
 }
 
 /// The warning also reaches an auditor, who may not ask for the cluster's status.
-#[test]
+#[test] // slow
 fn verify_names_skipped_members() {
     let mut cluster = Cluster::new();
     let verify = ["verify", "--token", "ann"];
@@ -86,7 +86,7 @@ fn verify_names_skipped_members() {
 
 /// Member 0 has a damaged entry, member 1 lacks it, and member 2 is gone. Every command names the
 /// missing member, and the advised repair restores service.
-#[test]
+#[test] // slow
 fn a_stalled_cluster_is_repaired_from_a_backup() {
     let mut cluster = Cluster::new();
     cluster.wait_until_settled();
@@ -152,7 +152,7 @@ fn read_only_reports_entries_without_a_recorded_commit() {
 
 /// Each differing setting is named, and a plaintext leader does not permit a plaintext backup,
 /// even while the encrypted member is down.
-#[test]
+#[test] // slow
 fn differing_security_settings_are_reported() {
     let mut cluster = Cluster::new();
     let warnings = |home: &Home| home.run(&["cluster", "status"]).err;

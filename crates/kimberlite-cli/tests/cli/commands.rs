@@ -49,7 +49,7 @@ fn expected_offsets() {
 
 /// Statements in every format, with parameters of every type, as of a position and a time, and
 /// several from standard input.
-#[test]
+#[test] // slow
 fn query() {
     for (home, _server) in Home::backends() {
         let done = home.ok(&["append", "s", "--create", "phi", "a,\"b\"", ""]);
@@ -226,7 +226,7 @@ fn verify() {
 }
 
 /// A short load test on both backends prints rates and percentiles.
-#[test]
+#[test] // slow
 fn bench() {
     for (home, _server) in Home::backends() {
         let load = ["bench", "--seconds", "1", "--in-flight", "4", "--batch", "3"];
@@ -243,7 +243,7 @@ fn bench() {
 }
 
 /// Completions for every shell, the manual page, and a page for every subcommand.
-#[test]
+#[test] // slow
 fn completions_and_pages() {
     let home = Home::new();
     for shell in ["bash", "zsh", "fish", "powershell", "elvish"] {

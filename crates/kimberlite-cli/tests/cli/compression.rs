@@ -26,7 +26,7 @@ fn is_compressed(home: &Home) -> bool {
 }
 
 /// Compressed events are read, verified, erased, backed up and restored like any others.
-#[test]
+#[test] // slow
 fn a_closed_database_is_compressed() {
     for (parameters, keys) in [("", ""), ("&key_file=keys", " --key-file keys")] {
         let home = loaded(parameters);
@@ -53,7 +53,7 @@ fn a_closed_database_is_compressed() {
 }
 
 /// The command names a missing database, a missing key and damage.
-#[test]
+#[test] // slow
 fn the_command_reports_obstacles() {
     let home = loaded("");
     failed(&home.run(&words("compress elsewhere")), 2, &["elsewhere has no database"]);
@@ -66,7 +66,7 @@ fn the_command_reports_obstacles() {
 }
 
 /// A database that was opened with compression off stays so, until a server's setting turns it on.
-#[test]
+#[test] // slow
 fn a_server_compresses_in_the_background() {
     let home = loaded("&compression=false");
     let start = |mode| {

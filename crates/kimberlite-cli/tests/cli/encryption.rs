@@ -165,7 +165,7 @@ fn is_pending(server: &Server, state: &str) -> bool {
 }
 
 /// A rotation compacts pending erasures first, whether the server reloads, restarts or is stopped.
-#[test]
+#[test] // slow
 fn a_rotation_leaves_no_erased_events() {
     for way in ["reload", "restart", "offline"] {
         let mut home = Home::new();

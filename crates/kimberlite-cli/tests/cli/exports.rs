@@ -53,7 +53,7 @@ fn repeated_ids_are_replaced() {
 
 /// Every format imports again: empty, compressed, misnamed, and with names and metadata at their
 /// limits.
-#[test]
+#[test] // slow
 fn every_export_imports() {
     let (home, stream) = (Home::new(), "é".repeat(60));
     let padding = "m".repeat(kimberlite::limit::METADATA_BYTES as usize - 8);
@@ -113,7 +113,7 @@ fn imported(home: &Home, file: &str) -> String {
 
 /// A recurring export gets each event once, whether expiry overtakes its start, its end or events
 /// that it has not reached. Only the last case needs `--skip-expired` in a complete file.
-#[test]
+#[test] // slow
 fn exports_resume_across_expiry() {
     let home = removable();
     let export = |file: &str| notes(&home, &format!("export s {file} --resume --skip-expired"));
@@ -145,7 +145,7 @@ fn exports_resume_across_expiry() {
 }
 
 /// An export continues after an erased event, complete or not, but never another stream's file.
-#[test]
+#[test] // slow
 fn exports_resume_across_erasure() {
     let home = removable();
     for (stream, number) in [("s", 0), ("t", 0), ("s", 1)] {

@@ -56,7 +56,7 @@ const VISITS: &str = "{\"patient\": 7, \"name\": \"Jürgen Müller\"}\n\
 
 /// Every form of a file yields the same events, whether given by path, `-`, pipe or redirection, to
 /// `append` and to `import`.
-#[test]
+#[test] // slow
 fn forms_of_lines() {
     let home = Home::new();
     let expected: Vec<&str> = VISITS.lines().collect();
@@ -192,7 +192,7 @@ fn hl7_in_two_encodings() {
 }
 
 /// HL7 messages are events, whatever their line ends and framing.
-#[test]
+#[test] // slow
 fn hl7_messages() {
     let message = |id: u32| {
         format!("MSH|^~\\&|LAB|A|EHR|B|20260301||ORU^R01|{id}|P|2.5\rPID|1||7\rOBX|1|NM|K||4.{id}")
@@ -375,7 +375,7 @@ fn separators() {
 }
 
 /// The import of a growing file continues where it stopped, in every format and compression.
-#[test]
+#[test] // slow
 fn every_format_resumes() {
     let home = Home::new();
     let lines = |n: u32| (0..n).map(|i| format!("{{\"n\":{i}}}\n")).collect::<String>();

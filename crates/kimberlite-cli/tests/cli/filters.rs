@@ -20,7 +20,7 @@ fn fill(home: &Home, stream: &str) {
 }
 
 /// Events keep their offsets, bounds stay offsets, and counts count only what passes.
-#[test]
+#[test] // slow
 fn bounds_and_counts() {
     let stream = "the \"s\"";
     for (home, _server) in Home::backends() {

@@ -32,7 +32,7 @@ fn caught_up(home: &Home) -> Child {
 }
 
 /// All streams come in the order of their commits, from a position on, through every filter.
-#[test]
+#[test] // slow
 fn order_and_filters() {
     for (home, _server) in Home::backends() {
         fill(&home);
@@ -109,7 +109,7 @@ fn from_now() {
 }
 
 /// A reader continues after the last event that it showed, also within an append, and is released.
-#[test]
+#[test] // slow
 fn a_reader_keeps_its_place() {
     for (home, _server) in Home::backends() {
         fill(&home);

@@ -22,7 +22,7 @@ fn run_script(name: &str) -> String {
 
 /// The whole script succeeds and prints the expected results.
 #[cfg(unix)]
-#[test]
+#[test] // slow
 fn the_tour_runs() {
     let out = run_script("tour.sh");
     for words in [

@@ -76,7 +76,7 @@ fn contradictions_in_one_file() {
 }
 
 /// The same contradictions are found from another machine and in another stream.
-#[test]
+#[test] // slow
 fn contradictions_between_imports() {
     for (first, second, options, why) in contradictions() {
         let server = server();

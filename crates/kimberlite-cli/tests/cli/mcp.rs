@@ -260,7 +260,7 @@ fn results_are_exact_and_bounded() {
 }
 
 /// Cancelled calls get no response and free their places, and an endless one times out.
-#[test]
+#[test] // slow
 fn calls_end() {
     let (_server, home) = clinic("reader", WITHOUT_PHI);
     let endless = json!({"sql": format!("{ENDLESS} SELECT max(i) FROM n")});

@@ -3,7 +3,7 @@
 use crate::common::Home;
 
 /// A row for each option that is validated before anything is done.
-#[test]
+#[test] // slow
 fn bad_values_are_named() {
     let home = Home::new();
     home.ok(&["append", "s", "--create", "non-phi", "x", "y", "z"]);

@@ -199,7 +199,7 @@ fn proofs_match_checkpoints_of_any_size() {
 
 /// A diverged copy's proofs have valid signatures, but fail against the auditor's checkpoint,
 /// whatever their size and whichever copy provides the hashes.
-#[test]
+#[test] // slow
 fn proofs_of_a_diverged_copy_fail() {
     let mut home = signed();
     copy_files(&home.path("db"), &home.path("copy"));

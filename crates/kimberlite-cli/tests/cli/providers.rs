@@ -179,7 +179,7 @@ fn azures_identity_endpoint_is_used() {
 }
 
 /// Uploads and downloads may take longer than the read timeout, but a silent download fails.
-#[test]
+#[test] // slow
 fn only_stalled_transfers_time_out() {
     let fixture = Fixture::new();
     let run = |args: [&str; 3], pattern, pause_ms| {

@@ -100,7 +100,7 @@ fn assert_continued(home: &Home) {
 }
 
 /// A data directory opens from its checkpoints and footers, and from its segments alone.
-#[test]
+#[test] // slow
 fn a_data_directory_opens_and_accepts_writes() {
     for fixture in fixtures("database") {
         for prefix in ["", "segment"] {
@@ -114,7 +114,7 @@ fn a_data_directory_opens_and_accepts_writes() {
 }
 
 /// A released directory has the same contents after it is encrypted.
-#[test]
+#[test] // slow
 fn a_data_directory_accepts_encryption() {
     for fixture in fixtures("database") {
         let home = Home { address: "embedded:db?key_file=keys".into(), ..Home::new() };
@@ -144,7 +144,7 @@ fn every_encryption_format_opens() {
 
 /// Encrypted, signed and compacted data keeps its contents, rules, open erasure and proofs: from
 /// its checkpoints, from its segments alone, and from its backup.
-#[test]
+#[test] // slow
 fn protected_data_opens_and_stays_protected() {
     for fixture in fixtures("protected") {
         for prefix in [Some(""), Some("segment"), None] {
@@ -179,7 +179,7 @@ fn protected_data_opens_and_stays_protected() {
 }
 
 /// A backup of two runs restores to the database that the release restored from it.
-#[test]
+#[test] // slow
 fn a_backup_restores_and_accepts_writes() {
     for fixture in fixtures("backup") {
         let home = Home::new();
@@ -192,7 +192,7 @@ fn a_backup_restores_and_accepts_writes() {
 }
 
 /// After an upgrade, the next incremental run extends the existing backup.
-#[test]
+#[test] // slow
 fn a_backup_is_extended() {
     for fixture in fixtures("backup") {
         let mut home = Home::new();
@@ -212,7 +212,7 @@ fn a_backup_is_extended() {
 
 /// A cluster's only member reads its vote and membership, leads again, and survives a restart.
 /// It then encrypts its directory online.
-#[test]
+#[test] // slow
 fn a_member_restarts_and_accepts_writes() {
     for fixture in fixtures("member") {
         let mut home = Home::new();

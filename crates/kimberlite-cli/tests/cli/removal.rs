@@ -29,7 +29,7 @@ fn succeeds(home: &Home, line: &str) -> String {
 }
 
 /// Nothing is erased without permission, confirmation and a usable receipt file, or under a hold.
-#[test]
+#[test] // slow
 fn an_erasure_is_guarded() {
     let home = embedded();
     let erase = |more: &str| home.run_with(&words(&format!("{ERASE} {more}")), b"y\n");
@@ -190,7 +190,7 @@ fn backups_of_an_open_directory_block_requests() {
 
 /// A restored database waits for its source and for backups that it cannot know, even if it enables
 /// removal only later. Each restore raises that doubt again.
-#[test]
+#[test] // slow
 fn a_restore_waits_for_unlisted_backups() {
     let mut home = imported(Home { address: "embedded:db".into(), ..Home::new() });
     for (round, subject) in [(1, "p7"), (2, "p9")] {
@@ -208,7 +208,7 @@ fn a_restore_waits_for_unlisted_backups() {
 }
 
 /// A restored database knows its source, even an unreported one, and the reports after its target.
-#[test]
+#[test] // slow
 fn restores_know_the_backups() {
     let mut home = embedded();
     let unreported = "backup source --read-only";
@@ -267,7 +267,7 @@ fn erased_streams_can_be_deleted() {
 }
 
 /// Commands that would omit expired events need `--skip-expired`.
-#[test]
+#[test] // slow
 fn commands_work_after_an_expiry() {
     let home = embedded();
     succeeds(&home, "follow --reader slow --limit 1");
@@ -305,7 +305,7 @@ fn commands_work_after_an_expiry() {
 }
 
 /// A server compacts on request, also a deleted tenant's events, and knows what is backed up.
-#[test]
+#[test] // slow
 fn a_server_reports_pending_removals() {
     let home = Home::new();
     let config = ServerConfig {

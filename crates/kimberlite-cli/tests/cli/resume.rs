@@ -35,7 +35,7 @@ fn held(server: &Server) -> (Relay, Arc<OnceLock<()>>) {
 
 /// An import that was killed and repeated stores every event once, in order; another run imports
 /// nothing.
-#[test]
+#[test] // slow
 fn import_after_a_kill() {
     const EVENTS: u64 = 20_000;
     let server = server();
@@ -88,7 +88,7 @@ fn import_finds_what_it_did() {
 
 /// An import stops when somebody else appends meanwhile. The same command then stores the rest of
 /// the file once, in order, after those events, also if it is killed again.
-#[test]
+#[test] // slow
 fn import_continues_after_others() {
     const EVENTS: u64 = 20_000;
     let server = server();
@@ -176,7 +176,7 @@ fn import_refuses_what_does_not_fit() {
 
 /// A finished import continues when its file grows, even after a line without an end, repeatedly
 /// and in either format. Foreign events are only a conflict then.
-#[test]
+#[test] // slow
 fn import_of_a_file_that_grows() {
     for (home, _server) in Home::backends() {
         let import = ["import", "s", "in.ndjson", "--create", "non-phi"];
@@ -315,7 +315,7 @@ fn import_from_a_pipe() {
 
 /// An export that was truncated anywhere is completed to the same bytes; a complete one is
 /// unchanged; later events are added.
-#[test]
+#[test] // slow
 fn export_after_any_cut() {
     let home = Home::new();
     home.run_with(&["append", "s", "--create", "non-phi"], lines(0..12).as_bytes());

@@ -18,7 +18,7 @@ fn rows(text: &str, options: &[&str]) -> Vec<String> {
 
 /// All variants of separators, quotes, empty rows and columns, and a declared separator, yield the
 /// same events.
-#[test]
+#[test] // slow
 fn as_spreadsheets_write_them() {
     let expected = [
         r#"{"id":"007","name":"Müller, Jürgen","note":"said \"no\"\nand left"}"#,
@@ -268,7 +268,7 @@ const STATEMENT: &str =
     "day;payee;amount\n10.01.2026;Rent;500\n11.01.2026;Total;40\n12.01.2026;;\n";
 
 /// A preamble or a footer is rejected with the option that yields exactly the table's rows.
-#[test]
+#[test] // slow
 fn preambles_and_footers() {
     let (home, expected) = (Home::new(), rows(STATEMENT, &[]));
     assert_eq!(expected.len(), 3);

@@ -27,7 +27,7 @@ fn with_keys() -> Home {
 
 /// The commands guide an operator through a cancelled move and a complete one, here of an encrypted
 /// embedded database.
-#[test]
+#[test] // slow
 fn a_move_is_guided() {
     let mut home = with_keys();
     home.address =
@@ -150,7 +150,7 @@ impl Drop for Stop<'_> {
 
 /// Between real clusters, with killed leaders and a killed command, every acknowledged append
 /// arrives exactly once, and no member of the old cluster keeps any.
-#[test]
+#[test] // slow
 fn a_busy_tenant_moves_between_clusters() {
     let mut home = with_keys();
     let (mut old, mut new) = (cluster(&home, "old", "[1, 7]"), cluster(&home, "new", "[7]"));

@@ -194,7 +194,7 @@ fn shown_lines(all: &str) -> Vec<String> {
 }
 
 /// Tables, progress bars and help fit into 80 columns.
-#[test]
+#[test] // slow
 fn eighty_columns_are_enough() {
     use unicode_width::UnicodeWidthStr;
     let home = home();

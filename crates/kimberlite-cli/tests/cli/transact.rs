@@ -71,7 +71,7 @@ fn from_json() {
 }
 
 /// Input that is cut short, ambiguous or too large creates nothing, and its data is not repeated.
-#[test]
+#[test] // slow
 fn bad_json_is_refused() {
     let home = Home::new();
     let good = r#"{"stream": "a", "events": [{"data": "private"}]}"#;

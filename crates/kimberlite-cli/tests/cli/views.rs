@@ -77,7 +77,7 @@ fn a_proposal_works_as_saved() {
 }
 
 /// A view reads values as its import does, and leaves as text what a type would change.
-#[test]
+#[test] // slow
 fn a_view_agrees_with_its_import() {
     let local = "2026-03-01 08:15";
     for (name, values, options, expected) in [

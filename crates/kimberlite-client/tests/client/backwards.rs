@@ -7,7 +7,7 @@ use kimberlite_client::{
 use crate::common::{NONE, backends, memory, stream};
 
 /// With any bound, filter and page size, backward pages are the forward events in reverse.
-#[test]
+#[test] // slow
 fn backward_pages_mirror_the_stream() {
     for backend in backends() {
         let (client, mut random) = (&backend.client, fastrand::Rng::with_seed(41));

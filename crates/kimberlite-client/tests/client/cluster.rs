@@ -38,7 +38,7 @@ fn heads(folder: &Path) -> Vec<String> {
 
 /// A folder of the released version becomes the first member, closed or not, and the two empty
 /// members get all of it. Afterwards it refuses to be opened alone.
-#[test]
+#[test] // slow
 fn a_released_folder_becomes_the_first_member() {
     for state in ["closed", "running"] {
         let mut cluster = Cluster::prepare();
@@ -66,7 +66,7 @@ fn a_released_folder_becomes_the_first_member() {
 
 /// Appends and a subscription go on when the leader stops without a word. A member that comes back
 /// with an empty folder takes the place of its former self, and then counts for the majority.
-#[test]
+#[test] // slow
 fn a_lost_leader_is_replaced_and_rebuilt() {
     let mut cluster = Cluster::start();
     let lost = cluster.leader();
@@ -99,7 +99,7 @@ fn a_lost_leader_is_replaced_and_rebuilt() {
 }
 
 /// Members that are shut down and started one after the other cause no error.
-#[test]
+#[test] // slow
 fn a_rolling_restart_goes_unnoticed() {
     let each = test_size(30, 100);
     let mut cluster = Cluster::start();
@@ -117,7 +117,7 @@ fn a_rolling_restart_goes_unnoticed() {
 }
 
 /// Without a majority nothing is written and only stale reads are answered; with one, all is there.
-#[test]
+#[test] // slow
 fn a_minority_answers_only_stale_reads() {
     let mut cluster = Cluster::start();
     let last = cluster.leader();
@@ -142,7 +142,7 @@ fn a_minority_answers_only_stale_reads() {
 
 /// Behind a balancer a follower does it all: it passes writes on, reads what they wrote, and has
 /// the leader log its audit records and the time of a query. It names no other member.
-#[test]
+#[test] // slow
 fn a_follower_behind_a_balancer_serves_everything() {
     let mut cluster = Cluster::prepare();
     cluster.configs.iter_mut().for_each(|config| config.cluster.behind_balancer = true);
@@ -275,7 +275,7 @@ fn ports_are_free_at_once() {
 }
 
 /// A member that is started from an older copy of its folder stops and says why; its leader goes on.
-#[test]
+#[test] // slow
 fn an_older_copy_of_a_member_stops() {
     let mut cluster = Cluster::prepare();
     // Only the leader that the member has answered can notice, so it must stay.
@@ -323,7 +323,7 @@ fn with_damaged_leader() -> (Cluster, usize) {
 }
 
 /// Once a reader has met damage on the leader, it is served by an intact member.
-#[test]
+#[test] // slow
 fn a_leader_that_fails_a_read_hands_over() {
     let (cluster, leader) = with_damaged_leader();
     let client = cluster.client(leader);
@@ -334,7 +334,7 @@ fn a_leader_that_fails_a_read_hands_over() {
 
 /// A server that has lost its disk and lists only itself founds no second database while the
 /// cluster calls for it.
-#[test]
+#[test] // slow
 fn an_expected_server_does_not_found() {
     let mut cluster = Cluster::start();
     cluster.servers[0] = None;
@@ -347,7 +347,7 @@ fn an_expected_server_does_not_found() {
 }
 
 /// A leader that cannot read what a new member lacks hands over to one that can.
-#[test]
+#[test] // slow
 fn a_damaged_leader_hands_over() {
     let (mut cluster, leader) = with_damaged_leader();
     let new = (leader + 1) % 3;
@@ -358,7 +358,7 @@ fn a_damaged_leader_hands_over() {
 }
 
 /// An emptied member that starts while the others are opening their folders waits, and joins them.
-#[test]
+#[test] // slow
 fn an_emptied_member_starts_together_with_the_others() {
     let mut cluster = Cluster::start();
     let client = cluster.client(1);

@@ -14,7 +14,7 @@ use crate::common::*;
 
 /// A follower that forbids deletions does not relay one to a leader that allows them, and its
 /// digest differs. Refusals, each member's tokens and changes of the cluster are on record.
-#[test]
+#[test] // slow
 fn members_forbid_and_record() {
     let mut cluster = Cluster::prepare();
     let ann = TokenConfig::new("ann", Role::Admin, Tenants::Some(vec![1]), "ann").unwrap();
@@ -55,7 +55,7 @@ fn members_forbid_and_record() {
 }
 
 /// Holds, views, indexes and rules survive their leader, and relayed calls keep `allow_removal`.
-#[test]
+#[test] // slow
 fn holds_and_views_are_relayed_and_replicated() {
     let mut cluster = Cluster::prepare();
     let officer = TokenConfig::new(OFFICER, Role::Admin, Tenants::All, OFFICER).unwrap();

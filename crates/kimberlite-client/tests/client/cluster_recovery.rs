@@ -45,7 +45,7 @@ fn waiting_cluster() -> (Cluster, StreamId) {
     (cluster, id)
 }
 
-#[test]
+#[test] // slow
 fn lost_entries_return_with_the_member_that_has_them() {
     let (mut cluster, id) = waiting_cluster();
     cluster.start_all();
@@ -54,7 +54,7 @@ fn lost_entries_return_with_the_member_that_has_them() {
 }
 
 /// The member that has the abandoned events stops, and does not start again.
-#[test]
+#[test] // slow
 fn an_accepted_loss_is_audited() {
     let (cluster, id) = waiting_cluster();
     let client = cluster.client(1);

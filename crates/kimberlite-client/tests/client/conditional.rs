@@ -21,7 +21,7 @@ fn reserve(client: &Client, seats: StreamId, seat: usize, guest: usize) -> Resul
 
 /// Two guests, with two clients each, race for every seat while the leader stops. One guest wins,
 /// and both of its clients get the same result, as does a new client after all members restart.
-#[test]
+#[test] // slow
 fn each_seat_is_reserved_once() {
     let mut cluster = Cluster::start();
     let clients = [0, 1, 2, 0].map(|number| cluster.client(number));
@@ -52,7 +52,7 @@ fn each_seat_is_reserved_once() {
 }
 
 /// Every member creates a stream and reports a repeat, including those that relay the write.
-#[test]
+#[test] // slow
 fn members_report_repeats() {
     let cluster = Cluster::start();
     let options = AppendOptions::default().idempotent().create_stream(DataClass::NonPhi);

@@ -71,7 +71,7 @@ fn a_client_reloads_its_tls_files() {
 }
 
 /// A leader whose certificate expires steps down and reports why. A reload makes it ready again.
-#[test]
+#[test] // slow
 fn a_leader_steps_down_when_its_certificate_expires() {
     let mut cluster = Cluster::prepare();
     let valid = certify(cluster.folder.path(), "valid", YEAR);
@@ -100,7 +100,7 @@ fn a_leader_steps_down_when_its_certificate_expires() {
 }
 
 /// Digests differ if a holder has an additional or a different secret, but not because of order.
-#[test]
+#[test] // slow
 fn digests_cover_token_hashes() {
     let [old, new] = ["old", "new"].map(|secret| {
         let token = TokenConfig::new("ward", Role::Reader, Tenants::All, secret).unwrap();

@@ -87,7 +87,7 @@ fn interleaved_streams_arrive_in_whole_transactions() {
 }
 
 /// The largest event passes, and so do many times the window of a subscription.
-#[test]
+#[test] // slow
 fn large_events_are_followed_and_filtered() {
     for backend in backends() {
         let (client, largest) = (&backend.client, limit::EVENT_BYTES as usize);

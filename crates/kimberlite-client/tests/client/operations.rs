@@ -59,7 +59,7 @@ fn appends_and_reads() {
 }
 
 /// Large answers come in many frames and are put together again; empty events stay events.
-#[test]
+#[test] // slow
 fn large_and_empty_events() {
     for_every_backend(|Backend { client, .. }| {
         let s = stream(client, "large");
@@ -231,7 +231,7 @@ fn queries() {
 }
 
 /// A result that is too large for one answer says so, and a cursor gets all of it.
-#[test]
+#[test] // slow
 fn cursors_get_what_is_too_large() {
     for_every_backend(|Backend { client, name, .. }| {
         let s = stream(client, "wide");
@@ -286,7 +286,7 @@ fn a_cursor_s_deadline_is_for_each_batch() {
 
 /// A batch that does not come in time ends with TIMEOUT and stops the query, so that the next one
 /// finds a thread to run on.
-#[test]
+#[test] // slow
 fn a_late_batch_stops_its_query() {
     let brief = CallOptions::timeout_ms(200);
     for_every_backend(|Backend { client, name, .. }| {
@@ -347,7 +347,7 @@ fn subscriptions_follow() {
 }
 
 /// A reader that keeps every page still gets all events: pages that live on must not stop the rest.
-#[test]
+#[test] // slow
 fn kept_pages_do_not_stop_a_subscription() {
     for_every_backend(|Backend { client, .. }| {
         let s = stream(client, "kept");
@@ -406,7 +406,7 @@ fn a_key_of_zero_is_refused() {
 
 /// A caller that numbers its own appends is not held up by their number: after very many, each of
 /// the last 1,024 can still be asked for again, one before them cannot, and none is appended twice.
-#[test]
+#[test] // slow
 fn an_own_producer_lives_on() {
     let many: u64 = test_size(1_100, 3_000);
     for_every_backend(|Backend { client, .. }| {
@@ -432,7 +432,7 @@ fn an_own_producer_lives_on() {
 
 /// Thousands of appends at a time, more than a producer may have outstanding, all land, and in the
 /// order in which they were called.
-#[test]
+#[test] // slow
 fn many_appends_keep_their_order() {
     const MANY: u64 = 3_000;
     for_every_backend(|Backend { client, .. }| {
@@ -462,7 +462,7 @@ fn many_appends_keep_their_order() {
 
 /// Dropping an append's future leaves a number without an outcome; later appends go on past any
 /// number of those.
-#[test]
+#[test] // slow
 fn dropped_appends_hold_nothing_up() {
     for_every_backend(|Backend { client, .. }| {
         let s = stream(client, "dropped");
@@ -518,7 +518,7 @@ impl MapIds for Vec<kimberlite_client::StreamId> {
 
 /// The option `max_response_bytes` bounds pages, not what can be read: walks and local
 /// verification get on, also over an event that is larger than the option.
-#[test]
+#[test] // slow
 fn small_answers_hold_large_streams() {
     let server = crate::common::server();
     let mut configs = [crate::common::config(&server), kimberlite_client::Config::new(["memory:"])];

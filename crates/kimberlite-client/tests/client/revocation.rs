@@ -45,7 +45,7 @@ fn on_a_throttling_server() {
 }
 
 /// The client also recovers when the token is restored.
-#[test]
+#[test] // slow
 fn on_a_cluster() {
     let cluster = Cluster::start();
     let servers: Vec<_> = cluster.servers.iter().flatten().zip(&cluster.configs).collect();

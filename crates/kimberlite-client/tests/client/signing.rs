@@ -54,7 +54,7 @@ fn addresses_set_the_keys() {
 }
 
 /// The proof of the largest event exceeds a frame, the initial credit and the response limit.
-#[test]
+#[test] // slow
 fn the_largest_event_can_be_proved() {
     let (directory, server) = (tempfile::tempdir().unwrap(), server());
     let (file, public_key) = new_key(directory.path(), 1);
@@ -72,7 +72,7 @@ fn the_largest_event_can_be_proved() {
 
 /// Behind a balancer, a follower relays signing, and serves and audits proofs. The status reveals
 /// a member with another key, and a new leader extends the old leader's checkpoint.
-#[test]
+#[test] // slow
 fn followers_relay_signing_and_serve_proofs() {
     let mut cluster = Cluster::prepare();
     cluster.configs.iter_mut().for_each(|config| config.cluster.behind_balancer = true);

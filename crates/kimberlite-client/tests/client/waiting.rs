@@ -84,7 +84,7 @@ fn interrupted<T>(
 
 /// Whoever uses the same client meanwhile gets every answer: a subscription, callers on other
 /// threads and asynchronous calls, also right after the one that received.
-#[test]
+#[test] // slow
 fn others_get_their_answers() {
     let server = server();
     let client = connect(&server);
@@ -119,7 +119,7 @@ fn others_get_their_answers() {
 
 /// Large answers and small ones, over TLS as well, arrive whole; a connection that is cut between
 /// two calls is made anew.
-#[test]
+#[test] // slow
 fn answers_arrive_whole() {
     let plain = server();
     let secure = SecureServer::start(false);

@@ -50,7 +50,7 @@ enum Fault {
 }
 
 /// No event is lost, each subject's events are handled in order, and no stale owner commits.
-#[test]
+#[test] // slow
 fn workers_survive_kills_pauses_and_failovers() {
     if let Ok(settings) = std::env::var(WORKER_VARIABLE) {
         return work(&Vec::from_iter(settings.lines()));

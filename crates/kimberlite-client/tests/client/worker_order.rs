@@ -104,7 +104,7 @@ fn a_deleted_stream_leaves_nothing_to_miss() {
 }
 
 /// Beyond the limit of waiting events, the partition stops, and nothing is skipped.
-#[test]
+#[test] // slow
 fn a_full_queue_blocks_its_partition() {
     let (client, id) = database(0);
     for _ in 0..2 {

@@ -64,13 +64,13 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 /// Whatever goes wrong, a cluster keeps what it has acknowledged, shows nothing stale, and recovers.
-#[test]
+#[test] // slow
 fn clusters_keep_their_promises() {
     sweep("", &REACHED, replay);
 }
 
 /// Erasure and expiry remove exactly what they may, from every member, whatever goes wrong.
-#[test]
+#[test] // slow
 fn removals_reach_every_member() {
     sweep(removal::REMOVAL, &REACHED_BY_REMOVAL, |seed| {
         format!(
@@ -80,7 +80,7 @@ fn removals_reach_every_member() {
 }
 
 /// A member that copies files loses nothing and revives nothing, whatever goes wrong meanwhile.
-#[test]
+#[test] // slow
 fn joins_survive_faults() {
     sweep(
         removal::JOIN,
@@ -94,7 +94,7 @@ fn joins_survive_faults() {
 }
 
 /// A freeze, a cancellation and a release are durable once acknowledged, and exclude each other.
-#[test]
+#[test] // slow
 fn moves_survive_faults() {
     sweep(move_stories::MOVE, &["appends before a freeze", "calls of a frozen tenant"], |seed| {
         format!("KIMBERLITE_TRACE=info KIMBERLITE_SEED={seed} cargo test --test simulation moves_s")
@@ -153,7 +153,7 @@ fn replay(seed: u64) -> String {
 }
 
 /// The same holds while members enable encryption and rotate their keys independently.
-#[test]
+#[test] // slow
 fn clusters_survive_faults_with_encryption() {
     let runs = run_seeds(encryption::ENCRYPTED, 1..1 + test_size(1, 12)).map(|(seed, result)| {
         result.unwrap_or_else(|printed| panic!("{printed}\nKIMBERLITE_ENCRYPT=1 {}", replay(seed)))
@@ -162,7 +162,7 @@ fn clusters_survive_faults_with_encryption() {
 }
 
 /// Situations that random faults reach too seldom.
-#[test]
+#[test] // slow
 fn stories_end_well() {
     for (story, _) in stories::ALL {
         for (seed, result) in run_seeds(story, 1..1 + test_size(1, 3)) {
@@ -173,7 +173,7 @@ fn stories_end_well() {
 
 /// A seed repeats every byte between members and every answer to a client, at the same times.
 #[cfg(target_os = "linux")]
-#[test]
+#[test] // slow
 fn a_seed_replays_exactly() {
     let digest = |(seed, result): (u64, Result<String, String>)| {
         let printed = result.unwrap_or_else(|printed| panic!("seed {seed}: {printed}"));

@@ -150,7 +150,7 @@ fn idle_producers_expire() {
 }
 
 /// A tenant that has as many producers as it may loses the longest idle ones to new ones.
-#[test]
+#[test] // slow
 fn producers_of_a_tenant_are_bounded() {
     let mut log = TestLog::new();
     log.commit(vec![create_stream()]);
@@ -176,7 +176,7 @@ fn producers_of_a_tenant_are_bounded() {
 
 /// Outcomes that no producer confirms keep other appends out for a minute at most: then as many of
 /// the longest idle producers are forgotten as make room, and those that are in use stay.
-#[test]
+#[test] // slow
 fn unconfirmed_outcomes_make_room() {
     let mut log = TestLog::new();
     let producers = log.fill();
@@ -195,7 +195,7 @@ fn unconfirmed_outcomes_make_room() {
 }
 
 /// A tenant whose producers fill what the log remembers keeps out its own appends and no others.
-#[test]
+#[test] // slow
 fn a_tenant_keeps_only_itself_out() {
     let mut log = TestLog::new();
     let producers = log.fill();
@@ -305,7 +305,7 @@ fn format_3_waits_for_every_member() {
 }
 
 /// Holds and policies share one limit, and a release makes room.
-#[test]
+#[test] // slow
 fn retention_rules_are_limited() {
     use ErrorCode::{LimitExceeded, Ok};
     let mut log = TestLog::new();

@@ -449,7 +449,7 @@ fn number(value: &Value) -> u64 {
 /// The report is complete while windows are open, which is also what a crash leaves, and exact once
 /// they have closed. Both stay true after a restore to an earlier position, where new events reuse
 /// the offsets of those that were read.
-#[test]
+#[test] // slow
 fn the_report_matches_what_was_received() {
     for seed in 0..rounds(6, 600) {
         let clock = Arc::new(ManualClock(AtomicU64::new(1_740_000_000_000_000_000)));

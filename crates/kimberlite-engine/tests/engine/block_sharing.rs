@@ -8,7 +8,7 @@ use crate::support::*;
 
 /// In a PHI stream, events share a block only if they have one subject, even though removal is not
 /// enabled. Other streams keep the dense layout.
-#[test]
+#[test] // slow
 fn phi_appends_share_blocks_only_within_a_subject() {
     // Each letter is an event's subject. `-` has only a type, and `.` has no attributes.
     let event = |letter| match letter {

@@ -147,7 +147,7 @@ fn excerpts_equal_whole_blocks() {
 }
 
 /// A cached directory hides neither damage nor an erasure.
-#[test]
+#[test] // slow
 fn excerpts_notice_damage_and_erasure() {
     let disk = FaultyDisk::new(1);
     let client = root(&ledger::signing(open(on(&disk, 1 << 20))));
@@ -236,7 +236,7 @@ fn cached_commands_by_subject_read_nothing() {
 
 /// After a restart, an aggregate in 60 segments takes one wait for the index and one for its
 /// events, however they are stored, and even if its files do not all stay open.
-#[test]
+#[test] // slow
 fn a_cold_load_waits_at_most_three_times() {
     let ring = KeyRing::parse(&"7".repeat(64)).unwrap();
     for keys in [None, Some(&ring)] {

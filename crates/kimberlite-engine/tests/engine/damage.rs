@@ -108,7 +108,7 @@ fn damage_in_large_events_is_recorded() {
 
 /// Clients reject a block with damaged padding, so a read must record it for repair, whether the
 /// block is delivered whole or in parts.
-#[test]
+#[test] // slow
 fn damaged_padding_is_recorded() {
     for len in [601, 400_001] {
         let disk = FaultyDisk::new(4);

@@ -179,7 +179,7 @@ fn repeats_are_found_after_reopening() {
 
 /// The log stores a limited number of outcomes. Those that a producer has acknowledged are removed
 /// and make space.
-#[test]
+#[test] // slow
 fn outcomes_are_bounded() {
     // On a slow machine the first producers would be idle for long enough to be forgotten.
     let clock = Arc::new(ManualClock(1_000.into()));

@@ -161,7 +161,7 @@ impl Twins {
 
 /// Rows and errors are the same with and without an index: while it is built, as of the past, after
 /// restarts, and with damaged or missing files.
-#[test]
+#[test] // slow
 fn an_index_changes_no_result() {
     for seed in seeds(2, 60) {
         let disk = FaultyDisk::new(seed);
@@ -258,7 +258,7 @@ fn keys_leave_with_their_events_and_their_index() {
 
 /// Each disk operation of a build and of later merges fails in turn. The index then completes, and
 /// misses no event.
-#[test]
+#[test] // slow
 fn every_operation_of_a_build_may_fail() {
     let loaded = FaultyDisk::new(0);
     let engine = open(on(&loaded, 64 << 10));

@@ -71,7 +71,7 @@ fn write_each(client: &Client, streams: &[u64], event_type: &str, bytes: usize) 
 
 /// Interleaved streams are read in large pieces, across segments and with any filter, and large
 /// appends to other streams are not read at all.
-#[test]
+#[test] // slow
 fn interleaved_streams_are_read_sequentially() {
     for keys in [None, Some(KeyRing::parse(&"7".repeat(64)).unwrap())] {
         let directory = tempfile::tempdir().unwrap();
@@ -159,7 +159,7 @@ fn scans_are_audited() {
 
 /// A step makes a few searches at most, so a busy stream that had to search again for each block
 /// would need many more steps next to thousands of quiet ones.
-#[test]
+#[test] // slow
 fn quiet_streams_do_not_slow_down_a_busy_one() {
     let client = writer(&memory());
     let (quiet, ledger) = (accounts(&client, 9_000, DataClass::NonPhi), client.stream("ledger"));

@@ -422,7 +422,7 @@ proptest! {
 
     /// A transaction is whole or absent after a crash, and happens once when it is sent again.
     /// Followers get each event once and in one order: live, replayed, filtered and resumed.
-    #[test]
+    #[test] // slow
     fn transactions_and_followers_match_the_model(seed: u64, filter in filter(), rounds in vec(round(), 1..10)) {
         run(seed, &filter, &rounds);
     }

@@ -102,7 +102,7 @@ pub fn receive(
 
 /// Whatever share of the log a subscription wants, it gets exactly its events. Damage ends it at
 /// the damaged block, and does not affect a subscription that only reads across that block.
-#[test]
+#[test] // slow
 fn dense_and_sparse_subscriptions_match_the_model() {
     for seed in 0..u64::from(rounds(2, 20)) {
         let (disk, mut random) = (FaultyDisk::new(seed), Random(seed));
@@ -130,7 +130,7 @@ fn dense_and_sparse_subscriptions_match_the_model() {
 }
 
 /// A scan of the log substitutes tombstones, and skips expired events only on request.
-#[test]
+#[test] // slow
 fn scans_respect_removals() {
     let site = Site::new(1);
     site.create_tenant(2).unwrap();

@@ -56,7 +56,7 @@ fn attempt(operation: Operation, ward_tenant: u64, grants: Option<&[&str]>) -> R
 
 /// Every operation of the contract against each kind of grant. The contract's role and fields
 /// determine the expected result, so a new operation is covered without a row here.
-#[test]
+#[test] // slow
 fn every_operation_obeys_grants() {
     // The grants, and whether they allow reading `ward/1` and appending to it.
     let cases: [(&[&str], bool, bool); 6] = [

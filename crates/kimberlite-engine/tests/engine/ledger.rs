@@ -66,7 +66,7 @@ fn only_changes_add_heads() {
 }
 
 /// Signing spans several steps, and proofs work between any sizes, within and across tiles.
-#[test]
+#[test] // slow
 fn large_ledgers_are_consistent() {
     let admin = root(&signing(memory()));
     let (streams, position) = (fill_streams(&admin, 4_200), admin.engine.position());

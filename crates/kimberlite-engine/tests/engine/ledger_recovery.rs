@@ -26,7 +26,7 @@ fn admin(disk: &FaultyDisk) -> Client {
 
 /// A start from a checkpoint and a full replay give the same signatures and proofs, add no heads,
 /// and remember a restore.
-#[test]
+#[test] // slow
 fn replay_matches_checkpoints() {
     let disk = FaultyDisk::new(1);
     let first = admin(&disk);
@@ -58,7 +58,7 @@ fn replay_matches_checkpoints() {
 }
 
 /// Whichever disk operation fails, the recovered ledger extends every checkpoint that was returned.
-#[test]
+#[test] // slow
 fn failures_never_fork_the_ledger() {
     let prepared = FaultyDisk::new(2);
     let streams = fill_streams(&admin(&prepared), 3);

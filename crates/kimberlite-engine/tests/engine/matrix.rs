@@ -411,7 +411,7 @@ fn outcome(client: &Client, request: Request) -> ErrorCode {
 
 /// Every combination of role, operation, target and data class has exactly the result written
 /// above.
-#[test]
+#[test] // slow
 fn every_combination_has_the_expected_result() {
     let mut checked = 0;
     for (operation, minimum_role) in OPERATIONS {
@@ -564,7 +564,7 @@ fn the_audit_stream_is_verified_by_admins() {
 
 /// The audit trail records every denied request and every successful read of health data, but no
 /// reads of other data classes or of the audit stream itself.
-#[test]
+#[test] // slow
 fn exactly_the_access_to_health_data_is_recorded() {
     use Operation::*;
     for (operation, minimum_role) in OPERATIONS {

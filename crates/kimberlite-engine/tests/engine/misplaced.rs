@@ -134,7 +134,7 @@ const CONSUMERS: &[(&str, Consumer)] = &[
 
 /// Each consumer fails and reports the block for repair, even if all timestamps are equal. Once
 /// the block is back, its result is correct, so no cache has kept the wrong one.
-#[test]
+#[test] // slow
 fn no_consumer_accepts_a_misplaced_block() {
     for source in SOURCES {
         for (number, (expected, consume)) in CONSUMERS.iter().enumerate() {

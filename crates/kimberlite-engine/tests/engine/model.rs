@@ -219,7 +219,7 @@ proptest! {
 
     /// Offsets, errors, repeats and contents are those of the model, however requests are grouped
     /// and however often the engine is reopened.
-    #[test]
+    #[test] // slow
     fn the_engine_matches_the_model(steps in proptest::collection::vec(step(), 1..120)) {
         run(steps);
     }

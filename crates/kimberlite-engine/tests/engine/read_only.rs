@@ -194,7 +194,7 @@ fn keys(names: &str) -> Option<KeyRing> {
 
 /// An erasure is noticed in encrypted files, after seals and restarts, and after a conversion. An
 /// opener that lacks the new key serves nothing.
-#[test]
+#[test] // slow
 fn erasures_are_noticed_across_encryption_and_conversion() {
     let cases = [
         ("1", "1", "1"),

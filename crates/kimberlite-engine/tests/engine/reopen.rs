@@ -142,7 +142,7 @@ fn closing_under_load() {
 
 /// After a power failure at any write, every acknowledged append is stored at its offset, the last
 /// one completely or not at all, and a repeat with its key settles it.
-#[test]
+#[test] // slow
 fn a_power_failure_loses_nothing_acknowledged() {
     for operation in (0..40).step_by(4) {
         for tear in [UnsyncedWrites::Lose, UnsyncedWrites::Keep, UnsyncedWrites::Random] {

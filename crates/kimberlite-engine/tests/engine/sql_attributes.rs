@@ -547,7 +547,7 @@ fn errors_speak_of_the_original_statement() {
 }
 
 /// Compiling once for each of these names would take many minutes.
-#[test]
+#[test] // slow
 fn thousands_of_names_are_resolved_together() {
     let snapshot = snapshot();
     let many = vec!["v.type"; 20_000].join(", ");

@@ -316,7 +316,7 @@ fn column_names_and_error_positions_are_original() {
 }
 
 /// A statement with a hundred thousand brackets or comparisons fails; one with a long list works.
-#[test]
+#[test] // slow
 fn long_statements_are_parsed_fast() {
     let snapshot = days();
     for sql in [

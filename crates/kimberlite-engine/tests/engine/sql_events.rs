@@ -145,7 +145,7 @@ impl History {
 
 /// The rows are what the tenant appended, and pushdown never changes them: now and in the past, in
 /// the active segment and in runs, including merged, missing and damaged ones.
-#[test]
+#[test] // slow
 fn pushdown_returns_what_a_scan_returns() {
     for seed in 0..u64::from(rounds(2, 20)) {
         let disk = FaultyDisk::new(seed);
@@ -165,7 +165,7 @@ fn pushdown_returns_what_a_scan_returns() {
 }
 
 /// A narrowed query does not read the corrupt stream on which a full scan fails.
-#[test]
+#[test] // slow
 fn only_matching_streams_are_read() {
     for segment_bytes in [64 << 10, 1 << 20] {
         let disk = FaultyDisk::new(1);

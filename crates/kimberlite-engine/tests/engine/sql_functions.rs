@@ -165,7 +165,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(rounds(300, 6_000)))]
 
     /// Any values, patterns and escapes give the same result or the same error.
-    #[test]
+    #[test] // slow
     fn comparisons_match_sqlite(a in compared(12), b in compared(8), c in compared(2)) {
         let (snapshot, operands) = (snapshot(), [a, b, c]);
         for call in COMPARISONS {
@@ -183,7 +183,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(rounds(100, 2_000)))]
 
     /// Texts, blobs, numbers and NULL, empty or with NUL bytes or invalid UTF-8.
-    #[test]
+    #[test] // slow
     fn functions_match_sqlite(a in operand(), b in operand(), c in operand()) {
         let (snapshot, operands) = (snapshot(), [a, b, c]);
         for call in CALLS {
@@ -204,7 +204,7 @@ proptest! {
 }
 
 /// Values that take SQLite's own functions minutes, in one step that no deadline interrupts.
-#[test]
+#[test] // slow
 fn large_values_are_fast() {
     let snapshot = snapshot();
     let many = |text: &str| Value::String(text.repeat((4 << 20) / text.len()));
@@ -395,7 +395,7 @@ proptest! {
 
 /// A patch of many keys for a large document is refused before SQLite's own function starts, in
 /// either form of JSON. A large patch of a small document and a small patch of a large one work.
-#[test]
+#[test] // slow
 fn patches_are_bounded() {
     let snapshot = snapshot();
     let keys = |count: usize, letter: &str| {

@@ -205,7 +205,7 @@ fn event_values_are_not_misread_as_numbers() {
 }
 
 /// Deep statements work, and those that multiply when expanded fail instead of exhausting memory.
-#[test]
+#[test] // slow
 fn nesting_and_expansion_are_bounded() {
     let snapshot = databases().0;
     let nested = |before: &str, after: &str, depth| {

@@ -203,7 +203,7 @@ impl History {
 
 /// Statements give what their scans give: now and as of the past, while the log grows, after it was
 /// opened again, with damaged and missing index files, and with a cache that holds nothing.
-#[test]
+#[test] // slow
 fn the_index_gives_what_a_scan_gives() {
     for (seed, appends_per_segment) in (0..).zip([1, 8, 1000, 12, 1000]) {
         let disk = FaultyDisk::new(seed);
@@ -291,7 +291,7 @@ fn a_damaged_run_is_rebuilt() {
 
 /// Many small blocks take several pages, steps and windows, with a footer and without. Once a
 /// window was searched, only its candidates are read, also after it has grown.
-#[test]
+#[test] // slow
 fn searches_cross_pages_and_windows() {
     const EVENTS: i64 = 24_000;
     let disk = FaultyDisk::new(1);

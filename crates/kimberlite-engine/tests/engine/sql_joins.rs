@@ -105,7 +105,7 @@ fn frequent_keys_are_not_read_repeatedly() {
 }
 
 /// Conditions with several ways to match find each pair once, and visit no other pairs.
-#[test]
+#[test] // slow
 fn alternative_keys_are_probed() {
     for condition in [
         "i.k = o.k OR i.s = o.k",

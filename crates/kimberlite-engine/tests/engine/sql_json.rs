@@ -310,7 +310,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(rounds(200, 4_000)))]
 
     /// Any document and path give the same value, type and kind of error as SQLite's own functions.
-    #[test]
+    #[test] // slow
     fn events_answer_as_their_texts_do_to_sqlite(event in event(), path in path()) {
         let snapshot = snapshot(&[&event]);
         for call in CALLS {
@@ -337,7 +337,7 @@ proptest! {
 
     /// The same for constant paths, which are read as columns, before and after the events are
     /// known to be valid JSON.
-    #[test]
+    #[test] // slow
     fn constant_paths_answer_as_sqlite_does(
         events in prop::collection::vec(event(), 1..6),
         paths in prop::collection::vec(path(), 1..4),

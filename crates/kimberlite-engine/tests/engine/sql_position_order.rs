@@ -25,7 +25,7 @@ fn write(site: &Site) -> Vec<u64> {
 }
 
 /// The merge returns the same rows as a sort, also after removals.
-#[test]
+#[test] // slow
 fn a_merge_equals_a_sort() {
     let site = Site::new(1);
     let positions = write(&site);
@@ -64,7 +64,7 @@ fn a_merge_equals_a_sort() {
 }
 
 /// Damage shows which blocks a statement reads: none beyond those near its rows.
-#[test]
+#[test] // slow
 fn a_limit_reads_only_its_blocks() {
     let site = Site::new(1);
     let middle = Value::Int64(write(&site)[60] as i64);

@@ -215,7 +215,7 @@ fn time_is_bounded() {
 }
 
 /// The timeout also ends the compilation, here of three hundred large joins.
-#[test]
+#[test] // slow
 fn compiling_is_bounded_in_time() {
     let tables: Vec<String> = (0..30).map(|number| format!("orders t{number}")).collect();
     let wanted = |number| format!("(t{}.id={number} OR t{}.id<9)", number % 30, number * 7 % 30);
@@ -246,7 +246,7 @@ fn cancelling() {
 }
 
 /// Memory is limited for values, sorting, grouping and batches of rows.
-#[test]
+#[test] // slow
 fn memory_is_bounded() {
     let limits = QueryLimits { memory_bytes: 8 << 20, ..QueryLimits::default() };
     for sql in [
@@ -315,7 +315,7 @@ fn rows_are_bounded() {
 }
 
 /// Very deep and very wide statements return an error or a result and never crash.
-#[test]
+#[test] // slow
 fn huge_statements() {
     let snapshot = snapshot();
     let nested =

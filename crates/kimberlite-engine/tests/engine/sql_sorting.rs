@@ -37,7 +37,7 @@ fn files_in(folder: &Path) -> usize {
 
 /// A query that exceeds its memory goes on in temporary files without a name, which disappear with
 /// it: sorted events, distinct events, a join, a window function and a materialized subquery.
-#[test]
+#[test] // slow
 fn large_work_goes_to_the_disk() {
     let folder = tempfile::tempdir().unwrap();
     let space = TemporarySpace::new(folder.path(), 1 << 30);
@@ -67,7 +67,7 @@ fn large_work_goes_to_the_disk() {
 }
 
 /// The right side of an IN by value moves to a file, and still compares by value and knows NULL.
-#[test]
+#[test] // slow
 fn large_sets_go_to_the_disk() {
     let directory = tempfile::tempdir().unwrap();
     let (space, snapshot) =
@@ -112,7 +112,7 @@ fn temporary_files_are_bounded() {
 }
 
 /// If the folder accepts no file, the query uses its memory alone.
-#[test]
+#[test] // slow
 fn without_a_folder_queries_use_memory() {
     let space = TemporarySpace::new("/nowhere/to/be/found", 1 << 30);
     let sql = "SELECT count(*) FROM (SELECT DISTINCT data FROM log)";

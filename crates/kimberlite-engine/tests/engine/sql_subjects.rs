@@ -40,7 +40,7 @@ fn random_event(random: &mut Random) -> NewEvent {
 }
 
 /// A join switches from the index to a hash table without changing its rows or their order.
-#[test]
+#[test] // slow
 fn joins_return_what_nested_scans_return() {
     for seed in 0..u64::from(rounds(1, 20)) {
         let (ours, mut random) = (writer(&memory()), Random(seed));
@@ -99,7 +99,7 @@ fn joins_stay_within_their_limits() {
 }
 
 /// A block that was verified once is read in parts, and every part is verified again.
-#[test]
+#[test] // slow
 fn partial_reads_detect_corruption() {
     let disk = FaultyDisk::new(1);
     let ours = writer(&open(on(&disk, 1 << 20)));
@@ -126,7 +126,7 @@ fn partial_reads_detect_corruption() {
 }
 
 /// Lookups by offset return what a scan returns, and read and verify only the pages they need.
-#[test]
+#[test] // slow
 fn lookups_by_offset_read_blocks_in_part() {
     let (disk, mut random) = (FaultyDisk::new(1), Random(1));
     let ours = writer(&open(on(&disk, 1 << 20)));

@@ -55,7 +55,7 @@ fn compare_with_scans(ours: &Client, random: &mut Random) {
 }
 
 /// Late, missing and extreme times are found in the active segment and in intact and damaged runs.
-#[test]
+#[test] // slow
 fn searches_match_scans() {
     let (disk, random) = (FaultyDisk::new(1), &mut Random(1));
     let engine = open(on(&disk, 64 << 10));
@@ -91,7 +91,7 @@ fn append_year(ours: &Client, streams: usize, per_day: i64, batch: usize) {
 }
 
 /// One day reads at most 5 % of a year's bytes: in batches, single appends and many short streams.
-#[test]
+#[test] // slow
 fn a_day_reads_little_of_a_year() {
     for (streams, per_day, batch, segment_bytes) in
         [(1, 40, 100, 128 << 10), (1, 4, 1, 4 << 20), (200, 4, 2, 256 << 10)]

@@ -198,7 +198,7 @@ proptest! {
 
     /// Whatever happens to checkpoints and footers, while the engine runs or after, it behaves
     /// like one that reads the whole log.
-    #[test]
+    #[test] // slow
     fn checkpoints_and_footers_change_nothing(seed: u64, steps in vec(steps(), 30..120)) {
         let mut disk = FaultyDisk::new(seed);
         let mut engine = open(on(&disk));
@@ -266,7 +266,7 @@ fn many_segments(disk: &FaultyDisk, rounds: u64) -> Engine {
 
 /// Complete segments get runs, which are merged. A start gives the same result with all of them,
 /// with unreadable ones, and with damaged footers.
-#[test]
+#[test] // slow
 fn runs_are_merged_level_by_level() {
     let disk = FaultyDisk::new(1);
     many_segments(&disk, 800).close();
@@ -331,7 +331,7 @@ fn a_full_disk_without_footers() {
 /// Each disk operation in turn fails, by an error or a power failure, while segments are completed,
 /// merged and closed. Every acknowledged event stays, and a damaged checkpoint or footer is not
 /// used.
-#[test]
+#[test] // slow
 fn every_operation_may_fail() {
     let life = |disk: &FaultyDisk| {
         let mut done = 0u64;
@@ -438,7 +438,7 @@ fn missing_segments_are_reported() {
 /// Truncated segments and older copies of segments are reported as damage if a checkpoint proves
 /// that there was more. The database opens only if the segment was complete, so that the checkpoint
 /// has all its effects.
-#[test]
+#[test] // slow
 fn truncated_segments_are_reported() {
     let disk = FaultyDisk::new(4);
     let engine = many_segments(&disk, 20);
@@ -501,7 +501,7 @@ fn an_older_database_opens() {
 
 /// Segments that were not indexed before the close are known after the next start without reading
 /// them again, and are indexed then.
-#[test]
+#[test] // slow
 fn closing_before_segments_are_indexed() {
     let folder = tempfile::tempdir().expect("a folder");
     let open_it = || {

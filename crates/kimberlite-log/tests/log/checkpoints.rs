@@ -177,7 +177,7 @@ fn an_oversized_checkpoint_is_rebuilt() {
 
 /// Damaging any byte of a checkpoint, footer or run, or truncating the file there, changes nothing:
 /// each block is found through the index or known to the state machine, and the log goes on.
-#[test]
+#[test] // slow
 fn every_byte_of_checkpoints_and_footers_may_be_lost() {
     let disk = FaultyDisk::new(0);
     let (mut writer, _, mut machine) = open_locating(&disk, "an empty disk");

@@ -56,14 +56,14 @@ fn check_after_power_failure(disk: FaultyDisk, log: RemovingLog) {
 }
 
 /// A crash at any operation loses no retained event.
-#[test]
+#[test] // slow
 fn every_operation_may_crash() {
     with_each_fault(DiskFault::Crash, check_after_power_failure);
 }
 
 /// After an I/O error or ENOSPC at any operation, the next attempt succeeds without a restart,
 /// unless the writer itself has failed.
-#[test]
+#[test] // slow
 fn every_operation_may_fail() {
     for fault in [DiskFault::Error, DiskFault::Full] {
         with_each_fault(fault, |disk, log| {
@@ -126,7 +126,7 @@ fn a_full_disk_is_compacted_in_the_reserve() {
 }
 
 /// After a crash at any operation, the disk is still freed without outside help.
-#[test]
+#[test] // slow
 fn a_full_disk_is_compacted_after_any_crash() {
     for number in 0.. {
         let (disk, log) = full_log(number);

@@ -66,13 +66,13 @@ fn check_after_power_failure(disk: FaultyDisk, log: RemovingLog) {
 }
 
 /// A crash at any operation loses nothing.
-#[test]
+#[test] // slow
 fn every_operation_may_crash() {
     with_each_fault(DiskFault::Crash, check_after_power_failure);
 }
 
 /// After an I/O error, a full disk or a lost write at any operation, every entry stays readable.
-#[test]
+#[test] // slow
 fn every_operation_may_fail() {
     for fault in [DiskFault::Error, DiskFault::Full] {
         with_each_fault(fault, |disk, log| {

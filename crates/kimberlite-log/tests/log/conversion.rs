@@ -92,7 +92,7 @@ fn fail_every_operation(disk: &FaultyDisk, as_written: Arc<dyn Disk>) {
 }
 
 /// Each disk operation in turn crashes, fails or finds the disk full.
-#[test]
+#[test] // slow
 fn encryption_resumes_after_a_failure_at_every_operation() {
     for disk in rounds(1, 20).map(|seed| FaultyDisk::new(seed).with_torn_sectors()) {
         fail_every_operation(&disk, Arc::new(disk.clone()));
@@ -100,7 +100,7 @@ fn encryption_resumes_after_a_failure_at_every_operation() {
 }
 
 /// The same for a log that is encrypted with another key.
-#[test]
+#[test] // slow
 fn rotation_resumes_after_a_failure_at_every_operation() {
     for disk in rounds(1, 20).map(|seed| FaultyDisk::new(seed).with_torn_sectors()) {
         fail_every_operation(&disk, encrypted(&disk, "1"));

@@ -95,7 +95,7 @@ fn reading_changes_nothing() {
 }
 
 /// Beside a busy writer, a read-only log has all that was acknowledged and never sees damage.
-#[test]
+#[test] // slow
 fn a_folder_is_read_while_it_is_written() {
     let folder = tempfile::tempdir().unwrap();
     let disk = Arc::new(FsDisk::new(folder.path()));
@@ -171,7 +171,7 @@ fn lose(disk: &FaultyDisk, segment: u64, way: &str) {
 
 /// Whichever complete segment is lost, the log opens, goes on, and finds and reads all other
 /// blocks. Without a checkpoint it opens only for reading, up to the loss.
-#[test]
+#[test] // slow
 fn a_lost_segment_takes_only_what_it_held() {
     let whole = written();
     let reader = ReadOnlyLog::open(shared(&whole)).unwrap().reader;
@@ -294,7 +294,7 @@ fn salvage_copy(copy: &FaultyDisk, at_first_damage: bool, about: &str) {
 
 /// A copy of a log that is being written opens, or says that it needs a repair and opens after it,
 /// with all that was acknowledged before the copy began. It then goes on like any log.
-#[test]
+#[test] // slow
 fn copies_of_a_running_log_open() {
     let (mut opened, mut repaired) = (0, 0);
     for seed in rounds(60, 300) {

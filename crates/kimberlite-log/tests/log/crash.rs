@@ -81,7 +81,7 @@ fn goes_on(disk: &FaultyDisk, mut log: Opened, about: &str) {
 /// The power fails at every operation of the script, and unsynced writes are lost, kept or torn.
 /// All acknowledged entries survive, of the unfinished group only complete entries, and the log
 /// goes on.
-#[test]
+#[test] // slow
 fn a_crash_at_every_operation_loses_nothing_acknowledged() {
     let fixed = [(0, UnsyncedWrites::Lose), (0, UnsyncedWrites::Keep)];
     let outcomes: Vec<_> = fixed
@@ -105,7 +105,7 @@ fn a_crash_at_every_operation_loses_nothing_acknowledged() {
 }
 
 /// The power fails again at every operation of the recovery after a crash.
-#[test]
+#[test] // slow
 fn a_crash_in_the_recovery_loses_nothing_acknowledged() {
     let lives = rounds(1, 1).flat_map(|round| (0..operations()).map(move |at| (round, at)));
     for (round, operation) in lives {
@@ -135,7 +135,7 @@ fn a_crash_in_the_recovery_loses_nothing_acknowledged() {
 /// Every operation fails once. The log reports it and stays failed. Opened again, with or without a
 /// new process, it has everything acknowledged. What it shows then survives a power failure,
 /// because recovery writes again what a failed sync may have left out.
-#[test]
+#[test] // slow
 fn a_failure_at_every_operation_is_final_until_reopened() {
     for operation in 0..operations() {
         for round in rounds(2, 4) {

@@ -65,7 +65,7 @@ fn assert_corrupt(disk: &FaultyDisk, segment: u64, position: Option<u64>, about:
 
 /// Nothing proves that the last group was durable. Damaging any of its bytes, or truncating the
 /// file there, therefore looks like a torn write, and the groups before it stay.
-#[test]
+#[test] // slow
 fn the_unproven_last_group_is_cut_at_every_byte() -> Result<(), Error> {
     let groups = three_groups();
     let (disk, starts) = written(&groups, false)?;
@@ -100,7 +100,7 @@ fn the_unproven_last_group_is_cut_at_every_byte() -> Result<(), Error> {
 
 /// A clean shutdown proves that the last group was durable, and each group proves the earlier ones.
 /// Damaging any of their bytes is reported as CORRUPTION at the group's first byte.
-#[test]
+#[test] // slow
 fn what_is_proven_is_reported_at_every_byte() -> Result<(), Error> {
     let groups = three_groups();
     for close in [true, false] {
@@ -139,7 +139,7 @@ fn a_hole_before_a_proof_is_damage() -> Result<(), Error> {
 
 /// The next segment proves that all of a sealed segment was durable, including its seal. A second
 /// group proves the header of its segment. A missing segment is damage.
-#[test]
+#[test] // slow
 fn a_sealed_segment_is_proven() -> Result<(), Error> {
     // The first segment has space for two of these, and the second has the third.
     let groups: Vec<_> = (1..4).map(|ordinal| vec![append(ordinal, 3000)]).collect();

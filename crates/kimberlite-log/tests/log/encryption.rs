@@ -113,7 +113,7 @@ fn a_moved_sector_is_invalid() {
 
 /// One bit invalidates a whole sector, including the frames that prove earlier groups durable. That
 /// is reported, not truncated; in a header copy or unused space it is harmless.
-#[test]
+#[test] // slow
 fn no_flipped_bit_loses_entries_silently() {
     let disk = written();
     let last = open(&disk.duplicate(), "1").unwrap().entries[41].1;

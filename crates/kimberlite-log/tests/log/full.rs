@@ -57,7 +57,7 @@ fn refused(
 /// If even overwriting takes new space, a full disk can stop any write half way. Nothing
 /// acknowledged is lost, the log opens and can be read on the full disk, refused entries do not
 /// reappear unless they were in doubt, and writing goes on once there is space.
-#[test]
+#[test] // slow
 fn a_full_disk_that_copies_is_not_final() {
     for capacity in (24 << 10..90 << 10).step_by(997).map(with_headers) {
         for (events, event_len) in [(1, 100), (3, 1500), (30, 900), (1, 30_000)] {
@@ -133,7 +133,7 @@ fn a_shortage_of_descriptors_is_not_final() {
 
 /// The disk is full at each operation in turn. The same call succeeds when it is repeated, and
 /// refused entries leave no trace, whether or not the power fails in between.
-#[test]
+#[test] // slow
 fn a_disk_may_be_full_at_any_operation() {
     let sizes: [&[usize]; 7] =
         [&[100], &[300; 12], &[3_000], &[2_500; 9], &[0], &[20_000, 1], &[10, 7_000, 7_000]];
@@ -177,7 +177,7 @@ fn a_disk_may_be_full_at_any_operation() {
 
 /// With any amount of space and groups of any shape, refused groups leave no trace, and writing
 /// goes on once there is space, with or without a power failure in between.
-#[test]
+#[test] // slow
 fn a_full_disk_is_not_final() {
     for capacity in (20 << 10..90 << 10).step_by(1777).map(with_headers) {
         for (events, event_len) in [(1, 100), (3, 1500), (30, 900), (1, 30_000)] {

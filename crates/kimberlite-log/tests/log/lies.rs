@@ -78,7 +78,7 @@ fn script(disk: &FaultyDisk, written: &mut Vec<EntryContent>) -> Result<(), Erro
 /// Every sync of the script lies once, and the power fails at every later operation. The log then
 /// has its first entries or reports CORRUPTION, but never has gaps or other entries. In the first
 /// case it takes new entries, and has these and no others afterwards.
-#[test]
+#[test] // slow
 fn a_sync_that_lies_is_found_out_or_forgotten() {
     let disk = FaultyDisk::new(0);
     script(&disk, &mut Vec::new()).expect("a disk that does not lie");
@@ -131,7 +131,7 @@ impl Random {
 
 /// Uses logs on disks that lie, flip bits, lose power and restart processes at random, until they
 /// report CORRUPTION. KIMBERLITE_SEED repeats a case, KIMBERLITE_ROUNDS runs more.
-#[test]
+#[test] // slow
 fn lives_on_a_disk_that_lies() {
     let mut seen = Seen::default();
     for seed in rounds(60, 400) {

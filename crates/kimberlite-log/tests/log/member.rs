@@ -186,7 +186,7 @@ fn killed_member() -> (FaultyDisk, usize) {
 }
 
 /// Wherever a log is truncated, zeroed or flipped, the member opens and remembers the loss.
-#[test]
+#[test] // slow
 fn lost_entries_are_recorded() {
     let (intact, end) = killed_member();
     assert_eq!(open(Arc::new(intact.duplicate())).unwrap().0.integrity().loss, None);

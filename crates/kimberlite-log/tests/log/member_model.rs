@@ -200,7 +200,7 @@ impl Member {
 
 /// Each operation of a cut over entries, shutdown frames and an empty segment fails in each way.
 /// The cut can then be repeated, and the log goes on in the first segment.
-#[test]
+#[test] // slow
 fn a_cut_may_fail_anywhere() {
     use Step::*;
     let before = [
@@ -242,7 +242,7 @@ fn config() -> ProptestConfig {
 proptest! {
     #![proptest_config(config())]
 
-    #[test]
+    #[test] // slow
     fn a_members_log_is_a_list(seed: u64, copies: bool, steps in vec(steps(), 1..60)) {
         let disk = FaultyDisk::new(seed).with_torn_sectors();
         let mut member = Member::new(if copies { disk.with_copies() } else { disk });

@@ -197,7 +197,7 @@ proptest! {
 
     /// Whatever happens, the log is a list of the acknowledged entries, in order, followed at most
     /// by complete entries of the unfinished group.
-    #[test]
+    #[test] // slow
     fn a_log_is_a_list(
         seed in any::<u64>(),
         segment_bytes in prop_oneof![Just(4096u64), 4096..40_000u64],

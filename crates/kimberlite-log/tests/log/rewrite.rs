@@ -193,7 +193,7 @@ fn crash_everywhere<T>(
 }
 
 /// After a crash at any operation, a restore resumes, and keeps its complete segments.
-#[test]
+#[test] // slow
 fn an_interrupted_restore_resumes() {
     let ((entries, model), mut most_kept) = (mixed(), 0);
     let work = |disk| restore(disk, &entries);
@@ -206,7 +206,7 @@ fn an_interrupted_restore_resumes() {
 }
 
 /// After a crash at any operation, the next repair completes the work.
-#[test]
+#[test] // slow
 fn an_interrupted_repair_is_repeated() {
     let (entries, model) = mixed();
     let work = |disk| repair(disk, &entries);

@@ -19,7 +19,7 @@ fn is_under_new_key(raw: &FaultyDisk, disk: &EncryptedDisk, offset: u64) -> bool
 
 /// The erasures precede the new key, or follow any number of steps of the conversion and of the
 /// compaction that it requests. They concern complete segments and the active one.
-#[test]
+#[test] // slow
 fn removed_events_are_never_copied() {
     for (was_encrypted, erase_at) in (0..24).map(|n| (n % 2 == 0, n / 2)) {
         let (raw, model) = (FaultyDisk::new(1), Arc::default());

@@ -141,7 +141,7 @@ fn scrub_once(scrubber: &Scrubber) {
 }
 
 /// Covers headers, frames, entries and seals, in complete segments and in the active one.
-#[test]
+#[test] // slow
 fn damage_anywhere_is_found_and_repaired() {
     type Damage = fn(&mut Vec<u8>, usize);
     let kinds: [(&str, Damage); 3] = [

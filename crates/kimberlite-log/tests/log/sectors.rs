@@ -128,7 +128,7 @@ fn a_misplaced_sector_is_found() {
 
 /// A converted segment has frames that share sectors. The power fails at each operation while a
 /// member appends after them, or truncates between them.
-#[test]
+#[test] // slow
 fn converted_frames_survive_torn_sectors() {
     let entry = |index| LogEntry { term: 2, index, segment: 1, draft: Arc::new(append(index, 9)) };
     let encrypted = |disk: &FaultyDisk| EncryptedDisk::new(Arc::new(disk.clone()), keys("1p"));

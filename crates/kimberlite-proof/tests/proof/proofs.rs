@@ -26,7 +26,7 @@ fn every_event_is_provable() {
 }
 
 /// No bit can be flipped, no byte removed and no end cut off, except in the final newline.
-#[test]
+#[test] // slow
 fn every_altered_byte_is_rejected() {
     let (proof, key) = (Model::visits().prove(2, 1, |_| {}), key(1));
     let proof = proof.trim_end().as_bytes();

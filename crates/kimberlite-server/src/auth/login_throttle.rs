@@ -134,7 +134,7 @@ mod tests {
 
     /// However many addresses guess, memory stays bounded; newcomers share one bucket until others
     /// have recovered.
-    #[test]
+    #[test] // slow
     fn memory_is_bounded() {
         let mut throttle = throttle(2, 60);
         let start = Instant::now();

@@ -268,7 +268,7 @@ fn ping_replies_get_no_reply() {
 
 /// The server stops reading from a client that sends requests but reads no responses, so that it
 /// holds a bounded amount. Once the client reads, it gets everything.
-#[test]
+#[test] // slow
 fn clients_that_do_not_read_are_throttled() {
     let (server, stub) = Stub::server(|_| {});
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);

@@ -82,7 +82,7 @@ fn frames_come_in_messages() {
 
 /// A client that sends pings without reading costs no memory: only the last pong is kept. A close
 /// still gets a reply.
-#[test]
+#[test] // slow
 fn pongs_do_not_pile_up() {
     const PINGS: usize = 400_000;
     // A busy machine needs more than the usual time for so many.

@@ -224,7 +224,7 @@ fn read_verified(
 
 /// After repeated kills under load, the server still has every acknowledged event, at its
 /// acknowledged offset, in each writer's order, with a valid hash chain.
-#[test]
+#[test] // slow
 fn acknowledged_events_survive_kills() {
     let folder = tempfile::tempdir().unwrap();
     let args = ["--dev-token", TOKEN];
@@ -294,7 +294,7 @@ fn sigterm_shuts_down_properly() {
 /// A statement that cannot be interrupted delays SIGTERM only by some seconds, and the log is still
 /// closed properly.
 #[cfg(target_os = "linux")]
-#[test]
+#[test] // slow
 fn a_statement_that_does_not_stop_is_abandoned() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("kimberlite.toml"), "shutdown_grace_ms = 100\n").unwrap();

@@ -125,7 +125,7 @@ fn fill(server: &ServerProcess, megabytes: usize) -> u64 {
 
 /// Many unfinished large frames, unread responses and floods of requests: memory stays within its
 /// limits, clients that do not read are disconnected, and everything is released afterwards.
-#[test]
+#[test] // slow
 fn floods_are_bounded() {
     let server = ServerProcess::start(LOW_LIMITS);
     let stream_id = fill(&server, 8);
@@ -296,7 +296,7 @@ fn unfinished_frames_end_their_connection() {
 }
 
 /// Thousands of idle connections need little memory each and do not affect another client.
-#[test]
+#[test] // slow
 fn thousands_of_idle_connections() {
     in_own_process(|| {
         // The server raises its own limit; the test needs as many sockets itself.

@@ -9,7 +9,7 @@ use crate::common::RawClient;
 use crate::process::TOKEN;
 
 /// Each member has its own key. The new one serves every event, and completes a majority.
-#[test]
+#[test] // slow
 fn a_replaced_member_copies_files() {
     let directory = tempfile::tempdir().unwrap();
     let program = env!("CARGO_BIN_EXE_kimberlite-server");

@@ -96,7 +96,7 @@ fn a_closed_pipe_stops_nothing() {
 }
 
 /// The reader of standard error hangs. When it continues, it learns how many lines are missing.
-#[test]
+#[test] // slow
 fn an_unread_pipe_blocks_nothing() {
     let (reader, writer) = std::io::pipe().unwrap();
     let mut server = start_with_log(writer);

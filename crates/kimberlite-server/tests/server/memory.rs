@@ -31,7 +31,7 @@ fn grow(raw: &mut RawClient<std::net::TcpStream>, stream_id: u64, bytes: u64) {
 
 /// The server stays below 64 MiB, caches included. A log several times larger needs hardly more,
 /// even after it was read completely.
-#[test]
+#[test] // slow
 fn memory_does_not_grow_with_the_log() {
     let server = ServerProcess::start_on_disk(SMALL_SEGMENTS);
     let mut raw = RawClient::open(server.address, 1, TOKEN);

@@ -175,7 +175,7 @@ fn pipelined_appends_stay_in_order() {
 }
 
 /// Large events and batches are returned unchanged, in responses of many frames.
-#[test]
+#[test] // slow
 fn large_events_are_returned() {
     let server = server();
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);

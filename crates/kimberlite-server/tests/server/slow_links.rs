@@ -7,7 +7,7 @@ use std::time::Duration;
 use kimberlite_server::{Server, ServerConfig, ServerSettings};
 
 /// A console file arrives whole although the browser needs longer than the stall timeout for it.
-#[test]
+#[test] // slow
 fn a_slow_browser_gets_the_console() {
     const MIB: u64 = 1 << 20;
     let directory = tempfile::tempdir().unwrap();

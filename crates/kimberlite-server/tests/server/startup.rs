@@ -13,7 +13,7 @@ use crate::process::{ServerProcess, TOKEN};
 const SERVER: &str = env!("CARGO_BIN_EXE_kimberlite-server");
 
 /// While a server waits for its cluster to form, SIGTERM stops it and SIGHUP is deferred.
-#[test]
+#[test] // slow
 fn signals_are_handled_during_startup() {
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::new(Path::new(SERVER), directory.path()).unwrap();

@@ -63,7 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::rounds(12, 64)))]
 
     /// Events survive the wire and a block; parts stay within their bound, and join to the whole.
-    #[test]
+    #[test] // slow
     fn regrouping_changes_nothing(
         events in proptest::collection::vec(new_event(), 1..300),
         max_bytes in 1..40_000usize,

@@ -31,7 +31,7 @@ proptest! {
 
     /// Two erasures give the same bytes with or without a compaction between them, and leave the
     /// other events unchanged.
-    #[test]
+    #[test] // slow
     fn erasures_commute_with_compaction(
         mut marked in proptest::collection::vec((new_event(), 0..4), 1..120),
         is_salted: bool,

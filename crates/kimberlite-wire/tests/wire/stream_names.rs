@@ -190,7 +190,7 @@ fn a_failed_creation_affects_only_its_append() {
 }
 
 /// 100,000 names fit, and a larger number evicts some.
-#[test]
+#[test] // slow
 fn the_cache_is_bounded() {
     let mut script = Script::new(1);
     for (thousands, evicts) in [(0..100, false), (100..140, true)] {

@@ -31,7 +31,7 @@ fn origin(signed: &str) -> &str {
 }
 
 /// A proof returns everything that was written, and a history spans several heads and pages.
-#[test]
+#[test] // slow
 fn events_and_histories_verify() {
     let server = server();
     let embedded = Config::new([format!("memory:?signing_key_file={KEY_FILE}")]);
@@ -93,7 +93,7 @@ fn roles_and_tenants() {
 }
 
 /// The ledger and `_audit` are read in several pages.
-#[test]
+#[test] // slow
 fn many_streams() {
     let client =
         Client::connect(Config::new([format!("memory:?signing_key_file={KEY_FILE}")])).unwrap();

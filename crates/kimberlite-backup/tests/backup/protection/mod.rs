@@ -71,7 +71,7 @@ impl World {
 }
 
 /// Protected events are never removed, erased ones never return, and every report is true.
-#[test]
+#[test] // slow
 fn records_stay_protected_and_reports_true() {
     for seed in kimberlite_testbed::seeds(3, 100) {
         println!("KIMBERLITE_SEED={seed}");

@@ -137,7 +137,7 @@ fn bad_terms_are_rejected() {
 }
 
 /// The checkpoints of a move are those of the real ledger, also of one with several tiles.
-#[test]
+#[test] // slow
 fn a_long_ledger_is_handed_over() {
     let site = Site::new();
     let client = site.client(MOVING);

@@ -115,7 +115,7 @@ impl Run {
 
 /// At most one database accepts writes at any time. In the end, the new one has every acknowledged
 /// event once, and no erased one.
-#[test]
+#[test] // slow
 fn no_series_of_steps_loses_or_revives_events() {
     for seed in seeds(3, 2_000) {
         println!("seed {seed}");
@@ -146,7 +146,7 @@ fn no_series_of_steps_loses_or_revives_events() {
 }
 
 /// A move continues from each of its stages, and can be cancelled at those before the release.
-#[test]
+#[test] // slow
 fn every_stage_is_resumed_and_cancelled() {
     for stage in STAGES {
         let (site, random) = (Site::new(), fastrand::Rng::with_seed(stage as u64));

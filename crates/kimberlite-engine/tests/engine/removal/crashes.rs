@@ -52,7 +52,7 @@ fn survives_failures(remove: fn(&Site) -> Result<(), Error>, expected: &str) {
     }
 }
 
-#[test]
+#[test] // slow
 fn erasure() {
     survives_failures(
         |site| site.erase(of_subject("a")).map(|r| assert_eq!(r.erased, 4)),
@@ -60,7 +60,7 @@ fn erasure() {
     );
 }
 
-#[test]
+#[test] // slow
 fn expiry() {
     survives_failures(|site| site.expire().map(drop), "<c>");
 }

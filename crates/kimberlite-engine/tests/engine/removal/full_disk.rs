@@ -29,7 +29,7 @@ fn assert_freed(site: &Site, stream: u64) {
 }
 
 /// The policy is set only once the disk is full, and the process may restart before compaction.
-#[test]
+#[test] // slow
 fn expiry_frees_it() {
     let keys = KeyRing::parse(&"1f4e9a07c35b8d21".repeat(4)).unwrap();
     for (disk, keys, restarts) in [

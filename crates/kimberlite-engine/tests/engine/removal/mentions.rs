@@ -80,7 +80,7 @@ fn compare_with_scan(officer: &Client, subjects: impl IntoIterator<Item = String
 }
 
 /// Texts in any case, script and quoting are found in recent segments and in runs.
-#[test]
+#[test] // slow
 fn the_index_finds_what_a_scan_finds() {
     const WORDS: [&str; 10] = ["a", "B", "7", "n", "é", "患", "/", "'", "\\", "-"];
     const QUOTING: [&str; 12] =
@@ -175,7 +175,7 @@ fn work_after(rounds: usize) -> [usize; 2] {
 }
 
 /// Ten times the audit records, erasures, expiries and deleted streams cost little more.
-#[test]
+#[test] // slow
 fn work_does_not_follow_history() {
     let [short, long] = [7, 70].map(work_after);
     println!("{short:?} {long:?}");

@@ -234,7 +234,7 @@ fn check_searches(site: &Site, stream: &ModelStream, subject: &str) {
     }
 }
 
-#[test]
+#[test] // slow
 fn every_read_path_matches_the_model() {
     for seed in 0..u64::from(rounds(1, 200)) {
         println!("seed {seed}");

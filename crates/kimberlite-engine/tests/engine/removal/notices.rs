@@ -104,7 +104,7 @@ fn notices_are_selected_by_stream() {
 
 /// The live sequence has every removed range once. Replays repeat it from any place, whether they
 /// merge indexes or scan the log, and after compaction and a restart.
-#[test]
+#[test] // slow
 fn replays_repeat_the_live_order() {
     for (seed, count) in (0..u64::from(rounds(2, 20))).zip([5, 80].into_iter().cycle()) {
         let (site, mut random) = (Site::new(seed), Random(seed));

@@ -143,7 +143,7 @@ fn only_an_admin_of_all_tenants_sets_quotas() {
 
 /// Through every layout and removal, the counted usage equals that of the blocks, also when it
 /// comes from a checkpoint, from a compacted log alone, or from a new measurement.
-#[test]
+#[test] // slow
 fn usage_follows_the_retained_blocks() {
     for seed in seeds(2, 100) {
         let (mut site, mut random) = (Site::new(seed), Random(seed + 1));

@@ -159,7 +159,7 @@ fn interrupted() -> Vec<(Site, i64)> {
 
 /// Only a proven repeat or an operator finishes an interrupted call: not another scope or subject,
 /// neither before its first match nor after its next event was removed separately.
-#[test]
+#[test] // slow
 fn an_interrupted_call_leaves_the_request_open() {
     let stages = interrupted();
     let left = Vec::from_iter(stages.iter().map(|(_, left)| *left));
@@ -194,7 +194,7 @@ fn an_interrupted_call_leaves_the_request_open() {
 
 /// After a crash at any point, a call with the same token finishes its first attempt, and another
 /// subject's call does not.
-#[test]
+#[test] // slow
 fn a_resent_call_finishes_its_attempt_after_a_restart() {
     let prepared = Site::new(1);
     prepared.visit(prepared.stream("s"), "a b");

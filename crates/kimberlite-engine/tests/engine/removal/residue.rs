@@ -170,7 +170,7 @@ fn plant(site: &Site, streams: [u64; 2]) -> Vec<(String, Vec<u8>)> {
     needles
 }
 
-#[test]
+#[test] // slow
 fn an_erasure_leaves_nothing_in_any_file() {
     let ring = KeyRing::parse(&"7".repeat(64)).unwrap();
     for (keys, compresses) in [(None, false), (None, true), (Some(&ring), true)] {

@@ -87,7 +87,7 @@ fn receipts_accumulate() {
 }
 
 /// Many ranges take several entries, pages of records and loads of `_removals`.
-#[test]
+#[test] // slow
 fn large_erasures_are_bounded() {
     let site = Site::new(1);
     site.policy(SetPolicyRequest { pack_blocks: true, ..Default::default() });

@@ -88,7 +88,7 @@ fn idempotent_retries_write_nothing() {
 }
 
 /// A whole window of erased ids is remembered, and each only while it is in the window.
-#[test]
+#[test] // slow
 fn erased_ids_leave_the_window() {
     let (site, window) = (Site::new(1), limit::IDEMPOTENCY_WINDOW_EVENTS);
     let stream = site.stream("s");

@@ -51,13 +51,13 @@ fn erase_after(deleted: usize) -> usize {
 }
 
 /// The young streams may start anywhere in a merged footer.
-#[test]
+#[test] // slow
 fn every_stream_is_searched() {
     (0..20).step_by(4).for_each(|deleted| _ = erase_after(deleted));
 }
 
 /// Ten times the deleted streams and their subjects cost little more.
-#[test]
+#[test] // slow
 fn deleted_streams_are_not_searched() {
     let [short, long] = [5, 50].map(erase_after);
     println!("{short} and {long} bytes");

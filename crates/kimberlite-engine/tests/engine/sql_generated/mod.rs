@@ -118,7 +118,7 @@ pub fn oracle_rows(oracle: &Connection, sql: &str) -> rusqlite::Result<Vec<Vec<V
     statement.query_map([], |row| (0..width).map(|at| row.get(at).map(cell)).collect())?.collect()
 }
 
-#[test]
+#[test] // slow
 fn generated_queries_match_the_oracle() {
     let (mut differences, mut nonempty, databases) = (Vec::new(), 0, u64::from(rounds(3, 100)));
     let mut ambiguous = 0;

@@ -31,7 +31,7 @@ fn start_members(folder: &std::path::Path) -> Vec<Server> {
 
 /// Every member accepts every request without a redirect. One that loses its majority ends its
 /// subscriptions, and rejects appends with certainty.
-#[test]
+#[test] // slow
 fn any_member_accepts_requests() {
     let folder = tempfile::tempdir().unwrap();
     let mut servers = start_members(folder.path());

@@ -122,7 +122,7 @@ fn storm(seed: u64, fences: bool) -> bool {
 }
 
 /// Shows that calls with enough time get through any sequence of failures, once and in order.
-#[test]
+#[test] // slow
 fn storms() {
     for seed in seeds(0) {
         assert!(storm(seed, true), "seed {seed}: the order changed");

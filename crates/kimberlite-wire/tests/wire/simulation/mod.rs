@@ -160,7 +160,7 @@ fn simulate_seeds(seeds: std::ops::Range<u64>, faults: Faults) {
 
 /// Shows that nothing is lost, doubled, reordered or late where connections are cut, dials fail and
 /// calls are cancelled.
-#[test]
+#[test] // slow
 fn cuts_and_failing_dials() {
     let faults = Faults {
         dial_fails: 250,
@@ -174,7 +174,7 @@ fn cuts_and_failing_dials() {
 }
 
 /// Shows the same where servers also refuse, fall silent and send clients away.
-#[test]
+#[test] // slow
 fn refusals_and_silence() {
     let faults = Faults {
         dial_fails: 100,
@@ -191,7 +191,7 @@ fn refusals_and_silence() {
 
 /// Shows the same where connections die without a word, as after a sleep or behind a router that
 /// forgets them, while copies are late.
-#[test]
+#[test] // slow
 fn connections_that_fall_silent() {
     let faults = Faults {
         dial_fails: 100,
@@ -208,7 +208,7 @@ fn connections_that_fall_silent() {
 
 /// Shows the same where servers shut down within requests: what they answer with CLOSED may have
 /// been carried out.
-#[test]
+#[test] // slow
 fn servers_that_close() {
     let faults = Faults {
         dial_fails: 200,
@@ -224,7 +224,7 @@ fn servers_that_close() {
 
 /// Shows that an append that was refused for its offset is not carried out by a copy that was sent
 /// before and arrives late.
-#[test]
+#[test] // slow
 fn late_copies_of_refused_appends() {
     let faults = Faults { cut: 40, expects: 150, late: 50, ..Faults::default() };
     simulate_all(6_000_000, faults);
@@ -232,14 +232,14 @@ fn late_copies_of_refused_appends() {
 
 /// Shows that a server that forgets producers makes at most the appends of which a copy was lost
 /// fail, and doubles none.
-#[test]
+#[test] // slow
 fn expiring_producers() {
     let faults = Faults { cut: 10, expire: 10, dial_fails: 50, ..Faults::default() };
     simulate_all(2_000_000, faults);
 }
 
 /// Shows that nothing is doubled or reordered where all of it happens at once.
-#[test]
+#[test] // slow
 fn everything_at_once() {
     let faults = Faults {
         dial_fails: 150,
@@ -262,7 +262,7 @@ fn everything_at_once() {
 }
 
 /// Shows that without faults every call succeeds over one producer, in order.
-#[test]
+#[test] // slow
 fn a_quiet_day() {
     for seed in 0..5 {
         let mut world = World::new(seed, 1, Faults::default());

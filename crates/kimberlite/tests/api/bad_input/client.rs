@@ -30,7 +30,7 @@ pub fn server() -> (Server, Config) {
 }
 
 /// Every function of kimberlite-client rejects bad input, remote and embedded.
-#[test]
+#[test] // slow
 fn client() {
     let mut table = Table::new("kimberlite-client");
     let (server, remote) = server();

@@ -17,7 +17,7 @@ use kimberlite_wire::*;
 use super::table::Table;
 
 /// Every function of kimberlite-engine rejects bad input.
-#[test]
+#[test] // slow
 fn engine() {
     let mut table = Table::new("kimberlite-engine");
     let engine = Engine::open(EngineOptions::default()).expect("opens");

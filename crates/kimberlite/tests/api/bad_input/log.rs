@@ -13,7 +13,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::table::Table;
 
 /// Every function of kimberlite-log rejects bad input.
-#[test]
+#[test] // slow
 fn log() {
     let mut table = Table::new("kimberlite-log");
     let simulated = "of a simulated disk, which tests alone use";

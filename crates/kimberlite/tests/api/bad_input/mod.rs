@@ -29,7 +29,7 @@ fn a_function_without_a_row_is_noticed() {
 
 /// The functions are those that a caller can reach: also through re-exports and public modules, but
 /// neither private ones nor those without arguments.
-#[test]
+#[test] // slow
 fn public_functions_are_found() {
     let wire = surface::functions("kimberlite-wire");
     for name in ["EventBatch::from_packed", "block::BlockView::parse", "session::Session::call"] {

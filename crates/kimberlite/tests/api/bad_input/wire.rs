@@ -21,7 +21,7 @@ use super::NO_CODE;
 use super::table::Table;
 
 /// Every function of kimberlite-wire rejects bad input.
-#[test]
+#[test] // slow
 fn wire() {
     let mut table = Table::new("kimberlite-wire");
     messages(&mut table);
