@@ -3,17 +3,19 @@
 //!
 //! Each commit gets a directory with the repository's layout, so that its relative paths work.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::native::{self, PROFILE};
-use crate::process::{captured, cmd, path_with, quiet, run, run_within, target, words};
+use crate::process::{
+    captured, cmd, cores, in_parallel, lock, path_with, quiet, run, run_within, target, words,
+};
 use crate::{csharp, files, go, java, python, typescript};
 
 /// What is taken from a released commit, as Git pathspecs.
@@ -67,23 +69,24 @@ struct Tree<'a> {
     commit: &'a str,
     folder: PathBuf,
     library: &'a Path,
-    suites: Suites,
+    suites: &'a Suites,
     /// The code of the examples that have been run, for any commit.
-    seen: &'a RefCell<BTreeSet<String>>,
+    seen: &'a Mutex<BTreeSet<String>>,
 }
 
 type Check = fn(&Tree<'_>) -> Result<(), String>;
 
+/// The longest come first.
 const CHECKS: [(&str, Check); 9] = [
-    ("cli", cli),
-    ("rust", rust),
-    ("python", python),
-    ("go", go),
-    ("typescript", typescript),
     ("java", java),
-    ("csharp", csharp),
-    ("c", c),
+    ("python", python),
     ("cpp", cpp),
+    ("typescript", typescript),
+    ("go", go),
+    ("rust", rust),
+    ("csharp", csharp),
+    ("cli", cli),
+    ("c", c),
 ];
 
 /// The checks of all languages, or of those that KIMBERLITE_COMPATIBILITY lists, as in `go,java`.
@@ -104,18 +107,21 @@ pub fn test(root: &Path) -> Result<(), String> {
     let library = &native::build_all(root)?.join(native::library_name());
     let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
         .map_err(|e| format!("{DIFFERENCES}: {e}"))?;
-    let (seen, mut failures) = (&RefCell::default(), Vec::new());
-    for (commit, suites) in commits {
-        let tree =
-            Tree { root, commit: &commit, folder: assemble(root, &commit)?, library, suites, seen };
-        for (name, check) in &checks {
+    let (seen, mut trees) = (&Mutex::default(), Vec::new());
+    for (commit, suites) in &commits {
+        trees.push(Tree { root, commit, folder: assemble(root, commit)?, library, suites, seen });
+    }
+    // A language's commits share its build directories, so only the languages run concurrently.
+    let failures = in_parallel(cores() + 1, checks.into_iter(), |(name, check)| {
+        let mut failures = Vec::new();
+        for tree @ Tree { commit, .. } in &trees {
             println!("--- programs of {commit}: {name}");
-            failures.extend(check(&tree).err().map(|error| format!("{commit} {name}: {error}")));
+            failures.extend(check(tree).err().map(|error| format!("{commit} {name}: {error}")));
         }
-    }
-    for (name, _) in &checks {
         failures.extend(shapes(root, name).err().map(|error| format!("shapes {name}: {error}")));
-    }
+        failures
+    })
+    .concat();
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
@@ -157,6 +163,10 @@ fn assemble(root: &Path, commit: &str) -> Result<PathBuf, String> {
     let replaced = Vec::from_iter(RELEASED_FILES.iter().map(|path| format!(":!{path}")));
     let current = CURRENT_FILES.into_iter().chain(replaced.iter().map(String::as_str));
     files::copy_tracked(root, &Vec::from_iter(current), &folder)?;
+    // The tests of eb70ed3e and 792be703 have no variable for the server.
+    files::copy(&native::build_server(root)?, &folder.join("target/fast/kimberlite-server"))?;
+    let built = native::built(root);
+    quiet(cmd!("ln -s {built} {folder}/target/debug"))?;
     Ok(folder)
 }
 
@@ -176,7 +186,7 @@ fn examples(tree: &Tree<'_>, language: &str, extension: &str) -> Result<Examples
     for source in files::inside(&folder, extension)? {
         let text = files::read(&source)? + &headers;
         let code = text.lines().filter(|line| !line.trim_start().starts_with(comment)).collect();
-        if tree.seen.borrow_mut().insert(code) {
+        if lock(tree.seen).insert(code) {
             examples.distinct.push(source);
         } else {
             examples.duplicates.push(source.file_stem().unwrap_or_default().display().to_string());
@@ -187,7 +197,8 @@ fn examples(tree: &Tree<'_>, language: &str, extension: &str) -> Result<Examples
 
 /// Runs a program in a new directory; it must succeed and print something.
 fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
-    let (folder, name) = (files::fresh(tree.folder.join("run"))?, crate::process::shown(program));
+    let directory = tempfile::tempdir_in(&tree.folder).map_err(files::named(&tree.folder))?;
+    let (folder, name) = (directory.path(), crate::process::shown(program));
     // The CLI examples create keys with these names.
     if program.get_program() != "sh" {
         for key in ["sign.key", "sign.pub"] {
@@ -241,11 +252,8 @@ fn cpp(tree: &Tree<'_>) -> Result<(), String> {
 
 fn python(tree: &Tree<'_>) -> Result<(), String> {
     let (suite, server) = (&tree.suites.python, native::build_server(tree.root)?);
-    let (built, folder) = (native::built(tree.root), &tree.folder);
+    let folder = &tree.folder;
     python::install_tools(tree.root)?;
-    // The tests of eb70ed3e and 792be703 have no variable for the server.
-    files::copy(&server, &folder.join("target/fast/kimberlite-server"))?;
-    quiet(cmd!("ln -s {built} {folder}/target/debug"))?;
     for name in &suite.files {
         let path = folder.join(format!("sdks/python/tests/test_{name}.py"));
         for import in &suite.private_imports {
