@@ -65,9 +65,10 @@ impl Table {
         text += "| --- | --- | --- |\n";
         for Row { name, figures, unit, .. } in &self.0 {
             let (low, high) = (short(figures.low()), short(figures.high()));
+            let range = if low == high { String::new() } else { format!("{low} to {high} ") };
             let median = short(figures.median());
             // Writing to a string does not fail.
-            let _ = writeln!(text, "| {name} | {median} {unit} | {low} to {high} |");
+            let _ = writeln!(text, "| {name} | {median} {unit} | {range}|");
         }
         text
     }
@@ -87,5 +88,13 @@ mod tests {
         }
         assert_eq!(table.exceeded().collect::<Vec<_>>(), ["wild: 2.00 ms, above 1.5 ms"]);
         assert!(table.markdown().contains("| calm | 2.00 ms | 1.00 to 9.00 |\n"));
+    }
+
+    /// Rounds that agree, like a single round, have no range.
+    #[test]
+    fn equal_figures_have_no_range() {
+        let mut table = Table::default();
+        [213.1, 213.2].into_iter().for_each(|figure| table.add("size", figure, "MB"));
+        assert!(table.markdown().ends_with("| size | 213 MB | |\n"));
     }
 }
