@@ -1,6 +1,6 @@
 //! The declared types of a view's columns.
 
-use kimberlite_wire::{AtKind, ErrorCode};
+use kimberlite_wire::{AtKind, DataClass, ErrorCode, EventBatch, NewEvent};
 
 use crate::audit_subjects::run;
 use crate::support::*;
@@ -302,6 +302,23 @@ fn declarations_give_the_notation() {
     ] {
         let saved = admin.set_view("v", "SELECT 1 AS a", &format!("a {declaration}"));
         assert_eq!(code(saved), ErrorCode::InvalidArgument, "{declaration}");
+    }
+}
+
+/// A text column keeps the digits of a JSON number, also through a subquery and in a condition.
+#[test]
+fn text_keeps_the_digits_of_numbers() {
+    let admin = root(&memory());
+    let stream = admin.create_stream("codes", DataClass::NonPhi).unwrap().stream_id;
+    let codes = ["250.10", "250.1", "\"V58.6\"", "416", "null"];
+    let events = codes.map(|code| NewEvent::new(format!(r#"{{"dx": {code}}}"#)));
+    admin.append_with(stream, ANY, &EventBatch::from_events(events).unwrap(), NO_KEY).unwrap();
+    let plain = "SELECT id, data ->> 'dx' AS dx FROM codes";
+    for sql in [plain.to_string(), format!("SELECT * FROM ({plain})")] {
+        admin.set_view("v", &sql, "dx text").unwrap();
+        let all = run(&admin, "SELECT dx FROM v ORDER BY id", &[]);
+        assert_eq!(all.join(","), "250.10,250.1,V58.6,416,-", "{sql}");
+        assert_eq!(run(&admin, "SELECT id FROM v WHERE dx = '250.10'", &[]), ["0"], "{sql}");
     }
 }
 

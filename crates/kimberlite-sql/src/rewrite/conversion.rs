@@ -8,7 +8,7 @@ use super::operand::{Kind, NUMBER, Operand};
 use super::types::ValueType;
 use crate::column_type::ColumnType;
 use crate::syntax::{Declaration, string_literal};
-use crate::tree::{IndexedField, Sql, call};
+use crate::tree::{IndexedField, Shape, Sql, call};
 
 #[derive(Clone, Debug)]
 pub(super) struct Conversion {
@@ -76,9 +76,7 @@ impl Conversion {
         }
         let call = self.call(&value);
         let (sql, column_collation) = match self.to {
-            ColumnType::Text if value.kind != Kind::Bytes => {
-                (value.sql.cast("TEXT"), value.column_collation)
-            }
+            ColumnType::Text if value.kind != Kind::Bytes => text(&value),
             ColumnType::Date => (call, None),
             // This marks the text as JSON for functions such as `json_object`.
             ColumnType::Json => (call!("json", call), None),
@@ -102,6 +100,18 @@ impl Conversion {
             precise,
             ..Operand::new(sql, kind)
         }
+    }
+}
+
+/// A value as text, with its collation. A JSON number keeps its digits, because the codes 250.10
+/// and 250.1 differ.
+fn text(value: &Operand) -> (Sql, Option<&'static str>) {
+    let Some(json) = value.json() else { return (value.sql.cast("TEXT"), value.column_collation) };
+    let is_real = call!("typeof", &value.sql).infix("=", "'real'");
+    let text = call!("iif", is_real, json, &value.sql).cast("TEXT");
+    match value.column_collation.filter(|name| *name != "BINARY") {
+        Some(name) => (text.within(Shape::Collate(name)).within(Shape::Row), Some(name)),
+        None => (text, None),
     }
 }
 

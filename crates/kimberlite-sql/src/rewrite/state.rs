@@ -143,7 +143,7 @@ pub(super) struct Cte<'a> {
 pub(super) struct Hints {
     /// Whether a time from a subquery is compared with a fraction of a second.
     pub(super) needs_nanos: bool,
-    /// Whether a JSON value from a subquery becomes a decimal.
+    /// Whether a JSON value from a subquery becomes a decimal, or a view's text.
     pub(super) needs_digits: bool,
     pub(super) names: NameHints,
 }

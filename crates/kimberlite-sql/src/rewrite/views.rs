@@ -10,6 +10,7 @@ use sqlite3_parser::ast::Select;
 
 use super::conversion::Conversion;
 use super::state::{Column, ParsedView, Relation, Rewriter, Usage};
+use crate::column_type::ColumnType::Text;
 use crate::errors::{Result, syntax_error};
 use crate::interface::ViewDefinition;
 use crate::syntax::{Declaration, Statement, parse_declarations};
@@ -37,7 +38,8 @@ impl<'a> Rewriter<'a> {
         let folded = name.to_ascii_lowercase();
         let declarations = parse_declarations(&saved.columns)?;
         let needed_digits = self.hints.needs_digits;
-        self.hints.needs_digits |= declarations.iter().any(|column| column.decimal.is_some());
+        let keeps_digits = |it: &Declaration| it.decimal.is_some() || it.column_type == Text;
+        self.hints.needs_digits |= declarations.iter().any(keeps_digits);
         let expanded = self.parse_view(&folded, &saved.sql).and_then(|(statement, select)| {
             if self.views.open.iter().any(|open| std::ptr::eq(*open, select)) {
                 return Err(syntax_error("the view refers to itself", None));
@@ -133,7 +135,6 @@ fn declare(view: &str, declarations: &[Declaration], columns: &mut [Column]) -> 
 
 /// Makes an error in a view's text refer to the view's name in the enclosing statement.
 fn in_view(mut error: Error, name: &str, at: usize) -> Error {
-    let detail = error.detail.replace(" of the statement", " of the view");
-    error.detail = format!("view {name:?}: {detail}");
+    error.detail = format!("view {name:?} has an invalid statement: {}", error.detail);
     if error.code == ErrorCode::QuerySyntax { error.with_value(at as u64) } else { error }
 }
