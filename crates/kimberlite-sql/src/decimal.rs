@@ -15,6 +15,15 @@ const MAX_DIGITS: u8 = 38;
 const QUOTIENT_SCALE: u8 = 16;
 /// A real distinguishes all decimals with this many digits.
 const REAL_DIGITS: usize = 15;
+/// The powers of ten up to [`MAX_DIGITS`].
+const POWERS: [i128; MAX_DIGITS as usize + 1] = {
+    let (mut powers, mut at) = ([1; MAX_DIGITS as usize + 1], 1);
+    while at < powers.len() {
+        powers[at] = 10 * powers[at - 1];
+        at += 1;
+    }
+    powers
+};
 
 /// The type of a decimal expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,7 +170,7 @@ fn reaches(real: f64, scale: u8) -> bool {
 }
 
 fn power(exponent: u8) -> I256 {
-    let small = |exponent: u8| I256::from_i128(10_i128.pow(exponent.into()));
+    let small = |exponent: u8| I256::from_i128(POWERS[usize::from(exponent)]);
     match exponent.checked_sub(MAX_DIGITS) {
         Some(rest @ 1..) => small(MAX_DIGITS) * small(rest),
         _ => small(exponent),
@@ -206,9 +215,29 @@ impl Decimal {
             Scalar::Integer(number) => Ok((Decimal { units: number.into(), scale: 0 }, false)),
             Scalar::Real(real) => Decimal::parse(format!("{real:e}").as_bytes(), max_scale),
             Scalar::Text(text) | Scalar::Bytes(text) => {
-                Decimal::parse(text.trim_ascii(), max_scale)
+                match Decimal::parse_short(text).filter(|number| number.scale <= max_scale) {
+                    Some(number) => Ok((number, false)),
+                    None => Decimal::parse(text.trim_ascii(), max_scale),
+                }
             }
         }
+    }
+
+    /// The fast path for numbers such as `-12.50`, which each operator reads from its operands.
+    fn parse_short(text: &[u8]) -> Option<Decimal> {
+        let (sign, digits) = if let [b'-', rest @ ..] = text { (-1, rest) } else { (1, text) };
+        if digits.len() > 18 || !digits.last()?.is_ascii_digit() {
+            return None;
+        }
+        let (mut units, mut scale) = (0_i64, 0);
+        for (at, byte) in digits.iter().enumerate() {
+            match byte {
+                b'0'..=b'9' => units = 10 * units + i64::from(byte - b'0'),
+                b'.' if scale == 0 => scale = (digits.len() - at - 1) as u8,
+                _ => return None,
+            }
+        }
+        Some(Decimal { units: (sign * units).into(), scale })
     }
 
     fn parse(text: &[u8], max_scale: u8) -> Result<(Decimal, bool), DecimalError> {
@@ -265,7 +294,8 @@ impl Decimal {
     }
 
     fn at_scale(self, scale: u8) -> I256 {
-        I256::from_i128(self.units) * power(scale - self.scale)
+        let units = I256::from_i128(self.units);
+        if scale == self.scale { units } else { units * power(scale - self.scale) }
     }
 
     /// Applies `+`, `-`, `*`, `/` or `%`, or else `abs`, `round`, `ceil`, `floor` or `trunc`, for
@@ -323,6 +353,28 @@ impl Decimal {
         (may_round || is_same()).then_some(real)
     }
 
+    /// Writes its text at the end of the buffer, and returns that part.
+    pub fn write(self, buffer: &mut [u8; 41]) -> &[u8] {
+        let (mut rest, mut start) = (self.units.unsigned_abs(), buffer.len());
+        let point = buffer.len() - usize::from(self.scale);
+        while rest > 0 || start >= point {
+            if start == point && self.scale > 0 {
+                start -= 1;
+                buffer[start] = b'.';
+            }
+            // Dividing 128 bits is a library call.
+            let tens = u64::try_from(rest).map_or_else(|_| rest / 10, |rest| (rest / 10).into());
+            start -= 1;
+            buffer[start] = b'0' + (rest - 10 * tens) as u8;
+            rest = tens;
+        }
+        if self.units < 0 {
+            start -= 1;
+            buffer[start] = b'-';
+        }
+        &buffer[start..]
+    }
+
     /// Bytes that sort as the numbers do, and are equal for equal numbers of any scale.
     pub fn key(self) -> [u8; 32] {
         (self.at_scale(MAX_DIGITS) ^ I256::MIN).to_be_bytes()
@@ -337,12 +389,7 @@ impl Decimal {
 
 impl fmt::Display for Decimal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, scale) = (if self.units < 0 { "-" } else { "" }, usize::from(self.scale));
-        let (size, one) = (self.units.unsigned_abs(), 10_u128.pow(self.scale.into()));
-        match scale {
-            0 => write!(formatter, "{sign}{size}"),
-            _ => write!(formatter, "{sign}{}.{:0scale$}", size / one, size % one),
-        }
+        formatter.write_str(str::from_utf8(self.write(&mut [0; 41])).or(Err(fmt::Error))?)
     }
 }
 
@@ -428,6 +475,9 @@ mod tests {
             ("-1.25", "floor", "0", 0, Ok("-2")),
             ("-1.25", "ceil", "0", 0, Ok("-1")),
             ("1.99", "trunc", "0", 0, Ok("1")),
+            ("0", "-", "0", 0, Ok("0")),
+            ("-.5", "-", "999999999999999999", 1, Ok("-999999999999999999.5")),
+            (&tiny, "*", "-1", 38, Ok(&*format!("-{tiny}"))),
             (&most, "*", &tiny, 2, Ok("1.00")),
             (&most, "/", &most, 16, Ok("1.0000000000000000")),
             (&most, "+", "1", 0, Err(TooLarge)),

@@ -53,7 +53,7 @@ fn returned(
     call: &FunctionCall<'_>,
     number: std::result::Result<Decimal, DecimalError>,
 ) -> FunctionResult {
-    number.map_or_else(failure, |number| call.return_text(number.to_string().as_bytes()))
+    number.map_or_else(failure, |number| call.return_text(number.write(&mut [0; 41])))
 }
 
 fn operand(call: &FunctionCall<'_>, at: usize, scale: u8) -> Result<Decimal> {
