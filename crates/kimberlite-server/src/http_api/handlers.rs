@@ -21,6 +21,9 @@ use super::output::{Output, Work};
 use super::schema::MAX_SAFE_INTEGER;
 use super::session::{RequestExecutor, page_bytes};
 
+/// The usual size of an event's JSON without its data and attributes.
+const EVENT_FIELD_BYTES: usize = 256;
+
 /// What a handler works with, in addition to its fields.
 pub(super) struct Call {
     pub(super) client: Client,
@@ -182,6 +185,7 @@ pub(super) fn read(mut call: Call, fields: &mut Fields) -> Result<Work, Error> {
             // The client fails if the name belongs to another stream than on the page before.
             let page = call.client.read_named(&stream, &read, &call.options).await?;
             let (position, end) = *start.get_or_insert((page.position(), page.stream_end_offset()));
+            call.out.reserve(held_bytes(&page) + page.count() * EVENT_FIELD_BYTES);
             for event in page.events_with_sources() {
                 call.out.flush_if_full(held_bytes(&page)).await;
                 write_event(&mut call.out.json, &event, false);

@@ -1,11 +1,10 @@
 //! Splits and writes JSON without reinterpreting the values, so that they stay byte for byte.
 
 use std::fmt;
-use std::io::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chrono::{DateTime, SecondsFormat};
+use chrono::{DateTime, Datelike, Timelike};
 use kimberlite_wire::Error;
 use serde::Serialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
@@ -74,17 +73,22 @@ pub(super) struct JsonWriter {
 
 impl JsonWriter {
     /// Writes text after which no comma is needed.
+    #[inline]
     pub(super) fn raw(&mut self, text: &str) {
         self.bytes.extend_from_slice(text.as_bytes());
         self.needs_comma = false;
     }
 
+    /// Inlined, so that a constant name is copied without a call.
+    #[inline(always)]
     fn key(&mut self, name: &str) {
         if self.needs_comma {
             self.raw(",");
         }
         if !name.is_empty() {
-            ["\"", name, "\":"].into_iter().for_each(|part| self.raw(part));
+            self.raw("\"");
+            self.raw(name);
+            self.raw("\":");
         }
         self.needs_comma = true;
     }
@@ -99,6 +103,7 @@ impl JsonWriter {
         self.needs_comma = true;
     }
 
+    #[inline]
     pub(super) fn value(&mut self, name: &str, value: impl Serialize) {
         self.key(name);
         // Strings, numbers and booleans can always be written to memory.
@@ -110,14 +115,29 @@ impl JsonWriter {
     }
 
     /// A 64-bit integer is a string, because JavaScript would round it.
-    pub(super) fn number(&mut self, name: &str, number: impl fmt::Display) {
-        self.key(name);
-        let _ = write!(self.bytes, "\"{number}\"");
+    #[inline]
+    pub(super) fn number(&mut self, name: &str, number: impl Serialize + Into<i128>) {
+        self.open(name, "\"");
+        self.value("", number);
+        self.close("\"");
     }
 
+    /// Writes RFC 3339 without the allocation and the generic formatting of chrono's own method.
     pub(super) fn time(&mut self, name: &str, unix_ns: i64) {
-        let time = DateTime::from_timestamp_nanos(unix_ns);
-        self.value(name, time.to_rfc3339_opts(SecondsFormat::Nanos, true));
+        let time = DateTime::from_timestamp_nanos(unix_ns).naive_utc();
+        // A 64-bit count of nanoseconds always has a year of four digits.
+        let mut text = *b"\"0000-00-00T00:00:00.000000000Z\"";
+        let date = [(5, time.year().cast_unsigned()), (8, time.month()), (11, time.day())];
+        let clock = [(14, time.hour()), (17, time.minute()), (20, time.second())];
+        for (mut end, mut rest) in date.into_iter().chain(clock).chain([(30, time.nanosecond())]) {
+            while rest > 0 {
+                end -= 1;
+                text[end] += (rest % 10) as u8;
+                rest /= 10;
+            }
+        }
+        self.key(name);
+        self.bytes.extend_from_slice(&text);
     }
 
     pub(super) fn base64(&mut self, name: &str, bytes: &[u8]) {
@@ -133,6 +153,23 @@ impl JsonWriter {
             self.bytes.extend_from_slice(bytes);
         } else {
             self.base64(&format!("{name}_base64"), bytes);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Times equal chrono's, also before 1970 and at both ends of their range.
+    #[test]
+    fn times_are_rfc_3339() {
+        for unix_ns in [0, -1, 1_767_225_599_000_000_010, i64::MIN, i64::MAX] {
+            let mut json = JsonWriter::default();
+            json.time("", unix_ns);
+            let time = DateTime::from_timestamp_nanos(unix_ns);
+            let expected = time.to_rfc3339_opts(chrono::SecondsFormat::Nanos, true);
+            assert_eq!(String::from_utf8(json.bytes).unwrap(), format!("\"{expected}\""));
         }
     }
 }

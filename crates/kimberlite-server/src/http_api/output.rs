@@ -48,9 +48,15 @@ pub(super) struct Output {
 impl Output {
     pub(super) fn new(shared: &SharedState, flushed: Flushed) -> Output {
         let mut json = JsonWriter::default();
-        json.bytes.reserve(4 << 10);
+        // Most responses are small, and glibc allocates up to this size from a thread's cache.
+        json.bytes.reserve(1 << 10);
         let buffered = ConnectionBuffers::new(&shared.buffers);
         Output { json, status: StatusCode::OK, flushed, buffered }
+    }
+
+    /// Avoids repeated growth of the buffer for about this much more output.
+    pub(super) fn reserve(&mut self, bytes: usize) {
+        self.json.bytes.reserve(bytes.min(CHUNK_BYTES));
     }
 
     /// Sends what was written, and returns when the connection wants more. Meanwhile the handler
