@@ -128,7 +128,7 @@ class EventWithAttributes(Event):
         vars(event).update(vars(self))
         return event
 
-    __replace__ = _replace
+    __replace__ = _replace  # type: ignore[assignment, unused-ignore]
 
     def __repr__(self) -> str:
         return f"{repr(Event(*self))[:-1]}{self._shown_attributes()})"
