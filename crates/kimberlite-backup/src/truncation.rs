@@ -6,7 +6,7 @@ use kimberlite_engine::{
     ChainCheck, Engine, EngineOptions, LaterChanges, LaterRule, Storage, TrailGap,
 };
 use kimberlite_log::{
-    Disk, LogRepair, SalvageOptions, SalvageReport, salvage, salvage_with_new_id,
+    Disk, LogRepair, PendingRepair, SalvageOptions, SalvageReport, salvage, salvage_with_new_id,
     visit_intact_entries,
 };
 use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
@@ -31,6 +31,7 @@ pub struct SalvageOutcome {
 
 /// Runs [`salvage`] or [`salvage_with_new_id`], records the new id in the ledgers, and reapplies
 /// the intact removals, holds and locks from the truncated part, as a restore does. It blocks.
+/// After an interruption, the database does not open until another call has finished the repair.
 ///
 /// CORRUPTION, without any change, if compacted events would lose their removal record.
 pub fn salvage_database(
@@ -39,27 +40,40 @@ pub fn salvage_database(
     needs_new_id: bool,
 ) -> Result<SalvageOutcome, Error> {
     let run = if needs_new_id { salvage_with_new_id } else { salvage };
+    let unfinished = PendingRepair::check_absent(&*disk);
     let report = run(disk.clone(), SalvageOptions { dry_run: true, ..options })?;
-    let later = match report.ended_at {
+    let is_truncating = unfinished.is_err() || report.ended_at.is_some();
+    let mut later = match report.ended_at {
+        _ if unfinished.is_err() => TruncatedPart::default(),
         Some(_) => TruncatedPart::read(disk.clone(), report.last_index)?,
         None => check_complete(disk.clone()).map(|()| TruncatedPart::default())?,
     };
-    if options.dry_run || !(needs_new_id || report.ended_at.is_some()) {
+    if options.dry_run || !(needs_new_id || is_truncating) {
         let (new_id, reapplied, later_rules) = Default::default();
-        return Ok(SalvageOutcome { report, new_id, reapplied, later_rules });
+        return unfinished.map(|()| SalvageOutcome { report, new_id, reapplied, later_rules });
     }
-    let report = run(disk.clone(), options)?;
+    let begin = || PendingRepair::begin(&*disk, report.last_index, options.at_first_damage);
+    let pending = is_truncating.then(begin).transpose()?;
+    let at_first_damage = pending.map_or(options.at_first_damage, |it| it.at_first_damage);
+    let report = run(disk.clone(), SalvageOptions { at_first_damage, ..options })?;
+    if let (Err(_), Some(pending)) = (unfinished, pending) {
+        later = TruncatedPart::read(disk.clone(), pending.end)?;
+    }
     let clock =
         RecoveryClock::new(None, (report.last_timestamp_ns, later.newest_ns), &later.removals);
-    let (storage, defaults) = (Storage::Disk(disk), EngineOptions::default());
-    let engine = Engine::open(EngineOptions { storage, clock, create: false, ..defaults })?;
-    let outcome = later.apply(&engine, report);
+    let (storage, defaults) = (Storage::Disk(disk.clone()), EngineOptions::default());
+    let options = EngineOptions { storage, clock, create: false, ..defaults };
+    let engine = Engine::open_for_repair(options)?;
+    let (outcome, is_complete) = (later.apply(&engine, report), engine.is_complete());
     engine.close();
-    engine.close_error().map_or(outcome, Err)
+    let outcome = engine.close_error().map_or(outcome, Err)?;
+    pending.map_or(Ok(()), |_| PendingRepair::finish(&*disk))?;
+    if is_complete { Ok(outcome) } else { Err(incomplete()) }
 }
 
 #[derive(Default)]
 struct TruncatedPart {
+    end: Option<u64>,
     changes: LaterChanges,
     removals: Vec<RemovalRecord>,
     newest_ns: u64,
@@ -101,24 +115,23 @@ impl TruncatedPart {
                 return Err(Error::new(ErrorCode::Corruption, detail));
             }
         }
-        Ok(TruncatedPart { changes, removals, newest_ns })
+        Ok(TruncatedPart { end: Some(end), changes, removals, newest_ns })
     }
 
     fn apply(&self, engine: &Engine, report: SalvageReport) -> Result<SalvageOutcome, Error> {
+        let end = self.end.unwrap_or(report.last_index);
         engine.begin_recovery();
         let notes = self.changes.erasure_notes();
-        let remaining = notes.partition_point(|note| note.index <= report.last_index);
+        let remaining = notes.partition_point(|note| note.index <= end);
         let reapplied = reapply(engine, &notes[remaining..], &self.removals)?;
         let later_rules = engine.carry_over(&self.changes)?;
         // A directory that only needs a new id is a copy, which may be older than its original.
-        let gap = if report.ended_at.is_some() { TrailGap::Truncated } else { TrailGap::Restored };
-        engine.record_gap(gap, report.last_index, &self.changes)?;
+        let gap = if self.end.is_some() { TrailGap::Truncated } else { TrailGap::Restored };
+        engine.record_gap(gap, end, &self.changes)?;
         let newest = self.removals.last().map(|record| record.position);
         let reports = self.changes.backup_reports.clone();
-        known_backups::record(engine, reports, None, report.last_index, newest)?;
-        let new_id = Some(engine.log_id());
-        let outcome = SalvageOutcome { report, new_id, reapplied, later_rules };
-        if engine.is_complete() { Ok(outcome) } else { Err(incomplete()) }
+        known_backups::record(engine, reports, None, end, newest)?;
+        Ok(SalvageOutcome { report, new_id: Some(engine.log_id()), reapplied, later_rules })
     }
 }
 

@@ -98,6 +98,13 @@ impl Engine {
     /// none may or can be created there; CORRUPTION if the log is damaged; INVALID_ARGUMENT for an
     /// option out of bounds.
     pub fn open(options: EngineOptions) -> Result<Engine, Error> {
+        kimberlite_log::PendingRepair::check_absent(&*options.storage.disk())?;
+        Engine::open_for_repair(options)
+    }
+
+    /// Like [`Engine::open`], but also opens a database whose repair is unfinished.
+    #[doc(hidden)]
+    pub fn open_for_repair(options: EngineOptions) -> Result<Engine, Error> {
         let (machine, writer, log) = recover(&options)?;
         let decider = Decider::new(machine, &options);
         let engine = Engine::around(&decider, &options, writer.log_id(), writer.is_new(), log);

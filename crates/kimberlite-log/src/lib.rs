@@ -49,6 +49,7 @@
 //! - `lineage`: the id and ancestors of a log that was restored or truncated.
 //! - `.received-<source>.<version>-<name>`: a file that was copied from another member.
 //! - `.replacing`, `.placing`: the list of those files, while they replace the log.
+//! - `.repairing`: exists until a truncating repair is complete.
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `conversion.unfinished`: the copy of a file that is being converted to the current key.
 //! - `state-<index>`: the checkpoint at an entry.
@@ -150,6 +151,8 @@ pub use options::LogOptions;
 pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;
 pub use recovery::intact_entries::visit_intact_entries;
+#[doc(hidden)]
+pub use recovery::salvage::PendingRepair;
 pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
 pub use released::*;
 pub use rewrite::redaction::Redactor;

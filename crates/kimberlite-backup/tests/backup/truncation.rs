@@ -4,7 +4,8 @@ use kimberlite::ErrorCode::Corruption;
 use kimberlite::{Client, Config, Error};
 use kimberlite_backup::RestorePoint::Latest;
 use kimberlite_backup::{SalvageOutcome, Source, back_up, repair, salvage_database};
-use kimberlite_log::{SalvageOptions, open_directory, segment_file};
+use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_log::{PendingRepair, SalvageOptions, open_directory, segment_file};
 use kimberlite_server::{Server, ServerConfig};
 
 use crate::common::*;
@@ -118,4 +119,31 @@ fn an_incomplete_database_is_reported() {
     }
     salvage(&place).unwrap();
     assert_eq!(subjects(&db), ["-", "bob"]);
+}
+
+/// A repair that stops before or after truncating keeps the database closed, and the next one
+/// finds the erasure and the hold.
+#[test]
+fn an_interrupted_truncation_is_finished() {
+    for is_truncated in [false, true] {
+        let place = Place::new();
+        let (db, database) = (place.path("db"), Database::open(&place.path("db")));
+        let end = database.visit(&["bob", "ann"]);
+        database.append(6, 30_000).hold("case", 0, "bob");
+        database.erase("ann");
+        drop(database);
+        damage_after(&db, end);
+        let disk = || open_directory(&db, None).unwrap();
+        let options = SalvageOptions { at_first_damage: true, dry_run: true };
+        let end = kimberlite_log::salvage(disk(), options).unwrap().last_index;
+        PendingRepair::begin(&*disk(), end, true).unwrap();
+        if is_truncated {
+            kimberlite_log::salvage(disk(), SalvageOptions { dry_run: false, ..options }).unwrap();
+        }
+        let opened = Engine::open(EngineOptions::folder(&db));
+        assert_refused(opened, Corruption, "kimberlite repair DIRECTORY");
+        let outcome = salvage_database(disk(), SalvageOptions::default(), false).unwrap();
+        assert!(outcome.later_rules[0].description.contains("case"));
+        assert_eq!(subjects(&db), ["bob", "-"]);
+    }
 }

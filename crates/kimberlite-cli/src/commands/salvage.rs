@@ -36,7 +36,7 @@ pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
     let outcome = salvage_database(disk, SalvageOptions { dry_run, at_first_damage }, new_origin)?;
     let report = &outcome.report;
     let mut out = Output::stdout();
-    for line in describe(report, options) {
+    for line in describe(report, options, outcome.new_id.is_some()) {
         out.line(&line)?;
     }
     if let Some(log_id) = outcome.new_id {
@@ -66,11 +66,11 @@ pub(super) fn print_new_id(out: &mut Output, log_id: [u8; 16]) -> CliResult<()> 
     out.line("repeat any later erasures, legal holds and policies that the database now lacks")
 }
 
-fn describe(report: &SalvageReport, options: &Options) -> Vec<String> {
+fn describe(report: &SalvageReport, options: &Options, is_changed: bool) -> Vec<String> {
     let mut lines: Vec<String> = report.remaining.iter().map(ToString::to_string).collect();
     let end = format!("position {} ({})", report.last_index, rfc3339(report.last_timestamp_ns));
     let Some(damage) = &report.ended_at else {
-        let verb = if options.new_origin { "truncated" } else { "changed" };
+        let verb = if options.new_origin || is_changed { "truncated" } else { "changed" };
         lines.push(format!("nothing was {verb}: the database opens, and ends with {end}"));
         return lines;
     };

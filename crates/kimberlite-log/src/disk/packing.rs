@@ -156,6 +156,12 @@ impl PackingDisk {
         self.track_stored(name, || Ok(StoredFile::new(self, name, open()?, true)))
     }
 
+    /// Opens a file of any name for reading as a segment, which may be packed.
+    pub(crate) fn open_as(&self, segment: u64, kept_as: &str) -> io::Result<Arc<dyn DiskFile>> {
+        let (name, file) = (&file_names::segment(segment), self.inner.open_for_reading(kept_as)?);
+        self.track_stored(name, || Ok(StoredFile::new(self, name, file, false)))
+    }
+
     fn track_stored(
         &self,
         name: &str,

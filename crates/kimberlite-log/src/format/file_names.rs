@@ -31,6 +31,8 @@ pub(crate) const LAST_REMOVAL: &str = ".last-removal";
 pub(crate) const HEADERS: &str = ".headers";
 /// The prefix of files that a repair has taken out of the log.
 pub(crate) const SET_ASIDE: &str = "set-aside-";
+/// Exists until a truncating repair is complete.
+pub(crate) const REPAIRING: &str = ".repairing";
 /// The prefix of segments that an offline repair is writing.
 pub(crate) const REPAIRED: &str = "repaired-";
 /// The prefix of files that were copied from another member, and are not part of the log yet.
@@ -88,6 +90,17 @@ pub(crate) fn run_id(name: &str) -> Option<RunId> {
     let (first, last) = name.strip_prefix("index-")?.split_once('-')?;
     let id = RunId { first: first.parse().ok()?, last: last.parse().ok()? };
     ((1..=id.last).contains(&id.first) && run(id) == name).then_some(id)
+}
+
+/// The number of the repair that has set this file aside, and the file's original name.
+pub(crate) fn set_aside(name: &str) -> Option<(u64, &str)> {
+    let (repair, original) = name.strip_prefix(SET_ASIDE)?.split_once('-')?;
+    Some((repair.parse().ok()?, original))
+}
+
+/// The number of the next repair in a directory with these files.
+pub(crate) fn next_repair(listed: &[String]) -> u64 {
+    listed.iter().filter_map(|name| set_aside(name)?.0.checked_add(1)).max().unwrap_or(1)
 }
 
 /// The name under which a version of another member's file is received.

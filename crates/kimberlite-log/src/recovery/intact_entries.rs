@@ -4,18 +4,20 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
-use super::{Recovery, folder};
+use super::{Recovery, folder, salvage::PendingRepair};
 use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
 use crate::disk::read_only::ReadOnlyDisk;
+use crate::errors::storage;
 use crate::format::entry::EntryView;
+use crate::format::file_names;
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::{FRAME_BYTES, LogIdentity, SEGMENT_HEADER_BYTES};
 use crate::options::LogOptions;
 use crate::scan::FileWindow;
 
 /// Visits the intact entries of a closed log in order, including those that [`crate::salvage`]
-/// would set aside. Damage leaves gaps in their indexes. STORAGE if the directory has no log.
+/// would set aside, or an unfinished repair has. Damage leaves gaps. STORAGE if there is no log.
 pub fn visit_intact_entries(
     disk: Arc<dyn Disk>,
     visit: &mut dyn FnMut(LogEntry),
@@ -24,9 +26,17 @@ pub fn visit_intact_entries(
     let listed = folder::list_existing(files.disk())?;
     let recovery = Recovery::new(&files, &LogOptions::DEFAULT, &listed, None);
     let (identity, mut last) = (recovery.identity()?, 0);
-    for &segment in &recovery.numbers {
-        let scanned = recovery.scan_past_damage(segment, identity, &mut |entry| {
-            if entry.header().index > last {
+    let repair = PendingRepair::load(files.disk())?;
+    let mut segments = Vec::from_iter(listed.iter().filter_map(|name| {
+        let (number, original) = file_names::set_aside(name).unwrap_or((0, name.as_str()));
+        let is_read = number == 0 || number >= repair?.first_number;
+        is_read.then_some((number > 0, file_names::segment_number(original)?, name))
+    }));
+    segments.sort_unstable();
+    for (is_set_aside, segment, name) in segments {
+        let end = repair.filter(|_| !is_set_aside).map_or(u64::MAX, |repair| repair.end);
+        let scanned = recovery.scan_past_damage((segment, name.as_str()), identity, &mut |entry| {
+            if entry.header().index > last && entry.header().index <= end {
                 last = entry.header().index;
                 visit(LogEntry::from_view(segment, entry));
             }
@@ -41,11 +51,12 @@ pub fn visit_intact_entries(
 impl Recovery<'_> {
     fn scan_past_damage(
         &self,
-        segment: u64,
+        (segment, name): (u64, &str),
         identity: LogIdentity,
         visit: &mut dyn FnMut(&EntryView<'_>),
     ) -> Result<(), Error> {
-        let mut window = FileWindow::new(segment, self.open(segment)?)?.tolerant();
+        let file = self.files.packing().open_as(segment, name).map_err(|e| storage("open it", &e));
+        let mut window = FileWindow::new(segment, file?)?.tolerant();
         let mut position = SEGMENT_HEADER_BYTES;
         loop {
             let Some((start, frame)) = window.next_frame(position, identity)? else {

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::{LastSegment, ReadableLog, Recovery, checkpoint};
+use super::{LastSegment, ReadableLog, Recovery, checkpoint, folder};
 use crate::damage::SegmentDamage;
+use crate::disk::atomic_write::{unthrottled, write_atomically};
 use crate::disk::open_files::OpenFiles;
 use crate::disk::packing::PackingDisk;
 use crate::disk::read_only::ReadOnlyDisk;
@@ -18,7 +19,8 @@ use crate::disk::replacement::remove_if_present;
 use crate::disk::{Disk, DiskFile};
 use crate::entries::Entries;
 use crate::errors::{lock_failed, storage};
-use crate::format::file_names::{self, SET_ASIDE};
+use crate::format::bytes::u64_at;
+use crate::format::file_names::{self, REPAIRING, SET_ASIDE};
 use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::LogCursor;
@@ -68,6 +70,54 @@ pub struct SetAsideFile {
     pub kept_as: String,
     /// How many of its first bytes stay part of the log, under the old name.
     pub used_bytes: u64,
+}
+
+/// The file `.repairing`, with which a truncating repair continues after an interruption.
+#[derive(Clone, Copy, Debug)]
+pub struct PendingRepair {
+    /// The last entry that stays in the log.
+    pub end: u64,
+    /// Whether any run of the repair had this option.
+    pub at_first_damage: bool,
+    /// Set-aside files with lower numbers belong to earlier repairs.
+    pub(super) first_number: u64,
+}
+
+impl PendingRepair {
+    /// CORRUPTION if the directory has an unfinished repair.
+    pub fn check_absent(disk: &dyn Disk) -> Result<(), Error> {
+        let detail = "a repair is unfinished, so erasures and holds may be missing. Keep the \
+                      set-aside files, and run `kimberlite repair DIRECTORY` again";
+        let exists = disk.list().is_ok_and(|names| names.iter().any(|name| name == REPAIRING));
+        if exists { Err(Error::new(ErrorCode::Corruption, detail)) } else { Ok(()) }
+    }
+
+    pub(super) fn load(disk: &dyn Disk) -> Result<Option<Self>, Error> {
+        let (mut bytes, Err(_)) = ([0; 24], Self::check_absent(disk)) else { return Ok(None) };
+        let read = disk.open_for_reading(REPAIRING).and_then(|file| file.read_at(0, &mut bytes));
+        read.map_err(|e| storage("read the file .repairing", &e))?;
+        let [end, flag, first_number] = [0, 8, 16].map(|at| u64_at(&bytes, at));
+        Ok(Some(PendingRepair { end, at_first_damage: flag != 0, first_number }))
+    }
+
+    /// Records a repair, or updates the unfinished one.
+    pub fn begin(disk: &dyn Disk, end: u64, at_first_damage: bool) -> Result<Self, Error> {
+        let _lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
+        let next = file_names::next_repair(&folder::list_existing(disk)?);
+        let old = Self::load(disk)?.unwrap_or(Self { end, at_first_damage, first_number: next });
+        let (end, first_number) = (end.min(old.end), next.min(old.first_number));
+        let at_first_damage = at_first_damage || old.at_first_damage;
+        let bytes = [end, at_first_damage.into(), first_number].map(u64::to_le_bytes).concat();
+        let written = write_atomically(disk, REPAIRING, &bytes, &mut unthrottled);
+        written.map_err(|e| storage("record the repair", &e))?;
+        Ok(PendingRepair { end, at_first_damage, first_number })
+    }
+
+    /// Lets the database open again.
+    pub fn finish(disk: &dyn Disk) -> Result<(), Error> {
+        let removed = disk.remove(REPAIRING).and_then(|()| disk.sync_names());
+        removed.map_err(|e| storage("finish the repair", &e))
+    }
 }
 
 /// Checks every segment and, if the log would not open, ends it before the damage.
@@ -237,9 +287,7 @@ impl Recovery<'_> {
 
     /// The beginning of names that no earlier repair has used.
     pub(super) fn unused_prefix(&self) -> String {
-        let mut prefixes = (1..).map(|repair: u64| format!("{SET_ASIDE}{repair}-"));
-        let is_unused = |prefix: &String| !self.listed.iter().any(|name| name.starts_with(prefix));
-        prefixes.find(is_unused).unwrap_or_default()
+        format!("{SET_ASIDE}{}-", file_names::next_repair(self.listed))
     }
 }
 

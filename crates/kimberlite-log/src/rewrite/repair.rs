@@ -21,6 +21,7 @@ use crate::format::segment_summary::LogCursor;
 use crate::index::checkpoint_files;
 use crate::index::footer_reader::{DamagedFooter, FooterReader};
 use crate::lineage::{Ancestor, Lineage};
+use crate::recovery::salvage::PendingRepair;
 use crate::scan::{SegmentEnd, SegmentScanner};
 
 /// Walks through the segments of a log, whose folder it keeps locked. The caller fetches the
@@ -85,6 +86,7 @@ impl LogRepair {
             return Err(Error::new(ErrorCode::Storage, detail));
         }
         check_all_decrypted(&disk)?;
+        PendingRepair::check_absent(&disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         let listed = list(&disk)?;
         let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
