@@ -6,8 +6,8 @@ use kimberlite_engine::{
     ChainCheck, Engine, EngineOptions, LaterChanges, LaterRule, Storage, TrailGap,
 };
 use kimberlite_log::{
-    Disk, LogRepair, PendingRepair, SalvageOptions, SalvageReport, salvage, salvage_with_new_id,
-    visit_intact_entries,
+    Disk, LogRepair, PendingRepair, SalvageOptions, SalvageReport, announced_removal, salvage,
+    salvage_with_new_id, visit_intact_entries,
 };
 use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
 
@@ -33,7 +33,7 @@ pub struct SalvageOutcome {
 /// the intact removals, holds and locks from the truncated part, as a restore does. It blocks.
 /// After an interruption, the database does not open until another call has finished the repair.
 ///
-/// CORRUPTION, without any change, if compacted events would lose their removal record.
+/// CORRUPTION, without any change, if a removal would be undone or lose its record.
 pub fn salvage_database(
     disk: Arc<dyn Disk>,
     options: SalvageOptions,
@@ -48,6 +48,13 @@ pub fn salvage_database(
         Some(_) => TruncatedPart::read(disk.clone(), report.last_index)?,
         None => check_complete(disk.clone()).map(|()| TruncatedPart::default())?,
     };
+    let found = later.removals.last().map(|record| record.position).or(later.end);
+    if found.is_some() && Some(announced_removal(disk.clone())?) > found {
+        let detail = "cannot truncate the log: its newest erasure or expiry is unreadable, and \
+                      would be undone. Nothing was changed. Repair with --from, restore a backup, \
+                      or delete the file .last-removal, truncate, and repeat the removal";
+        return Err(Error::new(ErrorCode::Corruption, detail));
+    }
     if options.dry_run || !(needs_new_id || is_truncating) {
         let (new_id, reapplied, later_rules) = Default::default();
         return unfinished.map(|()| SalvageOutcome { report, new_id, reapplied, later_rules });

@@ -151,9 +151,9 @@ pub use options::LogOptions;
 pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;
 pub use recovery::intact_entries::visit_intact_entries;
-#[doc(hidden)]
-pub use recovery::salvage::PendingRepair;
 pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
+#[doc(hidden)]
+pub use recovery::{intact_entries::announced_removal, salvage::PendingRepair};
 pub use released::*;
 pub use rewrite::redaction::Redactor;
 pub use rewrite::repair::{DamagedSegment, LogRepair, RewrittenSegment};

@@ -147,3 +147,23 @@ fn an_interrupted_truncation_is_finished() {
         assert_eq!(subjects(&db), ["bob", "-"]);
     }
 }
+
+/// A repair does not undo an erasure that it cannot read, unless the advised file is deleted.
+#[test]
+fn an_unreadable_erasure_prevents_truncation() {
+    let place = Place::new();
+    let (db, database) = (place.path("db"), Database::open(&place.path("db")));
+    database.visit(&["ann"]);
+    let erased_at = database.erase("ann").0.last_removal();
+    database.append(1, 100);
+    // A copy of the open database has no compacted segment.
+    place.copy("db", "copy");
+    drop(database);
+    std::fs::remove_dir_all(&db).unwrap();
+    std::fs::rename(place.path("copy"), &db).unwrap();
+    damage_after(&db, erased_at - 1);
+    assert_refused(salvage(&place), Corruption, ".last-removal");
+    std::fs::remove_file(db.join(".last-removal")).unwrap();
+    salvage(&place).unwrap();
+    assert_eq!(subjects(&db), ["ann"]);
+}

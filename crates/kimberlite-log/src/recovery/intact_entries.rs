@@ -48,6 +48,14 @@ pub fn visit_intact_entries(
     Ok(())
 }
 
+/// The position of the newest removal that a writer has announced in `.last-removal`, or 0.
+pub fn announced_removal(disk: Arc<dyn Disk>) -> Result<u64, Error> {
+    let files = Arc::new(OpenFiles::new(Arc::new(ReadOnlyDisk(disk))));
+    let listed = folder::list_existing(files.disk())?;
+    let salt = Recovery::new(&files, &LogOptions::DEFAULT, &listed, None).identity()?.salt;
+    crate::last_removal::read(files.disk(), salt).map_err(|e| storage("read .last-removal", &e))
+}
+
 impl Recovery<'_> {
     fn scan_past_damage(
         &self,
