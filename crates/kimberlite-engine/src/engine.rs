@@ -57,7 +57,6 @@ struct EngineInner {
     reads: Arc<ReadPath>,
     ledgers: Arc<LedgerPath>,
     removals: Arc<RemovalPath>,
-    log_reads: Arc<LogReads>,
     scrubber: Arc<Scrubber>,
     queries: Arc<QueryPath>,
     stats: Arc<CommitStats>,
@@ -145,7 +144,7 @@ impl Engine {
         let loader = BlockLoader::new(log.clone(), role, &applied, options.index_cache_bytes);
         loader.index().set_field_source(Arc::new(DeclaredIndexes(Arc::downgrade(&applied))));
         let cached_loader = loader.with_cache(&applied);
-        let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool });
+        let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool, log_reads });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
         let ledgers = Arc::new(LedgerPath {
             reads: reads.clone(),
@@ -170,7 +169,6 @@ impl Engine {
             reads,
             removals,
             ledgers,
-            log_reads,
             scrubber,
             queries,
             stats,
@@ -200,7 +198,7 @@ impl Engine {
     }
 
     pub(crate) fn read_paths(&self) -> (Arc<ReadPath>, Arc<LogReads>) {
-        (self.inner.reads.clone(), self.inner.log_reads.clone())
+        (self.inner.reads.clone(), self.inner.reads.log_reads.clone())
     }
 
     /// The identity of the database.
@@ -241,7 +239,7 @@ impl Engine {
 
     /// How far backups have come, if one has reported that since the database was opened.
     pub fn backup_progress(&self) -> Option<BackupProgress> {
-        self.inner.log_reads.progress()
+        self.inner.reads.log_reads.progress()
     }
 
     /// Whether opening it created a new, empty database. If one was expected to exist, its disk may

@@ -165,12 +165,14 @@ fn a_copy_that_ends_early_is_no_success() {
         (&["verify", "visits", "--local"][..], "1 events"),
         (&["read", "visits"], "first"),
         (&["export", "visits"], "first"),
-        (&["query", "SELECT text FROM visits"], "first"),
     ] {
         let ran = home.run(&[args, &["--read-only"]].concat());
         assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
         assert!(ran.out.contains(shown), "{ran:?}");
     }
+    let ran = home.run(&["query", "SELECT text FROM visits", "--read-only"]);
+    assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
+    assert!(!ran.out.contains("first"), "{ran:?}");
     let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
     let config = ServerConfig { memory: false, data_dir, read_only: true, ..development };
     let server = Server::start(config).unwrap();

@@ -19,7 +19,7 @@ use crate::panics::guarded;
 use crate::permissions;
 use crate::pool::{Pipe, PipeReader, SendOutcome};
 use crate::queue::Deadline;
-use crate::read::TenantSnapshot;
+use crate::read::{AsOf, TenantSnapshot};
 use crate::response::{OperationResult, PayloadStream, TaggedResponse};
 use crate::sql::{PreparedStatement, Snapshot};
 use crate::wait::block_on;
@@ -119,6 +119,13 @@ impl Query {
         }
         permissions::check_tables(&catalogue, &self.caller, prepared.tables())?;
         drop(catalogue);
+        // Exports of a damaged log need `_streams`, so only queries of events are rejected.
+        let has_events = prepared.reads_all_streams() || !prepared.tables().is_empty();
+        let (as_of, end) = (self.snapshot.as_of, reads.applied.position());
+        let is_latest = self.snapshot.position == end && as_of != AsOf::Position(end);
+        if is_latest && (has_events || prepared.reads_report()) {
+            reads.log_reads.check_end(end)?;
+        }
         QueryAudit::begin(reads, (&self.caller, &self.request), &self.snapshot, prepared)
     }
 }

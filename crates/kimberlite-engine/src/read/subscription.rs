@@ -107,6 +107,7 @@ impl Subscription {
             self.cursor.stream().waiters.register(&mut self.waiter, cx.waker());
             // More may have been committed before the waker was registered.
             if !self.has_more()? {
+                self.reads.log_reads.check_end(self.reads.applied.position())?;
                 return Poll::Pending;
             }
         }

@@ -144,6 +144,13 @@ fn without_a_checkpoint_only_the_past_can_be_read() {
     let error = writer(&engine).verify(visits).unwrap_err();
     assert_eq!(error.code, ErrorCode::Corruption);
     assert!(error.detail.starts_with("the first 6 events are intact, but"), "{error}");
+    let (ours, count) = (writer(&engine), "SELECT count(*) FROM visits");
+    assert_eq!(code(ours.query(count)), ErrorCode::Corruption);
+    ours.query_at(count, AtKind::Position, engine.position()).unwrap();
+    ours.query("SELECT first_offset FROM _streams").unwrap();
+    let mut subscription = ours.subscribe(visits, 0).unwrap();
+    assert_eq!(take(&mut *subscription, 6).len(), 6);
+    assert_eq!(code(next_chunk(&mut *subscription, 1000).unwrap()), ErrorCode::Corruption);
 }
 
 /// A watch sees each later entry once, and also those with which a new leader replaces them.

@@ -134,6 +134,7 @@ impl RunsPayload {
             }
             if self.blocks.queue.is_empty() && self.merge.is_caught_up(&self.reads) {
                 self.merge.check_exists()?;
+                self.reads.log_reads.check_end(self.reads.applied.position())?;
                 return Poll::Pending;
             }
             if std::mem::take(&mut self.must_yield) {
