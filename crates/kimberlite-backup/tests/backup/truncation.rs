@@ -156,11 +156,7 @@ fn an_unreadable_erasure_prevents_truncation() {
     database.visit(&["ann"]);
     let erased_at = database.erase("ann").0.last_removal();
     database.append(1, 100);
-    // A copy of the open database has no compacted segment.
-    place.copy("db", "copy");
     drop(database);
-    std::fs::remove_dir_all(&db).unwrap();
-    std::fs::rename(place.path("copy"), &db).unwrap();
     damage_after(&db, erased_at - 1);
     assert_refused(salvage(&place), Corruption, ".last-removal");
     std::fs::remove_file(db.join(".last-removal")).unwrap();
