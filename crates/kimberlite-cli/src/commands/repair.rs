@@ -9,7 +9,7 @@ use kimberlite_log::{LogRepair, ReadOnlyLog, open_directory};
 use super::salvage;
 use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::ConnectionOptions;
-use crate::failure::{CliResult, Failure};
+use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape};
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, directory_failure, failure, with_source};
@@ -105,14 +105,12 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
     if repaired.is_empty() {
         out.line("every segment is intact; nothing was changed")?;
-        // A log that was cut short between two entries looks whole.
-        let end = ReadOnlyLog::open(disk)?.last_index;
-        if end < copy_end {
-            out.line(&format!(
-                "the directory ends with position {end}, but the copy continues to position \
-                 {copy_end}: a member catches up automatically; for a single node, restore a \
-                 backup instead"
-            ))?;
+        // A log that was cut short between two entries looks whole. A member catches up by itself.
+        let end = ReadOnlyLog::open(disk.clone())?.last_index;
+        if end < copy_end && !LogRepair::open(disk)?.is_member() {
+            out.flush()?;
+            let message = format!("the directory ends at position {end}, the copy at {copy_end}");
+            return Err(Failure::new(exit::NOT_VERIFIED, message).hint("restore a backup instead"));
         }
     }
     out.flush()

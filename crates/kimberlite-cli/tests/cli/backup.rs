@@ -223,7 +223,8 @@ fn a_repair_says_what_it_cannot_do() {
     home.ok(&["append", "visits", "second", "--quiet"]);
     home.ok(&["backup", "backup"]);
     let repair = |folder| home.run(&["repair", folder, "--from", "backup"]);
-    assert!(repair("older").out.contains("but the copy continues to position"));
+    let short = repair("older");
+    assert!(short.code == 7 && short.err.contains("the directory ends at position"), "{short:?}");
     assert_eq!(repair("db").out, "every segment is intact; nothing was changed\n");
     if !rustix::process::geteuid().is_root() {
         // Written past the test runner's capture, so that it is seen.
