@@ -283,7 +283,7 @@ fn read_only_address(config: &Config) -> CliResult<String> {
 }
 
 /// A read-only database has only the log for its audit records, and to say that it ends early.
-fn show_warnings() {
+pub(crate) fn show_warnings() {
     let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_target(false);
     let log = log.with_writer(std::io::stderr).with_ansi(false).log_internal_errors(false);
     // It fails if `-v` has started the log, which shows warnings too.

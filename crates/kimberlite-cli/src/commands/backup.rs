@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::generations;
 use super::restore::verify_backup;
 use crate::backup_keys::{BackupKeyOptions, encryption};
-use crate::connect::ConnectionOptions;
+use crate::connect::{ConnectionOptions, show_warnings};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::rows::RowFormat;
@@ -112,6 +112,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let interval = args.every;
     let options = BackupOptions { interval, ..BackupOptions::default() };
     let is_read_only = connection.config()?.is_read_only();
+    // Opening a member's directory logs a warning about the entries that the backup omits.
+    if !args.follow && connection.config()?.folder()?.is_some_and(|it| it.join("vote").exists()) {
+        show_warnings();
+    }
     let work = async |source: Source| {
         let mut source = source.read_only(is_read_only).on_unreported(warn_of_unreported_run);
         if source.oldest_pending_removal_ns().await.map_err(failure)?.is_some() {

@@ -340,3 +340,21 @@ fn a_backup_combines_the_intact_entries_of_all_members() {
     home.ok(&["restore", "backup", "new"]);
     assert_eq!(visits(&home, "embedded:new"), expected);
 }
+
+/// A backup of a member's directory names the stored entries that it omits.
+#[test]
+fn a_backup_of_a_member_warns_of_omitted_entries() {
+    use kimberlite_log::{EntryDraft, EntryKind, LogEntry};
+    let home = Home::new();
+    home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
+    let options = kimberlite_engine::EngineOptions::folder(home.path("db"));
+    kimberlite_engine::member::found(&options).unwrap();
+    let mut log = kimberlite_engine::member::open(&options).unwrap().log;
+    let (index, segment) = (log.last_index() + 1, log.open_segment());
+    let draft = EntryDraft { timestamp_ns: u64::MAX, ..EntryDraft::of_kind(EntryKind::Blank) };
+    log.commit_upto(index - 1).unwrap();
+    log.append(&[LogEntry { term: 2, index, segment, draft: draft.into() }]).unwrap();
+    let ran = home.run(&["backup", "backup"]);
+    let warning = format!("later entries up to position {index} are not marked as committed");
+    assert!(ran.code == 0 && ran.err.contains(&warning), "{ran:?}");
+}
