@@ -23,7 +23,7 @@ use crate::transfer::attributes::{event_bytes, is_stored};
 use crate::transfer::check::{FileSummary, check_in_background, in_background};
 use crate::transfer::json;
 use crate::transfer::options::{FileOptions, shell_word};
-use crate::transfer::progress_file::ImportProgress;
+use crate::transfer::progress_file::{ImportProgress, PrefixDigest};
 use crate::transfer::reader::EventReader;
 use crate::transfer::settings::{EventFileFormat, ReadSettings};
 use crate::transfer::source::Source;
@@ -354,6 +354,7 @@ fn progress_at(
         resume_offset: None,
         is_divided: false,
         options: None,
+        digest: None,
     })
 }
 
@@ -373,7 +374,8 @@ async fn resume<'a>(
         let reader = EventReader::open(&file.source, &file.settings)?;
         progress.position = reader.last_end;
         progress.save(path)?;
-        return Ok(Import::new(args, client, stream, reader, kept, progress));
+        let prefix = Some(PrefixDigest::open(&file.source, &file.settings)?);
+        return Ok(Import { prefix, ..Import::new(args, client, stream, reader, kept, progress) });
     };
     let log_id = hex(&client.log_id());
     progress.check(&log_id, args.connection.tenant()?, stream.0, path)?;
@@ -382,7 +384,14 @@ async fn resume<'a>(
         let reader = EventReader::open(&file.source, &file.settings)?;
         return Ok(Import::new(args, client, stream, reader, kept, progress));
     };
+    let mut prefix = PrefixDigest::open(&file.source, &file.settings)?;
+    if let Some(digest) = progress.digest.as_ref().filter(|_| progress.events > 0)
+        && *digest != hex(&prefix.up_to(progress.position)?)
+    {
+        return Err(other_file(&reader, progress.options.as_deref(), &file.options));
+    }
     let mut import = Import::new(args, client, stream, reader, kept, progress);
+    import.prefix = Some(prefix);
     if import.progress.finished {
         // The file may have grown since then.
         import.progress.finished = false;
@@ -479,8 +488,8 @@ fn is_first_of(page: Option<&Page>, event: Option<&NewEvent>) -> bool {
         .is_some_and(|((stored, attributes), event)| is_stored(event, stored.data, attributes))
 }
 
-/// The error if the file does not yield the event that was imported last. `before` are the options
-/// of that time, if they are known.
+/// The error if the file does not yield the events that were imported. `before` are the options of
+/// that time, if they are known.
 fn other_file(reader: &EventReader, before: Option<&str>, options: &str) -> Failure {
     let name = &reader.input.name;
     if let Some(before) = before.filter(|before| *before != options) {
@@ -533,6 +542,7 @@ struct Import<'a> {
     events_before: Option<u64>,
     /// Where the progress is kept; `None` for standard input.
     path: Option<PathBuf>,
+    prefix: Option<PrefixDigest>,
     saved: Instant,
     bar: ProgressBar,
 }
@@ -562,6 +572,7 @@ impl<'a> Import<'a> {
             first: None,
             events_before: None,
             path,
+            prefix: None,
             saved: Instant::now(),
             bar,
         }
@@ -687,6 +698,9 @@ impl<'a> Import<'a> {
     }
 
     fn save(&mut self) -> CliResult<()> {
+        if let Some(prefix) = self.prefix.as_mut().filter(|_| self.progress.events > 0) {
+            self.progress.digest = Some(hex(&prefix.up_to(self.progress.position)?));
+        }
         self.saved = Instant::now();
         self.path.as_ref().map_or(Ok(()), |path| self.progress.save(path))
     }

@@ -5,8 +5,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use kimberlite_log::os;
+use kimberlite_wire::sha256::Sha256;
 use serde::{Deserialize, Serialize};
 
+use super::reader::EventReader;
+use super::settings::ReadSettings;
+use super::source::Source;
+use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure, exit};
 
 /// The progress of an import. It only says where to look; the events in the stream are decisive.
@@ -44,6 +49,36 @@ pub(crate) struct ImportProgress {
     /// The options for reading the file.
     #[serde(default)]
     pub(crate) options: Option<String>,
+    /// The [`PrefixDigest`] at `position`, in hexadecimal. Earlier releases did not record it.
+    #[serde(default)]
+    pub(crate) digest: Option<String>,
+}
+
+/// The SHA-256 of a file's imported part, after decompression and decoding. It has its own input,
+/// because the import's reader seeks and reads ahead.
+pub(crate) struct PrefixDigest {
+    input: PreparedInput,
+    hash: Sha256,
+}
+
+impl PrefixDigest {
+    /// Starts after any header. Open the import's reader first, because the file may be growing.
+    pub(crate) fn open(source: &Source, settings: &ReadSettings) -> CliResult<PrefixDigest> {
+        Ok(PrefixDigest { input: EventReader::open(source, settings)?.input, hash: Sha256::new() })
+    }
+
+    /// Returns the digest up to `position`. Only the bytes since the previous call are read.
+    pub(crate) fn up_to(&mut self, position: u64) -> CliResult<[u8; 32]> {
+        self.input.end_at(position);
+        while self.input.position < position
+            && let bytes @ [_, ..] = self.input.fill()?
+        {
+            let count = bytes.len();
+            self.hash.update(bytes);
+            self.input.advance(count);
+        }
+        Ok(self.hash.clone().finish())
+    }
 }
 
 /// Makes the file's directory entry durable: without it the import would seem never to have

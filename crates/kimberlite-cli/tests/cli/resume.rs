@@ -8,7 +8,7 @@ use kimberlite::{DataClass, Offset};
 use kimberlite_server::Server;
 use kimberlite_testbed::{Direction, Filter, Relay, wait_until};
 
-use crate::common::{Home, client, ndjson, server};
+use crate::common::{Home, client, failed, ndjson, server, words};
 
 fn events(home: &Home, stream: &str) -> Vec<String> {
     home.ok(&["read", stream, "--format", "lines"]).lines().map(str::to_string).collect()
@@ -174,6 +174,26 @@ fn import_refuses_what_does_not_fit() {
     assert_eq!(events(&home, "s").len(), 13);
 }
 
+/// A changed row is a conflict even if the last imported row is intact. A progress file without a
+/// digest is accepted, and gets one.
+#[test]
+fn import_compares_the_whole_prefix() {
+    let home = Home::new();
+    let import = |rows: &str| {
+        home.write("in.csv", format!("a,b\n{rows}"));
+        home.run(&words("import s in.csv --create non-phi --decimal text"))
+    };
+    failed(&import("1,10\n2,20\n3,30\n"), 0, &[]);
+    failed(&import("7,77\n2,20\n3,30\n4,40\n"), 6, &["not the file"]);
+    let mut progress: serde_json::Value =
+        serde_json::from_slice(&home.file("in.csv.progress")).expect("JSON");
+    progress.as_object_mut().expect("an object").remove("digest").expect("a digest");
+    home.write("in.csv.progress", progress.to_string());
+    failed(&import("1,10\n2,20\n3,30\n4,40\n"), 0, &[]);
+    failed(&import("1,10\n8,88\n3,30\n4,40\n5,50\n"), 6, &["not the file"]);
+    assert_eq!(events(&home, "s").len(), 4);
+}
+
 /// A finished import continues when its file grows, even after a line without an end, repeatedly
 /// and in either format. Foreign events are only a conflict then.
 #[test] // slow
@@ -252,6 +272,7 @@ fn import_of_a_table_that_grows() {
         progress[field] = value.into();
     }
     progress["finished"] = false.into();
+    progress["digest"] = serde_json::Value::Null;
     home.write("whole.csv.progress", progress.to_string());
     home.write("whole.csv", "a;b\n1;2\n3;4\n5;6");
     assert!(home.run(&import).out.starts_with("imported: 3 events"));
