@@ -8,6 +8,7 @@ use kimberlite::{Client, ErrorCode, NewEvent, StreamId, StreamInfo};
 use super::appender::{Appender, Class, open_stream};
 use super::read::Pages;
 use crate::failure::{CliResult, Failure, exit};
+use crate::output::note;
 use crate::transfer::identity;
 use crate::transfer::numbering::{Numbering, Numberings};
 
@@ -101,6 +102,7 @@ impl<'a> AuthorityCheck<'a> {
             .any(|own| own.omits_authority() && !own.authority.is_confirmed(self.confirmed));
         // A successful command should not leave a denied request in the audit trail.
         if streams.has_grants && streams.registry.is_none() && !is_required {
+            self.warn_of_no_access();
             return Ok(());
         }
         match self.register(client, &streams, &new).await {
@@ -108,10 +110,20 @@ impl<'a> AuthorityCheck<'a> {
                 if is_required {
                     Err(no_access())
                 } else {
+                    self.warn_of_no_access();
                     Ok(())
                 }
             }
             result => result,
+        }
+    }
+
+    fn warn_of_no_access(&self) {
+        if self.settled == 0 {
+            note(&format!(
+                "warning: without the grant create,read,append:{REGISTRY}, conflicts with the \
+                 patient identifiers of other imports may be missed"
+            ));
         }
     }
 

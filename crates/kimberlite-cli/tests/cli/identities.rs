@@ -255,9 +255,10 @@ fn restricted_tokens() {
     }
     let server = Server::start(config).unwrap();
     let (home, text) = (Home::of(&server), hl7(&["7^^^NORTH"]));
-    failed(&load(&home, "s1", &text, &format!("{QUALIFIED} --token narrow")), 0, &[]);
+    let skipped = ["without the grant create,read,append:import_authorities"];
+    failed(&load(&home, "s1", &text, &format!("{QUALIFIED} --token narrow")), 0, &skipped);
     let confirmed = format!("{PLAIN} --token narrow --confirm-authority NORTH");
-    failed(&load(&home, "s2", &text, &confirmed), 0, &[]);
+    failed(&load(&home, "s2", &text, &confirmed), 0, &skipped);
     failed(&load(&home, "s3", &text, &format!("{PLAIN} --token wide")), 0, &[]);
     let denials = "SELECT detail FROM _audit WHERE event = 'access_refused'";
     assert_eq!(home.ok(&["query", denials, "-f", "ndjson"]), "");
