@@ -173,6 +173,12 @@ impl Hl7Message {
         })
     }
 
+    /// Whether the message may be about two patients, as a merge, link or swap is.
+    pub(super) fn has_second_patient(&self) -> bool {
+        let names = self.segments().map(|segment| part(segment, self.field, 1));
+        names.filter(|name| matches!(*name, "PID" | "MRG")).count() > 1
+    }
+
     fn segments(&self) -> impl Iterator<Item = &str> {
         self.text.split('\r').map(str::trim_start)
     }

@@ -32,6 +32,7 @@ pub(super) struct SubjectGuard {
     decorated: LineList,
     ragged_rows: LineList,
     indirect_references: LineList,
+    second_patients: LineList,
     pub(super) numberings: Numberings,
     /// Maps the hash of a subject without padding and case to its exact hash and its first line.
     spellings: HashMap<u64, (u64, u64)>,
@@ -74,6 +75,9 @@ impl SubjectGuard {
         }
         if values.iter().any(|value| value.starts_with(['\'', '"', '='])) {
             self.decorated.push(line);
+        }
+        if matches!(record, Record::Hl7(message) if message.has_second_patient()) {
+            self.second_patients.push(line);
         }
         let mut fields = template.fields();
         if let (Some(field), None) = (fields.next(), fields.next())
@@ -119,7 +123,7 @@ impl SubjectGuard {
     }
 
     /// Lists of lines, each with what those lines have.
-    pub(super) fn findings(&self) -> [(&LineList, &'static str); 4] {
+    pub(super) fn findings(&self) -> [(&LineList, &'static str); 5] {
         [
             (&self.floats, "a subject that ends like 7.0, as if a spreadsheet had changed the key"),
             (
@@ -135,6 +139,7 @@ impl SubjectGuard {
                 "a URL, a URN or a search as the subject, which a subject like Patient/7 does not \
                  match",
             ),
+            (&self.second_patients, "an MRG or a second PID; erasing that patient keeps the event"),
         ]
     }
 }

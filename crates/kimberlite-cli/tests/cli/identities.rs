@@ -206,6 +206,13 @@ fn unregistered_events_are_compared() {
     assert_eq!(column(&home, "s", "subject"), json!(["p/7", null, "p/7"]));
 }
 
+/// A merge message names a patient who is not its subject, which a note reports.
+#[test]
+fn merges_get_a_note() {
+    let text = format!("{}MRG|9^^^A\r", hl7(&["7^^^A", "8^^^A"])).replace('\r', "\n");
+    failed(&load(&Home::new(), "s", &text, QUALIFIED), 0, &["line 3 has an MRG"]);
+}
+
 /// Of concurrent imports from different hospitals, exactly one gets the subjects.
 #[test]
 fn concurrent_imports() {
