@@ -1,7 +1,6 @@
 //! The command `kimberlite audit`: reports who accessed a subject's events, or whose events a
 //! caller accessed.
 
-use std::collections::HashMap;
 use std::path::PathBuf;
 
 use clap::ArgGroup;
@@ -139,20 +138,25 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
-/// Warns of each subject whose report would be empty whoever had read its events.
+/// Warns of each subject that has no events, or has some whose reads are not audited.
 pub(super) async fn warn_of_unaudited(client: &Client, subjects: &[&str]) {
     let (sql, params) = bind_subjects(INVENTORY_SQL, subjects);
-    let found: HashMap<String, bool> = match client.query_as(&sql, params).await {
-        Ok(rows) => rows.into_iter().collect(),
+    let found: Vec<(String, bool, String)> = match client.query_as(&sql, params).await {
+        Ok(rows) => rows,
         Err(error) => {
             let why = escape::text(&error.detail);
             return note(&format!("warning: cannot check whether the subjects have events: {why}"));
         }
     };
     for subject in subjects {
-        match found.get(*subject) {
-            Some(true) => {}
-            Some(false) => note(&format!(
+        match found.iter().find(|row| row.0 == *subject) {
+            Some((_, true, streams)) if streams.is_empty() => {}
+            Some((_, true, streams)) => note(&format!(
+                "warning: the subject {subject:?} also has events in streams that are not PHI, \
+                 whose reads are not audited: {}",
+                escape::text(streams)
+            )),
+            Some((_, false, _)) => note(&format!(
                 "warning: the subject {subject:?} has no events in PHI streams, and reads of other \
                  streams are not audited"
             )),

@@ -50,6 +50,8 @@ fn a_subject_without_audited_events_gets_a_warning() {
     let report = home.run(&[&["audit", "--token", "own"], subjects.as_flattened()].concat());
     failed(&report, 0, &["no event has the subject \"p7 \"", "\"guest\" has no events in PHI"]);
     assert_eq!(report.err.lines().count(), 2);
+    home.ok(&words("append rooms booked --subject p7"));
+    failed(&home.run(&words("audit --subject p7 --token own")), 0, &["not audited: rooms\n"]);
 }
 
 /// A principal, a token and a person each select the subjects that they accessed in a period.
