@@ -8,8 +8,7 @@ use super::column_type::{ColumnType, displayed, is_decimal};
 use super::format::{RowFormat, RowWriter};
 use super::{formulas, spreadsheet};
 use crate::failure::CliResult;
-use crate::output::Output;
-use crate::output::escape;
+use crate::output::{Output, escape, note};
 
 /// From this size on, spreadsheets round whole numbers, because they keep 15 digits.
 const ROUNDED_FROM: u64 = 1_000_000_000_000_000;
@@ -42,6 +41,7 @@ impl CsvWriter {
         } else if self.guards_formulas {
             self.push_field(line, &formulas::guarded(text), index);
         } else {
+            warn_of_formula(text);
             self.push_field(line, text, index);
         }
     }
@@ -117,6 +117,15 @@ impl CsvWriter {
             out.text(line)?
         }
         out.text(if safe { "\n" } else { "\r\n" })
+    }
+}
+
+/// Warns once per process, because programs need the exact string.
+fn warn_of_formula(text: &str) {
+    static WARNED: std::sync::Once = std::sync::Once::new();
+    if !WARNED.is_completed() && formulas::guarded(text) != text {
+        let warning = "warning: a spreadsheet may run a cell as a formula; use --format excel";
+        WARNED.call_once(|| note(warning));
     }
 }
 

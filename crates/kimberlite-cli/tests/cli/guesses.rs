@@ -33,14 +33,19 @@ fn guesses_are_corrected() {
 #[test]
 fn listings_share_formats() {
     let home = shop();
-    let csv = home.ok(&words("read prices --from 1 --format csv"));
+    let with_formula = |line: &str| {
+        let ran = home.run(&words(line));
+        failed(&ran, 0, &["as a formula"]);
+        ran.out
+    };
+    let csv = with_formula("read prices --from 1 --format csv");
     assert!(csv.starts_with("offset,timestamp,data,type,subject,event_id,time,metadata\r\n1,20"));
     assert!(csv.ends_with("Z,=1+2,set,,,,\r\n"), "{csv}");
     assert!(home.ok(&words("tail prices --format excel")).contains("'=1+2"));
     assert!(home.ok(&words("read prices --format table")).ends_with("(2 rows)\n"));
     assert_eq!(home.ok(&words("read prices --limit 0 --format csv")).lines().count(), 1);
     assert!(home.ok(&words("read prices --format parquet")).ends_with("PAR1"));
-    let followed = home.ok(&words("follow --limit 3 --reader r --format csv"));
+    let followed = with_formula("follow --limit 3 --reader r --format csv");
     assert!(followed.contains(",visits,0,") && followed.ends_with(",p7,,,,local,,\r\n"));
     assert!(home.ok(&words("follow --limit 3 --format arrow")).ends_with("ARROW1"));
     failed(&home.run(&words("follow --format table")), 2, &["--limit"]);

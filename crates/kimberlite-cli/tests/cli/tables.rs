@@ -192,7 +192,9 @@ fn spreadsheets_show_what_is_stored() {
     assert!(ran.code == 0 && ran.err.contains(".csv"), "{ran:?}");
     let text = home.ok(&["query", "SELECT 1 AS a, 2.5 AS b, NULL AS c", "--format", "excel-comma"]);
     assert_eq!(text, "\u{feff}a;b;c\r\n1;\"2,5\";\r\n");
-    assert!(home.ok(&["query", sql, "--format", "csv"]).contains("\n\"=HYPERLINK("));
+    let exact = home.run(&["query", sql, "--format", "csv"]);
+    assert!(exact.code == 0 && exact.out.contains("\n\"=HYPERLINK("), "{exact:?}");
+    assert_eq!(exact.err.matches("--format excel").count(), 1, "{exact:?}");
 }
 
 /// Reports disable a reader's formula and keep an amount, however CSV is chosen. A query of the
@@ -208,7 +210,7 @@ fn reports_are_safe_in_spreadsheets() {
         assert!(report.contains(",-40.00,\"'@A1;'=2+3\","), "{report}");
     }
     let sql = "SELECT acting_for, purpose AS \"=p\" FROM _access WHERE subject = 'p'";
-    home.ok(&["query", sql, "--output", "data.csv"]);
+    assert_eq!(home.run(&["query", sql, "--output", "data.csv"]).code, 0);
     assert_eq!(home.file("data.csv"), b"acting_for,=p\r\n-40.00,@A1;=2+3\r\n");
     assert!(home.ok(&["query", sql, "--format", "excel"]).contains("'@A1;'=2+3"));
 }
@@ -219,7 +221,7 @@ fn there_and_back() {
     let home = Home::new();
     home.ok(&["append", "s", "--create", "non-phi", "a,\"b\"\nc", "=1+1"]);
     let sql = "SELECT text, '' AS empty, NULL AS none FROM s ORDER BY id";
-    home.ok(&["query", sql, "-f", "csv", "-o", "f.csv"]);
+    assert_eq!(home.run(&["query", sql, "-f", "csv", "-o", "f.csv"]).code, 0);
     home.ok(&["import", "t", "f.csv", "--create", "non-phi"]);
     let lines = home.ok(&["read", "t", "--format", "lines"]);
     let expected = "{\"text\":\"a,\\\"b\\\"\\nc\",\"empty\":\"\",\"none\":null}\n\
