@@ -98,10 +98,9 @@ async fn prove(args: &Args, client: &Client, witnesses: &[Witness]) -> CliResult
     for witness in witnesses {
         proof += &witness.cosign(client, &signed).await?;
     }
-    out.text(&proof)?;
-    out.finish()?;
     warn_of_disclosure(other_events, other_subjects);
-    Ok(())
+    out.text(&proof)?;
+    out.finish()
 }
 
 pub(super) fn warn_of_disclosure(other_events: u64, other_subjects: u64) {

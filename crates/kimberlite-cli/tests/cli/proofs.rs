@@ -127,6 +127,11 @@ fn mistakes() {
     failed(&run(&home, "prove visits 1 --output new"), 0, &warning);
     failed(&run(&home, &format!("verify --proof new {}", trust(&home, "first"))), 0, &warning);
     ok(&home, "prove visits 0 --single-subject");
+    // The warning precedes the proof.
+    let both = std::fs::File::create(home.path("both")).unwrap();
+    let mut prove = home.command(&["prove", "visits", "1"]);
+    assert!(prove.stdout(both.try_clone().unwrap()).stderr(both).status().unwrap().success());
+    assert!(home.file("both").starts_with(b"warning: the proof discloses"));
 }
 
 /// An earlier copy, a diverged copy and another database all have valid chains, but are detected.
