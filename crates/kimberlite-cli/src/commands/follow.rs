@@ -10,7 +10,7 @@ use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::default_source;
-use crate::output::{self, Output};
+use crate::output::{self, Output, note};
 use crate::signals::Signals;
 use crate::time;
 
@@ -118,6 +118,8 @@ async fn follow(args: &Args, subscription: &Subscription, signals: &Signals) -> 
     let mut writer = EventWriter::new(args.format, args.raw, String::new(), true);
     let mut output_closed = std::pin::pin!(output::reader_closed());
     let mut left = args.limit.unwrap_or(u64::MAX);
+    // With --limit, the user has chosen how many events to commit.
+    let mut may_warn = args.limit.is_none() && !out.is_terminal;
     while left > 0 {
         // A signal ends it only here, so that the next run does not repeat what was written.
         let page: Option<Page> = tokio::select! {
@@ -137,7 +139,9 @@ async fn follow(args: &Args, subscription: &Subscription, signals: &Signals) -> 
         }
         writer.flush(&mut out)?;
         if let (Some(place), Some(_)) = (written, &args.reader) {
-            output::sync_stdout()?;
+            if !output::sync_stdout()? && std::mem::take(&mut may_warn) {
+                note("warning: events are committed once written, even if unread; use --limit");
+            }
             let committed = subscription.commit(place).await;
             committed.map_err(|e| Failure::from(e).during("the last events may be redelivered"))?;
         }

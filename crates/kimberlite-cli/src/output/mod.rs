@@ -200,15 +200,15 @@ pub(crate) fn failure(name: &str, error: &io::Error) -> Failure {
     }
 }
 
-/// Makes what was flushed to standard output durable, if that is a file.
-pub(crate) fn sync_stdout() -> CliResult<()> {
+/// Makes what was flushed to standard output durable, if that is a file. Returns whether it is.
+pub(crate) fn sync_stdout() -> CliResult<bool> {
     #[cfg(unix)]
     let handle = std::os::fd::AsFd::as_fd(&io::stdout()).try_clone_to_owned();
     #[cfg(windows)]
     let handle = std::os::windows::io::AsHandle::as_handle(&io::stdout()).try_clone_to_owned();
     let sync = |file: File| match file.metadata().is_ok_and(|about| about.is_file()) {
-        true => os::sync_data(&file),
-        false => Ok(()),
+        true => os::sync_data(&file).map(|()| true),
+        false => Ok(false),
     };
     handle.map(File::from).and_then(sync).map_err(|e| failure("standard output", &e))
 }

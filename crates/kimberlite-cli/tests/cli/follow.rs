@@ -169,7 +169,8 @@ fn a_reader_ends_properly() {
             _ => crate::common::signal(&child, rustix::process::Signal::TERM),
         }
         let ended = ran(child.wait_with_output().expect("it ends"));
-        assert_eq!((ended.code, ended.err.as_str()), (code, ""));
+        failed(&ended, code, &["committed once written"]);
+        assert_eq!(ended.err.lines().count(), 1, "{ended:?}");
         let reader = readers(&home).remove(0);
         assert_eq!(json!([reader["active"], reader["lag_events"]]), json!([false, 0]));
     }
