@@ -62,8 +62,15 @@ fn check(file: &Path) -> Result<(), Error> {
     let level =
         |config: &mut ServerSettings| logging::check(&config.log).err().into_iter().collect();
     let config = ServerSettings::assemble(Some(file), Purpose::Check, level)?;
+    print_warnings(&config);
     let notes: String = config.notes.iter().map(|note| format!("  - {note}\n")).collect();
     print(&format!("The configuration is valid.\n{notes}"))
+}
+
+fn print_warnings(config: &ServerSettings) {
+    for warning in config.access_warnings() {
+        logging::print_error(&format!("warning: {warning}\n"));
+    }
 }
 
 /// Writes to standard output. STORAGE if that fails, unless the reader closed the pipe, which is

@@ -114,6 +114,18 @@ impl ServerSettings {
         problems.into_result()
     }
 
+    /// Describes valid access rules that may allow more or less than was intended.
+    pub fn access_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (name, provider) in self.providers() {
+            if !provider.revoked.is_empty() && !provider.fallback_name_claims.is_empty() {
+                let section = oidc::section(name);
+                warnings.push(format!("{section}.revoked must list each user's fallback name too"));
+            }
+        }
+        warnings
+    }
+
     pub(crate) fn find_problems(&self, problems: &mut Problems) {
         oidc::find_problems(&self.oidc, &self.oidc_providers, &self.base, problems);
         self.base.find_problems(problems);

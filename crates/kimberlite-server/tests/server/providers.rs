@@ -187,6 +187,14 @@ fn ambiguous_settings_are_rejected() {
     assert_invalid(settings, "no token's name may start");
 }
 
+/// A revocation that may miss a fallback name gets a warning.
+#[test]
+fn revocations_with_fallback_names_get_a_warning() {
+    let warnings = |config: &str| install(config).1.access_warnings().join("\n");
+    assert!(warnings(CONFIG).starts_with("oidc_provider.partner.revoked must list"));
+    assert_eq!(warnings(&CONFIG.replace("revoked = ['retired']", "")), "");
+}
+
 /// An unusable key file is reported under its own section.
 #[test]
 fn file_errors_name_the_provider() {
