@@ -13,7 +13,7 @@ use kimberlite_wire::{Error, ErrorCode, Role, limit};
 use serde::Serialize;
 
 use super::args::TokenArgs;
-use super::print;
+use super::{print, print_warnings};
 
 /// Creates a token, prints it once, and prints its configuration entry or appends it to the file.
 pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
@@ -108,7 +108,9 @@ fn add_restrictions(args: &TokenArgs, lines: &mut String) -> Result<(), Error> {
     if settings.tokens.iter().filter_map(TokenConfig::expires).any(|at| at <= SystemTime::now()) {
         return Err(Error::invalid("--expires is in the past"));
     }
-    settings.check()
+    settings.check()?;
+    print_warnings(&settings);
+    Ok(())
 }
 
 /// Reads a token from standard input, without the line ending.

@@ -117,10 +117,18 @@ impl ServerSettings {
     /// Describes valid access rules that may allow more or less than was intended.
     pub fn access_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
+        let tokens = self.tokens.iter().filter_map(TokenConfig::grants);
+        let mut grants: Vec<String> = tokens.flat_map(|grants| grants.to_strings()).collect();
         for (name, provider) in self.providers() {
             if !provider.revoked.is_empty() && !provider.fallback_name_claims.is_empty() {
                 let section = oidc::section(name);
                 warnings.push(format!("{section}.revoked must list each user's fallback name too"));
+            }
+            grants.extend(provider.rules.iter().filter_map(|rule| rule.grants.clone()).flatten());
+        }
+        for grant in grants {
+            if matches!(grant.as_bytes(), [.., b'0'..=b'9', b'*']) {
+                warnings.push(format!("{grant:?} also matches longer numbers; add a separator"));
             }
         }
         warnings

@@ -673,6 +673,10 @@ fn token_names_are_unique() {
     assert!(add(&restricted[..3]).contains("--expires"));
     assert_eq!(add(&[&restricted[..], &["--require-actor"]].concat()), "");
     assert!(add(&restricted).contains("--require-actor"));
+    let with_grant =
+        |grant: &str| add(&[&restricted[..], &["--require-actor", "--grant", grant]].concat());
+    assert!(with_grant("read:ward/1*").contains("also matches longer numbers"));
+    assert_eq!(with_grant("read:ward/1/*"), "");
     let process = ServerProcess::start(folder.path(), &["--config", "kimberlite.toml", "--memory"]);
     assert!(process.output().contains("tenants   1, 7\n"), "{}", process.output());
 }
