@@ -360,9 +360,9 @@ pub(crate) async fn find_stream(client: &Client, name: &str) -> CliResult<Stream
             "`kimberlite query 'SELECT text FROM {AUDIT_STREAM}'` shows it to admins and auditors"
         )));
     }
-    client.stream_by_name(name).await.map_err(|e| {
-        let named = e.detail.contains(name);
-        let failure = Failure::from(e);
-        if named { failure } else { failure.during(format!("stream {name:?}")) }
+    client.stream_by_name(name).await.map_err(|error| match error.code {
+        // This error already names the stream.
+        kimberlite::ErrorCode::StreamNotFound => Failure::from(error),
+        _ => Failure::from(error).during(format!("stream {name:?}")),
     })
 }
