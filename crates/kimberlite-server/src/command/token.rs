@@ -5,9 +5,11 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
+use kimberlite_engine::Grants;
 use kimberlite_log::os;
 use kimberlite_server::{
-    ConfigText, ServerSettings, Tenants, TokenConfig, explain_token, new_token, parse_role,
+    ConfigText, ServerSettings, Tenants, TokenConfig, explain_token, new_token, parse_expiry,
+    parse_role,
 };
 use kimberlite_wire::{Error, ErrorCode, Role, limit};
 use serde::Serialize;
@@ -95,19 +97,18 @@ fn conflict(args: &TokenArgs, token: &str, other: &TokenConfig) -> Option<&'stat
 
 /// Adds the grants and the expiry to an entry, and validates it as a server would.
 fn add_restrictions(args: &TokenArgs, lines: &mut String) -> Result<(), Error> {
+    // The options are parsed first, because an error in the TOML would name a line of no file.
     if !args.grant.is_empty() {
+        Grants::parse(&args.grant)?;
         *lines += &format!("grants = {}\n", toml::Value::from(args.grant.clone()));
     }
     if let Some(expires) = &args.expires {
+        if parse_expiry(expires)? <= SystemTime::now() {
+            return Err(Error::invalid("--expires is in the past"));
+        }
         *lines += &format!("expires = {}\n", toml::Value::from(expires.as_str()));
     }
-    let settings = ServerSettings::from_toml(lines).map_err(|error| {
-        // The line number would refer to no file.
-        Error::invalid(error.detail.split_once(": ").map_or(&*error.detail, |(_, rest)| rest))
-    })?;
-    if settings.tokens.iter().filter_map(TokenConfig::expires).any(|at| at <= SystemTime::now()) {
-        return Err(Error::invalid("--expires is in the past"));
-    }
+    let settings = ServerSettings::from_toml(lines)?;
     settings.check()?;
     print_warnings(&settings);
     Ok(())

@@ -57,6 +57,7 @@ pub use settings::ServerSettings;
 pub use signing::SigningConfig;
 pub(crate) use sizing::RESERVED_FILES;
 pub use text::ConfigText;
+pub use token_options::parse_expiry;
 
 /// Where a server listens, where it keeps its data, who may do what, and every limit.
 ///

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kimberlite_engine::Grants;
 use kimberlite_sql::ParsedTime;
+use kimberlite_wire::Error;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
@@ -44,19 +45,24 @@ fn grants<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Grants>, D::Err
     Grants::parse(&list).map(Some).map_err(|error| D::Error::custom(error.detail))
 }
 
-/// A date means its start in UTC. Quotation marks are optional.
+/// Quotation marks are optional.
 fn expiry<'de, D: Deserializer<'de>>(source: D) -> Result<Option<SystemTime>, D::Error> {
     let text = match toml::Value::deserialize(source)? {
         toml::Value::Datetime(time) => time.to_string(),
         toml::Value::String(text) => text,
         _ => String::new(),
     };
+    parse_expiry(&text).map(Some).map_err(|error| D::Error::custom(error.detail))
+}
+
+/// Parses a token's `expires`: a date, which means its start in UTC, or a time with an offset.
+pub fn parse_expiry(text: &str) -> Result<SystemTime, Error> {
     let is_exact = |time: &ParsedTime| time.is_date() || time.offset_seconds.is_some();
     let since_1970 = ParsedTime::parse(text.as_bytes()).filter(is_exact).and_then(|time| {
         Some(Duration::new(time.seconds().try_into().ok()?, (time.nanos % 1_000_000_000) as u32))
     });
-    since_1970.and_then(|span| UNIX_EPOCH.checked_add(span)).map(Some).ok_or_else(|| {
-        D::Error::custom(
+    since_1970.and_then(|span| UNIX_EPOCH.checked_add(span)).ok_or_else(|| {
+        Error::invalid(
             "expires must be a date such as 2030-01-31, or a time with an offset such as \
              2030-01-31T12:00:00Z",
         )

@@ -677,6 +677,8 @@ fn token_names_are_unique() {
         |grant: &str| add(&[&restricted[..], &["--require-actor", "--grant", grant]].concat());
     assert!(with_grant("read:ward/1*").contains("also matches longer numbers"));
     assert_eq!(with_grant("read:ward/1/*"), "");
+    assert!(with_grant("ward").starts_with("kimberlite-server: grant 2 must have the form"));
+    assert!(add(&["--expires", "soon"]).starts_with("kimberlite-server: expires must be a date"));
     let process = ServerProcess::start(folder.path(), &["--config", "kimberlite.toml", "--memory"]);
     assert!(process.output().contains("tenants   1, 7\n"), "{}", process.output());
 }
