@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use kimberlite_engine::Grants;
-use kimberlite_wire::{Error, Role};
+use kimberlite_wire::{Error, Role, pem};
 use reqwest::Url;
 use rustls::RootCertStore;
 use serde::{Deserialize, Serialize};
@@ -142,11 +142,12 @@ impl OidcConfig {
     }
 
     /// The keys in `jwks_file`, if that is set.
-    pub(crate) fn load_jwks(&self) -> Result<Option<Vec<Value>>, Error> {
+    pub(crate) fn load_jwks(&self, provider: &str) -> Result<Option<Vec<Value>>, Error> {
         if is_unset(&self.jwks_file) {
             return Ok(None);
         }
-        let unusable = |why: &str| Error::invalid(format!("oidc.jwks_file: {why}"));
+        let section = section(provider);
+        let unusable = |why: &str| Error::invalid(format!("{section}.jwks_file: {why}"));
         let file = ConfigText::read(&self.jwks_file).map_err(|e| unusable(&e.detail))?;
         let document = serde_json::from_str(&file.text).unwrap_or_default();
         let keys = listed_keys(&document)
@@ -155,14 +156,22 @@ impl OidcConfig {
     }
 
     /// The certificates of `ca_file`, or else the system's.
-    pub(crate) fn load_roots(&self) -> Result<(RootCertStore, Vec<tls::CertificateFile>), Error> {
+    pub(crate) fn load_roots(
+        &self,
+        provider: &str,
+    ) -> Result<(RootCertStore, Vec<tls::CertificateFile>), Error> {
         let (mut roots, mut files) = (RootCertStore::empty(), Vec::new());
+        let option = format!("{}.ca_file", section(provider));
         roots.add_parsable_certificates(match self.ca_file.as_os_str().is_empty() {
             true => rustls_native_certs::load_native_certs().certs,
-            false => tls::read_certificates("oidc.ca_file", &self.ca_file, &mut files)?,
+            false => {
+                let certificates = tls::read(&option, &self.ca_file, pem::certificates)?;
+                files.push(tls::CertificateFile::of("oidc.ca_file", &self.ca_file, &certificates));
+                certificates
+            }
         });
         if roots.is_empty() && self.first_url().starts_with("https:") {
-            return Err(Error::invalid("there is no usable CA certificate; set oidc.ca_file"));
+            return Err(Error::invalid(format!("there is no usable CA certificate; set {option}")));
         }
         Ok((roots, files))
     }
@@ -292,15 +301,6 @@ pub(super) fn find_problems(
 /// The section that configures a provider. The name of the one in `[oidc]` is empty.
 pub(crate) fn section(provider: &str) -> String {
     if provider.is_empty() { "oidc".to_string() } else { format!("oidc_provider.{provider}") }
-}
-
-/// Names the section in an error about a provider's files.
-pub(crate) fn in_section(provider: &str, mut error: Error) -> Error {
-    for option in ["jwks_file", "ca_file"] {
-        let named = format!("{}.{option}", section(provider));
-        error.detail = error.detail.replace(&format!("oidc.{option}"), &named);
-    }
-    error
 }
 
 /// The members of a JSON Web Key Set.

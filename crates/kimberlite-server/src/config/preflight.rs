@@ -50,9 +50,8 @@ pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mu
         problems.note(config.signing.load(config));
     }
     for (name, oidc) in config.providers().filter(|_| purpose == Purpose::Check) {
-        let named = |error| super::oidc::in_section(name, error);
-        if problems.note(oidc.load_jwks().map_err(named)) == Some(None) {
-            problems.note(oidc.load_roots().map_err(named));
+        if problems.note(oidc.load_jwks(name)) == Some(None) {
+            problems.note(oidc.load_roots(name));
         }
     }
     // At startup the server opens the database itself, which finds more.

@@ -46,6 +46,13 @@ pub(crate) struct CertificateFile {
     pub(crate) validity: Option<CertificateValidity>,
 }
 
+impl CertificateFile {
+    pub(super) fn of(option: &'static str, path: &Path, chain: &[CertificateDer<'static>]) -> Self {
+        let fingerprints = chain.iter().map(|der| fingerprint(der)).collect();
+        Self { option, fingerprints, validity: CertificateValidity::of(option, path, chain) }
+    }
+}
+
 /// Reads certificates, and adds their description to `files`.
 pub(super) fn read_certificates(
     option: &'static str,
@@ -53,11 +60,7 @@ pub(super) fn read_certificates(
     files: &mut Vec<CertificateFile>,
 ) -> Result<Vec<CertificateDer<'static>>, Error> {
     let certificates = read(option, path, pem::certificates)?;
-    files.push(CertificateFile {
-        option,
-        fingerprints: certificates.iter().map(|der| fingerprint(der)).collect(),
-        validity: CertificateValidity::of(option, path, &certificates),
-    });
+    files.push(CertificateFile::of(option, path, &certificates));
     Ok(certificates)
 }
 

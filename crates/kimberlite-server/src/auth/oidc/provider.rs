@@ -8,7 +8,6 @@ use kimberlite_wire::Error;
 use super::fetch::KeyFetcher;
 use super::keys::{KeyCache, KeySet};
 use super::signatures;
-use crate::config::oidc::in_section;
 use crate::config::tls::{CertificateFile, fingerprint};
 use crate::config::{OidcConfig, ServerSettings};
 
@@ -45,7 +44,7 @@ impl Provider {
                 Ok(provider) => providers.push(provider),
                 Err(error) => {
                     providers.extend(old.map(|p| Provider { config: config.clone(), ..p.clone() }));
-                    result = result.and(Err(in_section(name, error)));
+                    result = result.and(Err(error));
                 }
             }
         }
@@ -58,7 +57,7 @@ impl Provider {
         cache: Option<&Arc<KeyCache>>,
     ) -> Result<Provider, Error> {
         signatures::install();
-        let (keys, files) = match config.load_jwks()? {
+        let (keys, files) = match config.load_jwks(name)? {
             Some(keys) => {
                 let fingerprints =
                     keys.iter().map(|key| fingerprint(key.to_string().as_bytes())).collect();
@@ -67,7 +66,7 @@ impl Provider {
                 (ProviderKeys::File(Arc::new(KeySet::new(&keys))), vec![file])
             }
             None => {
-                let (roots, files) = config.load_roots()?;
+                let (roots, files) = config.load_roots(name)?;
                 let fetcher = KeyFetcher::new(config, roots)?;
                 (ProviderKeys::Fetched(fetcher, cache.cloned().unwrap_or_default()), files)
             }
