@@ -94,17 +94,34 @@ pub static PARTS: &[Part] = {
         part(Default, "go", "Go tests", go::test).needing(&[GO]),
         part(Default, "c", "C ABI tests", |root| c(root, &["header", "symbols", "plain", "panic"])),
         part(Check, "fmt", "Rust formatting", |root| run(cargo(root, ["fmt", "--all", "--check"]))),
-        part(Check, "compatibility", "programs of the released commits", compatibility::test)
-            .needing(SDKS),
         part(Check, "codegen", "generated files and the frozen ABI", codegen).needing(&[BINUTILS]),
+        // These need every toolchain, so only parts that need none can run beside them.
         part(Check, "package", "packages, installed in clean projects", package).needing(PACKAGES),
         part(Check, "rust-slow", "simulations, crash tests and seeded fuzzing", rust::test_slow),
+        part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
         scenarios(Check, "scenarios-cluster", "failovers in every SDK", Selection::Cluster),
+        part(Check, "quickstart", "the quickstart in every language", quickstart::test)
+            .needing(SDKS),
+        part(Check, "api", "the SDKs' APIs compared with the last release", api::test)
+            .needing(&[PYTHON, GO, NODE, JAVA, DOTNET]),
+        part(Check, "compatibility", "programs of the released commits", compatibility::test)
+            .needing(SDKS),
+        part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
         part(Check, "console", "the web console in Chromium", |root| console::test(root, false))
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
-        part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
         part(Check, "python-lint", "style, types, reference and coverage", python::lint)
             .needing(&[PYTHON, OPENSSL]),
+        part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
+        part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
+            CPP,
+            CMAKE,
+            GTEST,
+            JSON,
+            CPP_LINTERS,
+        ]),
+        part(Check, "docs", "Rust reference", docs).needing(&[CARGO]),
+        part(Check, "site", "links, and the site in Chromium", site::test)
+            .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
         part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
@@ -123,25 +140,9 @@ pub static PARTS: &[Part] = {
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
         part(Check, "oidc-lint", "types of the test provider", oidc::lint).needing(&[NODE]),
         part(Check, "console-lint", "style and types", console::lint).needing(&[NODE, WASM]),
-        part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
-        part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
-            CPP,
-            CMAKE,
-            GTEST,
-            JSON,
-            CPP_LINTERS,
-        ]),
-        part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
-        part(Check, "api", "the SDKs' APIs compared with the last release", api::test)
-            .needing(&[PYTHON, GO, NODE, JAVA, DOTNET]),
         part(Check, "go-lint", "style, vet and Staticcheck", go::lint).needing(&[GO]),
         part(Check, "csharp-lint", "style, analyzers, netstandard2.1", csharp::lint)
             .needing(&[DOTNET]),
-        part(Check, "site", "links, and the site in Chromium", site::test)
-            .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
-        part(Check, "quickstart", "the quickstart in every language", quickstart::test)
-            .needing(SDKS),
-        part(Check, "docs", "Rust reference", docs).needing(&[CARGO]),
         part(Check, "proofs", "proofs verified by Go's note and tlog", proofs::test)
             .needing(&[CARGO, GO]),
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
