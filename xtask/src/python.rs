@@ -97,6 +97,8 @@ pub fn lint(root: &Path) -> Result<(), String> {
             "ruff format --check --config=pyproject.toml . ../../examples/python ../../packaging"
         ),
         words!("mypy"),
+        // The standard library's types differ between versions.
+        words!("mypy --python-version=3.14 src"),
         words!("mypy ../../examples/python/billing.py"),
         // It asks the `python` on the path where nobody names another, and there may be none.
         words!("pyright --pythonpath {interpreter}"),
