@@ -11,6 +11,7 @@ on:
       - ".github/workflows/build-ffi.yml"
       - "Cargo.lock"
       - "crates/kimberlite-crypto/**"
+      - "crates/kimberlite-ffi/**"
       - "crates/kimberlite-log/**"
       - "crates/kimberlite-sql/**"
       - "packaging/**"
@@ -149,3 +150,6 @@ jobs:
       - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked --no-fail-fast --package kimberlite-log --package kimberlite-engine
+      # Wake-up descriptors and the pinning of the library are also written for each system.
+      - if: ${{ !cancelled() }}
+        run: cargo test --locked --no-fail-fast --package kimberlite-ffi

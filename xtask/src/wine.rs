@@ -111,7 +111,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     };
     let results = [
         tests("-p kimberlite-log -p kimberlite-engine --tests", &[]),
-        tests("-p kimberlite-ffi --lib", &["wake_fd"]),
+        tests("-p kimberlite-ffi --tests", &[]),
         tests("-p kimberlite-server --test windows", &["--include-ignored"]),
     ];
     let _ = server("--kill");
