@@ -88,7 +88,7 @@ pub(super) fn create_stream(mut call: Call, fields: &mut Fields) -> Result<Work,
             call.client.create_stream_with(&name, class, is_exact, &call.options).await?;
         call.out.status = if created { StatusCode::CREATED } else { StatusCode::OK };
         call.out.json.raw("{");
-        call.out.json.number("stream_id", stream_id);
+        call.out.json.number("stream_id", stream_id.0);
         call.out.json.value("created", created);
         call.end()
     }))
