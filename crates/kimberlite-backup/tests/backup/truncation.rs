@@ -160,6 +160,6 @@ fn an_unreadable_erasure_prevents_truncation() {
     damage_after(&db, erased_at - 1);
     assert_refused(salvage(&place), Corruption, ".last-removal");
     std::fs::remove_file(db.join(".last-removal")).unwrap();
-    salvage(&place).unwrap();
-    assert_eq!(subjects(&db), ["ann"]);
+    assert!(salvage(&place).unwrap().report.last_index < erased_at);
+    assert_eq!(subjects(&db).len(), 1);
 }

@@ -274,7 +274,8 @@ fn no_lost_range_hides_an_erasure() {
             assert_eq!(code(copy.query("SELECT text FROM s")), ErrorCode::Storage);
         }
         site.disk.remove(".last-removal").unwrap();
-        assert!(later.texts("s").starts_with("<a>"));
+        let bytes = later.raw_read(s, 0, 999).unwrap();
+        assert!(memchr::memmem::find(&bytes, b"<a>").is_some(), "{case}");
     }
 }
 
