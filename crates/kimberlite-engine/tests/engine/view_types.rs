@@ -320,6 +320,10 @@ fn text_keeps_the_digits_of_numbers() {
         assert_eq!(all.join(","), "250.10,250.1,V58.6,416,-", "{sql}");
         assert_eq!(run(&admin, "SELECT id FROM v WHERE dx = '250.10'", &[]), ["0"], "{sql}");
     }
+    admin
+        .set_view("v", "SELECT id, data ->> 'dx' COLLATE NOCASE AS dx FROM codes", "dx text")
+        .unwrap();
+    assert_eq!(run(&admin, "SELECT id FROM v WHERE dx IN ('v58.6', '250.10')", &[]), ["0", "2"]);
 }
 
 /// Days and months follow a zone's clock changes. Windows has no time zone database.

@@ -76,7 +76,7 @@ impl Conversion {
         }
         let call = self.call(&value);
         let (sql, column_collation) = match self.to {
-            ColumnType::Text if value.kind != Kind::Bytes => text(&value),
+            ColumnType::Text if value.kind != Kind::Bytes => (text(&value), value.column_collation),
             ColumnType::Date => (call, None),
             // This marks the text as JSON for functions such as `json_object`.
             ColumnType::Json => (call!("json", call), None),
@@ -103,15 +103,14 @@ impl Conversion {
     }
 }
 
-/// A value as text, with its collation. A JSON number keeps its digits, because the codes 250.10
-/// and 250.1 differ.
-fn text(value: &Operand) -> (Sql, Option<&'static str>) {
-    let Some(json) = value.json() else { return (value.sql.cast("TEXT"), value.column_collation) };
-    let is_real = call!("typeof", &value.sql).infix("=", "'real'");
-    let text = call!("iif", is_real, json, &value.sql).cast("TEXT");
-    match value.column_collation.filter(|name| *name != "BINARY") {
-        Some(name) => (text.within(Shape::Collate(name)).within(Shape::Row), Some(name)),
-        None => (text, None),
+/// A value as text. A JSON number keeps its digits, because the codes 250.10 and 250.1 differ.
+fn text(value: &Operand) -> Sql {
+    match (value.as_written(), value.column_collation) {
+        (None, _) => value.sql.cast("TEXT"),
+        (Some(written), None | Some("BINARY")) => written.cast("TEXT"),
+        (Some(written), Some(name)) => {
+            written.cast("TEXT").within(Shape::Collate(name)).within(Shape::Row)
+        }
     }
 }
 

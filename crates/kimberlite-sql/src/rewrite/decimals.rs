@@ -30,6 +30,12 @@ fn to_real(value: &Operand) -> Operand {
     if value.kind == Kind::Decimal { cast() } else { value.clone() }
 }
 
+/// The `value` at a path, with a real replaced by the digits that the JSON text has.
+pub(super) fn as_written(json: &Operand, path: &Operand, value: &Sql) -> Sql {
+    let is_real = call!("typeof", value).infix("=", "'real'");
+    call!("iif", is_real, json.sql.infix("->", &path.sql), value)
+}
+
 /// An operand with all the digits that it has, and the type that holds them. `None` if it cannot
 /// be a number. A computed real loses its rounding error, but no digit within `scale`.
 pub(super) fn digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
@@ -45,9 +51,13 @@ pub(super) fn digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
         Kind::Formatted(_) => return None,
         kind => {
             let is_computed = kind.is_numeric() && value.sql.as_parameter().is_none();
-            let source = value.json().or((is_computed || kind == Kind::Json).then_some(&value.sql));
-            let sql = source
-                .map_or(value.sql.clone(), |source| call!("kimberlite_digits", source, scale));
+            let sql = match value.as_written() {
+                Some(written) => written.clone(),
+                None if is_computed || kind == Kind::Json => {
+                    call!("kimberlite_digits", &value.sql, scale)
+                }
+                None => value.sql.clone(),
+            };
             (sql, DecimalType::UNSIZED)
         }
     })

@@ -302,7 +302,7 @@ impl<'a> Rewriter<'a> {
             Some(column) => column.within(Shape::Bare),
             None => json.sql.infix("->>", &path.sql),
         };
-        let precise = Some(json.sql.infix("->", &path.sql));
+        let precise = Some(decimals::as_written(json, path, &sql));
         Operand { field, precise, ..Operand::new(sql, Kind::Any) }
     }
 

@@ -72,7 +72,7 @@ impl<'a> Rewriter<'a> {
             [data, path]
                 if name == "json_extract" && path.string.iter().any(|it| it.starts_with('$')) =>
             {
-                precise = Some(data.sql.infix("->", &path.sql));
+                precise = Some(decimals::as_written(data, path, &data.sql.infix("->>", &path.sql)));
                 self.indexed_field(data, path)
             }
             _ => None,

@@ -135,8 +135,8 @@ impl Operand {
         self.precise.as_ref().filter(|_| self.kind != Kind::Any)
     }
 
-    /// For a value from JSON, its JSON text, in which a number has all its digits.
-    pub(super) fn json(&self) -> Option<&Sql> {
+    /// For a value from JSON, the same value with a real replaced by its written digits.
+    pub(super) fn as_written(&self) -> Option<&Sql> {
         self.precise.as_ref().filter(|_| self.kind == Kind::Any)
     }
 

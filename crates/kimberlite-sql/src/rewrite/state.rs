@@ -151,7 +151,8 @@ pub(super) struct Hints {
 impl Hints {
     /// Whether a subquery must pass on this value's [`Operand::precise`] form.
     pub(super) fn needs_precise(&self, value: &Operand) -> bool {
-        self.needs_nanos && value.nanos().is_some() || self.needs_digits && value.json().is_some()
+        self.needs_nanos && value.nanos().is_some()
+            || self.needs_digits && value.as_written().is_some()
     }
 }
 
