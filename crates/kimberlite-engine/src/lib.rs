@@ -68,7 +68,7 @@ pub use kimberlite_crypto::{KeyRing, KeySource};
 pub use kimberlite_log::held_locks;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
 pub use options::{EngineOptions, Storage};
-pub use read::log_entries::BackupProgress;
+pub use read::log_reads::BackupProgress;
 #[allow(deprecated)]
 pub use released::{Answer, Session, blocking};
 pub use removal::report_files::{ReportFile, leave_backup_report};

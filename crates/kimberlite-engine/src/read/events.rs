@@ -10,7 +10,7 @@ use kimberlite_wire::{
 };
 
 use super::block_cursor::BlockCursor;
-use super::log_entries::LogReads;
+use super::log_reads::LogReads;
 use super::read_path::ReadPath;
 use crate::audit::{Delivery, StreamAccess};
 use crate::blocks::{BlockLoader, page_end};

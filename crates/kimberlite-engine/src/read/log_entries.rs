@@ -6,74 +6,21 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use kimberlite_log::{
-    CommittedEntries, Compactor, ENTRY_HEADER_BYTES, LogEntry, LogReader, Redactor, SegmentDamage,
-    packed_bytes,
-};
+use kimberlite_log::{Compactor, ENTRY_HEADER_BYTES, LogEntry, packed_bytes};
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{
     Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse, Response, Tags, limit, tag,
 };
 
+use super::log_reads::LogReads;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
-use crate::clock::Clock;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, PayloadStream, TaggedResponse};
 use crate::state::Catalogue;
-use crate::sync::{Mutex, lock};
 
 /// About how much is encoded at a time, unless an entry is longer.
 const RUN_BYTES: usize = 256 << 10;
-
-/// How far a backup has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BackupProgress {
-    /// It has the entries up to this position.
-    pub position: u64,
-    /// It has everything from before this time, in nanoseconds since the Unix epoch.
-    pub timestamp_ns: u64,
-}
-
-/// What all reads of the log share.
-#[derive(Debug)]
-pub(crate) struct LogReads {
-    log_id: [u8; 16],
-    pub(crate) entries: CommittedEntries,
-    redactor: Redactor,
-    /// The damage before which a read-only log ends.
-    early_end: Option<SegmentDamage>,
-    clock: Arc<dyn Clock>,
-    progress: Mutex<Option<BackupProgress>>,
-}
-
-impl LogReads {
-    pub(crate) fn new(log_id: [u8; 16], log: LogReader, clock: Arc<dyn Clock>) -> LogReads {
-        let early_end = log.early_end().cloned();
-        let (entries, redactor) = (log.clone().into(), log.into());
-        LogReads { log_id, entries, redactor, early_end, clock, progress: Mutex::default() }
-    }
-
-    /// CORRUPTION if the log ends at this position only because damage follows.
-    pub(crate) fn check_end(&self, position: u64) -> Result<(), Error> {
-        self.early_end.as_ref().map_or(Ok(()), |damage| Err(damage.as_early_end(position)))
-    }
-
-    /// The most recent state that any backup has reported.
-    pub(crate) fn progress(&self) -> Option<BackupProgress> {
-        *lock(&self.progress)
-    }
-
-    /// Notes that a backup has everything before `from_index`. It lacks nothing older than the
-    /// first entry that it gets now.
-    fn note_progress(&self, from_index: u64, first: Option<&LogEntry>) {
-        let timestamp_ns = first.map_or_else(|| self.clock.wall_ns(), |e| e.draft.timestamp_ns);
-        let mut progress = lock(&self.progress);
-        if progress.is_none_or(|known| known.position < from_index) {
-            *progress = Some(BackupProgress { position: from_index - 1, timestamp_ns });
-        }
-    }
-}
 
 fn outdated(state: &str, risk: &str) -> Error {
     let detail = format!(

@@ -25,7 +25,7 @@ pub(crate) struct ReadPath {
     /// Only for returning events. Anything that verifies or proves them must read the files.
     pub(crate) cached_loader: BlockLoader,
     pub(crate) pool: QueryPool,
-    pub(crate) log_reads: Arc<super::LogReads>,
+    pub(crate) log_reads: Arc<super::log_reads::LogReads>,
 }
 
 impl ReadPath {

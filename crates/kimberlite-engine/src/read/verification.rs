@@ -12,7 +12,7 @@ use kimberlite_wire::{
 
 use super::catalogue::visible_stream;
 use super::events::stream_access;
-use super::log_entries::LogReads;
+use super::log_reads::LogReads;
 use super::read_path::ReadPath;
 use crate::audit::Delivery;
 use crate::blocks::{BlockBatch, BlockLoader, is_authentic};
