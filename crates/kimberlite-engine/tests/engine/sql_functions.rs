@@ -302,7 +302,7 @@ fn slow_comparisons() -> Vec<(&'static str, Vec<Value>)> {
 
 /// A single long comparison ends at the query's deadline, and its thread can run the next
 /// statement.
-#[test]
+#[test] // slow
 fn comparisons_end_at_the_deadline() {
     let snapshot = snapshot();
     let limits = QueryLimits { timeout_ms: 300, ..QueryLimits::default() };
@@ -317,7 +317,7 @@ fn comparisons_end_at_the_deadline() {
 }
 
 /// A single long comparison ends when the caller cancels it.
-#[test]
+#[test] // slow
 fn comparisons_are_cancelled() {
     for (sql, operands) in slow_comparisons() {
         let outcome = cancel_while_running(&snapshot(), sql, &operands);

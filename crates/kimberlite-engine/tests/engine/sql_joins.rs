@@ -231,7 +231,7 @@ fn large_lookups_use_a_temporary_file() {
 
 /// However a cycle is written, an equality on two values pairs only a few times as many rows as
 /// its tables have.
-#[test]
+#[test] // slow
 fn a_supplementary_key_does_not_multiply_rows() {
     let on = "FROM a JOIN m ON m.a = a.k JOIN b ON";
     for sizes in [[300, 250, 200], [250, 300, 200], [200, 250, 300], [300, 250, 100]] {

@@ -366,7 +366,7 @@ fn times_are_truncated_in_a_zone() {
 }
 
 /// A key with a range on a typed column seeks in a sorted lookup, and finds the same rows.
-#[test]
+#[test] // slow
 fn ranges_of_typed_columns_are_sought() {
     let admin = root(&memory());
     let events = Vec::from_iter((0..60).map(|n| match n % 13 {
