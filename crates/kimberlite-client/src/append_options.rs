@@ -5,11 +5,7 @@ use kimberlite_wire::{
     StreamAppend, SubjectCondition, Tagged, TransactRequest, limit, tag,
 };
 
-use crate::backend::Backend;
 use crate::config::ExpectedOffset;
-
-/// The first protocol version whose servers check `read_position`.
-const READ_POSITION_VERSION: u16 = 4;
 
 /// Options of an append or a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,8 +28,8 @@ pub struct AppendOptions {
     /// A W3C `traceparent`, which is added to the metadata of each event that has none.
     pub traceparent: Option<String>,
     /// The position of the first page that the events are derived from, or 0. If any of the
-    /// stream's events were erased since, the error is REMOVED. Servers before protocol version 4
-    /// do not check it. Not for transactions.
+    /// stream's events were erased since, the error is REMOVED. With a server before protocol
+    /// version 4, it is VERSION_MISMATCH. Not for transactions.
     pub read_position: u64,
     /// Makes the append idempotent, and gives its events the ids `REQUEST_ID/0`, `REQUEST_ID/1` and
     /// so on. They must have no ids of their own. Not for transactions.
@@ -99,16 +95,13 @@ impl AppendOptions {
 
     pub(crate) fn append_request(
         &self,
-        backend: &Backend,
         stream_id: u64,
         events: &EventBatch,
     ) -> Result<Tagged<Request>, Error> {
         let expected_offset =
             self.expected_offset.map_or(ExpectedOffset::Any, ExpectedOffset::Exact).checked()?;
         let (count, payload_crc) = (events.count(), events.crc());
-        let checks_erasures = self.read_position != 0
-            && !(1..READ_POSITION_VERSION).contains(&backend.protocol_version());
-        if self.is_plain() && !checks_erasures {
+        if self.is_plain() && self.read_position == 0 {
             let request = AppendRequest {
                 stream_id,
                 expected_offset,
@@ -121,8 +114,8 @@ impl AppendOptions {
         }
         let appends = vec![StreamAppend { stream_id, expected_offset, count }];
         let request = TransactRequest { appends, count, payload_crc, ..Default::default() };
-        let read_position = if checks_erasures { self.read_position } else { 0 };
-        Ok(Tagged::from(self.append_if(request, false)?).with(tag::READ_POSITION, read_position))
+        let request = Tagged::from(self.append_if(request, false)?);
+        Ok(request.with(tag::READ_POSITION, self.read_position))
     }
 
     pub(crate) fn transact_request(&self, request: TransactRequest) -> Result<Request, Error> {

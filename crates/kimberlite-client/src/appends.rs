@@ -34,7 +34,7 @@ pub(crate) async fn append(
     };
     let trace = WriteTrace::new(backend, append)?;
     let events = trace.apply(append.identified(events)?);
-    let request = append.append_request(backend, stream_id, &events)?;
+    let request = append.append_request(stream_id, &events)?;
     let Answer { body, tags, .. } = backend
         .call(request, events.payload().clone(), options, Some(stop))
         .await

@@ -12,7 +12,7 @@ use std::time::Duration;
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::constant::{
     AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_REPEATED,
-    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED,
+    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED, CLOCK_PROTOCOL_VERSION,
 };
 use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
 use kimberlite_wire::{
@@ -383,7 +383,12 @@ impl Command<'_> {
         mut progress: Progress,
         mut events: EventBatch,
     ) -> Result<Progress, Error> {
-        let mut append = self.scope.append.clone().read_position(progress.position);
+        let mut append = self.scope.append.clone();
+        // Older servers cannot check the position. The version is 0 while it is unknown.
+        if !(1..u16::from(CLOCK_PROTOCOL_VERSION)).contains(&self.client.backend.protocol_version())
+        {
+            append.read_position = progress.position;
+        }
         append.create_stream = append.create_stream.filter(|_| self.creates_stream());
         if let Some(request_id) = self.request_id() {
             (append.idempotent, append.request_id) = (true, None);

@@ -6,12 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
+use kimberlite_client::aggregate::{Progress, Scope, step};
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendKey, At, Config, DataClass, Error, ErrorCode, ExpectedOffset, StreamId, StreamInfo,
+    AppendKey, AppendOptions, At, Config, DataClass, Error, ErrorCode, ExpectedOffset, Stop,
+    StreamId, StreamInfo, StreamRef, block_on,
 };
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::block::{BlockDraft, content_hash, genesis, write_block};
+use kimberlite_wire::constant::{AGGREGATE_COMMITTED, AGGREGATE_DECIDE};
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
 use kimberlite_wire::{
     AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse, NewEvent,
@@ -371,6 +374,41 @@ fn an_old_server_is_not_asked_to_pack() {
     });
     let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
     client.copy_packed_log(&Default::default(), &NONE).expect("sent without the flag");
+}
+
+/// A server of version 3 cannot check a caller's `read_position`. Aggregates do without theirs.
+#[test]
+fn an_old_server_gets_no_read_position() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    thread::spawn(move || {
+        while let Ok((socket, _)) = listener.accept() {
+            let welcome = HelloResponse { protocol_version: 3, ..welcome() };
+            let appended = |request: &Request| match request {
+                Request::Append(_) => reply(&Response::Append(AppendResponse {
+                    count: 1,
+                    position: 10,
+                    ..Default::default()
+                })),
+                _ => error(22),
+            };
+            thread::spawn(move || serve(socket, &welcome, &appended));
+        }
+    });
+    let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
+    let event = || EventBatch::from_events(["a"]).expect("fits");
+    let derived = AppendOptions::default().read_position(9);
+    let refused = client.append_with(STREAM, event(), &derived, &NONE).expect_err("too old");
+    assert!(refused.code == ErrorCode::VersionMismatch && refused.outcome_unknown.is_none());
+    assert!(refused.detail.contains("read_position"), "{refused}");
+
+    let (stream, append) = (StreamRef::Id(STREAM), AppendOptions::default());
+    let scope = Scope { stream: &stream, subject: None, append: &append };
+    let loaded = Progress { flags: AGGREGATE_DECIDE, position: 9, ..Progress::default() };
+    let (client, stop) = (client.to_async(), Stop::default());
+    let stepped = block_on(step(&client, &stop, scope, loaded, Some(event()), &NONE));
+    let (_, progress) = stepped.expect("a plain append");
+    assert_eq!((progress.flags, progress.commit_position), (AGGREGATE_COMMITTED, 10));
 }
 
 /// A column that is short, or has no text, is an error: wrappers trust a page's values.

@@ -10,7 +10,7 @@ use crate::codec::Field;
 use crate::error::Error;
 use crate::events::PackedEvents;
 use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame, flag};
-use crate::generated_contract::constant::ATTRIBUTES_PROTOCOL_VERSION;
+use crate::generated_contract::constant::{ATTRIBUTES_PROTOCOL_VERSION, CLOCK_PROTOCOL_VERSION};
 use crate::generated_contract::{ErrorCode, FrameKind, Operation, limit};
 use crate::generated_messages::{Actor, CreditBody, Request};
 use crate::older_peers::{self, LAST_UNTAGGED_VERSION, UntaggedRequest};
@@ -341,6 +341,10 @@ fn too_new_for(
     match request {
         // A connection has no version until its hello is answered.
         _ if operation.since() > version.max(1) => Some(operation.name()),
+        _ if version >= CLOCK_PROTOCOL_VERSION.into() => None,
+        Request::AppendIf(write) if !write.is_transaction && !write.unchanged.is_empty() => {
+            Some("read_position")
+        }
         _ if version >= ATTRIBUTES_PROTOCOL_VERSION.into() => None,
         _ if actor.is_some() => Some("acting_for"),
         Request::Append(append)
