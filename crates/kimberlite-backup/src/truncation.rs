@@ -1,5 +1,6 @@
 //! Truncates a damaged log without losing the removals, holds and locks after the damage.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use kimberlite_engine::{
@@ -15,7 +16,7 @@ use crate::directory::inspect;
 use crate::recovery_clock::RecoveryClock;
 use crate::restore::{ReappliedRemoval, known_backups, reapply};
 
-/// What [`salvage_database`] did. A dry run fills in only the report.
+/// What [`salvage_database`] did. A dry run fills in only the report and the unreadable entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SalvageOutcome {
@@ -27,6 +28,9 @@ pub struct SalvageOutcome {
     pub reapplied: Vec<ReappliedRemoval>,
     /// The truncated holds and policies. Check those that have an obstacle.
     pub later_rules: Vec<LaterRule>,
+    /// The truncated entries that are missing or damaged, and whose removals, holds and locks are
+    /// therefore lost. It omits any after the last intact entry, because their number is unknown.
+    pub unreadable: Vec<RangeInclusive<u64>>,
 }
 
 /// Runs [`salvage`] or [`salvage_with_new_id`], records the new id in the ledgers, and reapplies
@@ -57,7 +61,9 @@ pub fn salvage_database(
     }
     if options.dry_run || !(needs_new_id || is_truncating) {
         let (new_id, reapplied, later_rules) = Default::default();
-        return unfinished.map(|()| SalvageOutcome { report, new_id, reapplied, later_rules });
+        let unreadable = later.unreadable;
+        let outcome = SalvageOutcome { report, new_id, reapplied, later_rules, unreadable };
+        return unfinished.map(|()| outcome);
     }
     let begin = || PendingRepair::begin(&*disk, report.last_index, options.at_first_damage);
     let pending = is_truncating.then(begin).transpose()?;
@@ -84,6 +90,7 @@ struct TruncatedPart {
     changes: LaterChanges,
     removals: Vec<RemovalRecord>,
     newest_ns: u64,
+    unreadable: Vec<RangeInclusive<u64>>,
 }
 
 impl TruncatedPart {
@@ -91,6 +98,7 @@ impl TruncatedPart {
     fn read(disk: Arc<dyn Disk>, end: u64) -> Result<TruncatedPart, Error> {
         let (mut chains, mut later) = (ChainCheck::default(), None);
         let (mut checked, mut position, mut newest_ns) = (0, 0, 0);
+        let (mut unreadable, mut last_read) = (Vec::new(), end);
         visit_intact_entries(disk, &mut |entry| {
             let follows = entry.index == position + 1;
             (position, newest_ns) = (entry.index, entry.draft.timestamp_ns);
@@ -104,8 +112,12 @@ impl TruncatedPart {
             }
             if let Err(error) = changes.add(&entry) {
                 tracing::warn!(%error, position, "skipping a malformed entry");
+            } else if position > end {
+                unreadable.extend((last_read + 1 < position).then(|| last_read + 1..=position - 1));
+                last_read = position;
             }
         })?;
+        unreadable.extend((last_read < position).then(|| last_read + 1..=position));
         let mut changes = later.unwrap_or_default();
         let mut removals = changes.take_removals();
         removals.retain(|record| record.position > end);
@@ -122,7 +134,7 @@ impl TruncatedPart {
                 return Err(Error::new(ErrorCode::Corruption, detail));
             }
         }
-        Ok(TruncatedPart { end: Some(end), changes, removals, newest_ns })
+        Ok(TruncatedPart { end: Some(end), changes, removals, newest_ns, unreadable })
     }
 
     fn apply(&self, engine: &Engine, report: SalvageReport) -> Result<SalvageOutcome, Error> {
@@ -138,7 +150,8 @@ impl TruncatedPart {
         let newest = self.removals.last().map(|record| record.position);
         let reports = self.changes.backup_reports.clone();
         known_backups::record(engine, reports, None, end, newest)?;
-        Ok(SalvageOutcome { report, new_id: Some(engine.log_id()), reapplied, later_rules })
+        let (new_id, unreadable) = (Some(engine.log_id()), self.unreadable.clone());
+        Ok(SalvageOutcome { report, new_id, reapplied, later_rules, unreadable })
     }
 }
 

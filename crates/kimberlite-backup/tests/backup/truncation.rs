@@ -148,18 +148,41 @@ fn an_interrupted_truncation_is_finished() {
     }
 }
 
-/// A repair does not undo an erasure that it cannot read, unless the advised file is deleted.
+/// A repair does not drop the newest removal record, unless the advised file is deleted. An erasure
+/// ends with a closing record. The earlier record that erased the event stays in the log.
 #[test]
 fn an_unreadable_erasure_prevents_truncation() {
     let place = Place::new();
     let (db, database) = (place.path("db"), Database::open(&place.path("db")));
     database.visit(&["ann"]);
-    let erased_at = database.erase("ann").0.last_removal();
+    let closed_at = database.erase("ann").0.last_removal();
+    let erased_at = database.0.removal_records(0).unwrap()[0].position;
+    database.append(1, 100);
+    drop(database);
+    damage_after(&db, closed_at - 1);
+    assert_refused(salvage(&place), Corruption, ".last-removal");
+    std::fs::remove_file(db.join(".last-removal")).unwrap();
+    let outcome = salvage(&place).unwrap();
+    assert!((erased_at..closed_at).contains(&outcome.report.last_index));
+    assert_eq!(*outcome.unreadable[0].start(), closed_at);
+    assert_eq!(subjects(&db), ["-"]);
+}
+
+/// If only the closing record of an erasure is intact, the event returns. The outcome names the
+/// unreadable entry, also in a dry run.
+#[test]
+fn unreadable_entries_are_reported() {
+    let place = Place::new();
+    let (db, database) = (place.path("db"), Database::open(&place.path("db")));
+    database.visit(&["ann"]);
+    let erased_at = database.erase("ann").0.removal_records(0).unwrap()[0].position;
     database.append(1, 100);
     drop(database);
     damage_after(&db, erased_at - 1);
-    assert_refused(salvage(&place), Corruption, ".last-removal");
-    std::fs::remove_file(db.join(".last-removal")).unwrap();
-    assert!(salvage(&place).unwrap().report.last_index < erased_at);
-    assert_eq!(subjects(&db).len(), 1);
+    let options = SalvageOptions { at_first_damage: true, dry_run: true };
+    let planned = salvage_database(open_directory(&db, None).unwrap(), options, false).unwrap();
+    let unreadable = salvage(&place).unwrap().unreadable;
+    assert!(unreadable.len() == 1 && *unreadable[0].start() == erased_at, "{unreadable:?}");
+    assert_eq!(planned.unreadable, unreadable);
+    assert_eq!(subjects(&db), ["ann"]);
 }

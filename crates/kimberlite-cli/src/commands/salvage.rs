@@ -8,7 +8,7 @@ use kimberlite_log::{Disk, SalvageOptions, SalvageReport, SetAsideFile};
 
 use super::restore::{print_reapplied, print_rules};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::Output;
+use crate::output::{Output, note};
 use crate::time::rfc3339;
 
 /// Options of a repair that has nothing but the folder.
@@ -47,6 +47,15 @@ pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
         out.line("the database would get a new id and origin")?;
     }
     out.finish()?;
+    for positions in &outcome.unreadable {
+        let (first, last) = (positions.start(), positions.end());
+        note(&format!(
+            "warning: unreadable entries: {}, at positions {first} to {last}. Their legal holds, \
+             policies and erasures are NOT carried over; check `kimberlite holds`, `policies` and \
+             `removals`",
+            last - first + 1
+        ));
+    }
     if report.remaining.is_empty() {
         return Ok(());
     }

@@ -98,7 +98,9 @@ fn a_repair_gives_nothing_up_unasked() {
     assert!(listed.code == 7 && listed.out.contains(segment), "{listed:?}");
     assert!(listed.err.contains("--from") && home.file(&format!("db/{segment}")) == bytes);
     let kept = format!("set-aside-1-{segment}");
-    assert!(home.ok(&["repair", "db", "--at-first-damage"]).contains(&kept));
+    let repaired = home.run(&["repair", "db", "--at-first-damage"]);
+    assert!(repaired.code == 0 && repaired.out.contains(&kept), "{repaired:?}");
+    assert!(repaired.err.contains("warning: unreadable entries: "), "{repaired:?}");
     assert!(home.file(&format!("db/{kept}")) == bytes);
     assert!(home.ok(&["verify", "visits"]).contains("1 events"));
 }
