@@ -40,6 +40,11 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "memory")]
     pub(crate) no_create: bool,
 
+    /// A file on another disk that records the data directory. A single node then refuses to start
+    /// if that directory's database is gone, as when its disk is not mounted.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) database_marker: Option<PathBuf>,
+
     /// Serves a snapshot of the data directory without locking or modifying it. Writes are
     /// rejected, and audit records go to the server's log.
     #[arg(long, conflicts_with = "memory")]

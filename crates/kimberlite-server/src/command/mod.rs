@@ -2,6 +2,7 @@
 
 #[path = "../args.rs"]
 mod args;
+mod database_marker;
 mod file_watch;
 mod line_limit;
 mod logging;

@@ -21,7 +21,7 @@ use super::service_manager::{report_running, report_stopping};
 use super::signals::Signals;
 #[cfg(unix)]
 use super::systemd::{report_running, report_stopping};
-use super::{line_limit, logging, print, startup};
+use super::{database_marker, line_limit, logging, print, startup};
 
 /// A second signal this soon after the first counts as the same request: a tool that signals a
 /// process and then its group, such as `timeout`, sends two.
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         files.mark_loaded(before, Some(&config));
         logging::start(&config.log)?;
         allow_more_files();
-        let server = Server::start_with(config.clone())?;
+        let server = database_marker::start_server(args.database_marker.as_deref(), &config)?;
         let copied = server.copy_files();
         if let Some(rate) = args.scrub_mib_per_second {
             server.engine().scrubber().set_rate(u64::from(rate) << 20);

@@ -421,6 +421,34 @@ fn a_missing_mount_is_detected() {
     ServerProcess::start(folder.path(), &[&args[..], &["--no-create"]].concat());
 }
 
+/// The marker allows a first start, a restart and another directory, but not a vanished database.
+#[test]
+fn a_marker_detects_a_missing_mount() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let args = |directory: &'static str| {
+        ["--dev-token", TOKEN, "--database-marker", "marker", "--data-dir", directory]
+    };
+    let start = |directory: &'static str| {
+        let mut process = ServerProcess::start(folder.path(), &args(directory));
+        process.signal("TERM");
+        assert_eq!(process.exit_code(), Some(0));
+    };
+    start("old");
+    start("data");
+    start("data");
+    std::fs::rename(path("data"), path("unmounted")).unwrap();
+    std::fs::create_dir(path("data")).unwrap();
+    let mut refused = binary();
+    refused.args(args("data")).args(["--listen", "127.0.0.1:0"]).current_dir(&folder);
+    let output = refused.output().unwrap();
+    let error = text(&output.stderr);
+    assert!(output.status.code() == Some(1) && error.contains("delete marker"), "{error}");
+    assert_eq!(path("data").read_dir().unwrap().count(), 0);
+    std::fs::remove_file(path("marker")).unwrap();
+    start("data");
+}
+
 /// Damage found by a request is logged with the file and counted in the metrics.
 #[test]
 fn damage_is_reported_to_the_operator() {

@@ -17,6 +17,8 @@ fn the_unit_has_a_clock_and_its_own_home() {
     let home = ACCOUNT.lines().find_map(|line| line.strip_prefix("home=/var/lib/")).unwrap();
     assert_eq!(values("Environment"), [format!("HOME=/var/lib/{home}")]);
     assert_eq!(values("StateDirectory"), ["kimberlite", home]);
+    let marker = format!("/var/lib/{home}/database-marker");
+    assert!(values("ExecStart").ends_with(&["--database-marker", marker.as_str()]));
 }
 
 /// An upgrade moves credentials out of the data directory, overwrites none, and succeeds although
