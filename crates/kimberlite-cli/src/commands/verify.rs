@@ -36,6 +36,10 @@ pub(crate) struct Args {
     #[arg(long)]
     local: bool,
 
+    /// Exits with code 5 if a cluster member's copy could not be verified
+    #[arg(long, conflicts_with_all = ["local", "proof", "signed_checkpoint"])]
+    all_members: bool,
+
     #[command(flatten)]
     signed: SignedOptions,
 
@@ -90,8 +94,11 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         out.line(&describe(&name, found, expired, out.is_terminal)?)?;
         out.flush()?;
     }
-    for member in skipped {
-        note(&format!("warning: did not verify the copy at {}", escape::text(&member)));
+    for member in &skipped {
+        note(&format!("warning: did not verify the copy at {}", escape::text(member)));
+    }
+    if bad == 0 && args.all_members && !skipped.is_empty() {
+        return Err(Failure::new(exit::UNAVAILABLE, "not every member's copy was verified"));
     }
     if bad == 0 && removed > 0 {
         return Err(Failure::new(

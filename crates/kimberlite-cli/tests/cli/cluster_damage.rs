@@ -77,11 +77,14 @@ impl Cluster {
 fn verify_names_skipped_members() {
     let mut cluster = Cluster::new();
     let verify = ["verify", "--token", "ann"];
-    wait_until("a complete verification", || cluster.home.run(&verify).err.is_empty());
+    let all_members = [&verify[..], &["--all-members"]].concat();
+    wait_until("a complete verification", || cluster.home.run(&all_members).code == 0);
     cluster.servers[2] = None;
     let ran = cluster.home.run(&verify);
     let warning = format!("did not verify the copy at {}: ", cluster.configs[2].cluster.address);
     assert!(ran.code == 0 && ran.out.contains("ok   s") && ran.err.contains(&warning), "{ran:?}");
+    let ran = cluster.home.run(&all_members);
+    assert!(ran.code == 5 && ran.err.contains(&warning), "{ran:?}");
 }
 
 /// Member 0 has a damaged entry, member 1 lacks it, and member 2 is gone. Every command names the
