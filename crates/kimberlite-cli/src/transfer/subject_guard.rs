@@ -33,6 +33,8 @@ pub(super) struct SubjectGuard {
     ragged_rows: LineList,
     indirect_references: LineList,
     second_patients: LineList,
+    /// The lines whose patient found no room in `spellings`.
+    uncompared: LineList,
     pub(super) numberings: Numberings,
     /// Maps the hash of a subject without padding and case to its exact hash and its first line.
     spellings: HashMap<u64, (u64, u64)>,
@@ -100,6 +102,7 @@ impl SubjectGuard {
         line: u64,
     ) -> CliResult<()> {
         let place = |line: u64| format!("line {}", line + 1);
+        let mut is_uncompared = false;
         for numbering in &identity.numberings {
             self.numberings.add(numbering, || place(line), confirmed)?;
             let authority = &numbering.authority;
@@ -116,14 +119,18 @@ impl SubjectGuard {
                 None if self.spellings.len() < MAX_SPELLINGS => {
                     self.spellings.insert(key, (exact, line));
                 }
-                _ => {}
+                None => is_uncompared = true,
+                Some(_) => {}
             }
+        }
+        if is_uncompared {
+            self.uncompared.push(line);
         }
         Ok(())
     }
 
     /// Lists of lines, each with what those lines have.
-    pub(super) fn findings(&self) -> [(&LineList, &'static str); 5] {
+    pub(super) fn findings(&self) -> [(&LineList, &'static str); 6] {
         [
             (&self.floats, "a subject that ends like 7.0, as if a spreadsheet had changed the key"),
             (
@@ -140,6 +147,10 @@ impl SubjectGuard {
                  match",
             ),
             (&self.second_patients, "an MRG or a second PID; erasing that patient keeps the event"),
+            (
+                &self.uncompared,
+                "a patient after the first 900,000, whose spellings are not compared",
+            ),
         ]
     }
 }
@@ -161,4 +172,29 @@ fn check_damage(value: &str) -> CliResult<()> {
     };
     Err(Failure::usage(message)
         .hint("export the key again as text; --not-null TEXT confirms that a value is a subject"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transfer::numbering::{Authority, Numbering};
+
+    /// Past the limit, known patients are still compared, and a finding lists the others.
+    #[test]
+    fn patients_past_the_limit_are_reported() {
+        let check = |guard: &mut SubjectGuard, identifier: &str, line: u64| {
+            let authority = Authority { name: "A".into(), ..Authority::default() };
+            let numberings = vec![Numbering::new("p/", identifier, "", authority)];
+            guard.check_identity(&Identity { identifier, numberings }, &[], line).is_ok()
+        };
+        let mut guard = SubjectGuard::default();
+        assert!(check(&mut guard, "ann", 0));
+        guard.spellings.extend((1..MAX_SPELLINGS as u64).map(|key| (key, (0, 0))));
+        assert!(check(&mut guard, "ann", 1) && check(&mut guard, "bob", 2));
+        assert!(!check(&mut guard, "ANN", 3));
+        let note = |(lines, what): (&LineList, &str)| lines.note("f", ["has", "have"], what);
+        let notes = Vec::from_iter(guard.findings().into_iter().filter_map(note));
+        assert_eq!(notes.len(), 1);
+        assert!(notes[0].starts_with("f: line 3 has a patient after the first 900,000"));
+    }
 }
