@@ -152,6 +152,9 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     if preview.streams == 0 && args.prefix.as_ref().is_some_and(|prefix| prefix.contains('*')) {
         note("warning: no stream matches, because --prefix is not a pattern; omit the *");
     }
+    if args.prefix.as_ref().is_some_and(|prefix| prefix.ends_with(|c: char| c.is_ascii_digit())) {
+        note("warning: this --prefix also matches longer numbers; end it with a separator");
+    }
     if !args.dry_run {
         let question = match (args.locked, args.expires() || preview.expiring > 0) {
             (true, true) => Some("Neither a lock nor expiry can be undone. Continue?"),
