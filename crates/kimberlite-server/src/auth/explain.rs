@@ -71,8 +71,14 @@ pub async fn explain_token(
 
 fn describe_rules(provider: &Provider, claims: &Value, tenant_id: u64) -> String {
     let (mut text, rules) = (line("section", &section(&provider.name)), &provider.config.rules);
-    for (at, result) in evaluate(rules, claims, tenant_id).into_iter().enumerate() {
+    let results = evaluate(rules, claims, tenant_id);
+    let has_other_role =
+        rules.iter().zip(&results).any(|(rule, result)| result.is_ok() && rule.role != "auditor");
+    for (at, result) in results.into_iter().enumerate() {
         let outcome = match result {
+            Ok(()) if has_other_role && rules[at].role == "auditor" => {
+                "matches: auditor, which adds no rights to another role".to_string()
+            }
             Ok(()) => format!("matches: {}", rules[at].role),
             Err(RuleMismatch::Tenant) => format!("is not for tenant {tenant_id}"),
             Err(RuleMismatch::Claim(name, wanted)) => {

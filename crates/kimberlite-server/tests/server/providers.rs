@@ -206,7 +206,8 @@ fn file_errors_name_the_provider() {
 /// `explain-token` shows each rule's result, and succeeds only if the token can connect.
 #[test]
 fn tokens_are_explained() {
-    let (directory, _) = install(CONFIG);
+    let auditor = "[[oidc_provider.partner.rule]]\nclaims = {}\nrole = 'auditor'\ntenants = [1, 3]";
+    let (directory, _) = install(&format!("{CONFIG}{auditor}"));
     let claims = json!({ "aud": "db", "sub": "ann", "scope": "openid read:labs read:visits" });
     let rules = "rule 1     needs \"nurses\" in groups, which is missing\n\
                  rule 2     is not for tenant 1\nrule 3     matches: reader\n\
@@ -215,6 +216,8 @@ fn tokens_are_explained() {
     for (token, tenant, status, words) in [
         (token(1, MAIN, claims), "1", 0, rules),
         (ann(2, PARTNER), "1", 0, "person     oidc.partner:ann"),
+        (ann(2, PARTNER), "1", 0, "rule 2     matches: auditor, which adds no rights"),
+        (ann(2, PARTNER), "3", 0, "rule 2     matches: auditor\n"),
         (ann(2, PARTNER), "2", 1, "no role on tenant 2"),
         (ann(2, MAIN), "1", 1, "does not publish"),
     ] {
