@@ -59,7 +59,7 @@ fn dead_addresses_are_passed_over() {
     let other = dead_address();
     let e = Client::connect(Config::new([dead.clone(), other.clone()])).expect_err("all dead");
     assert_eq!(e.code, ErrorCode::ConnectionFailed);
-    assert!(e.detail.contains(&dead) && e.detail.contains(&other), "{e}");
+    assert!([&dead, &other].iter().all(|it| e.detail.matches(it.as_str()).count() == 1), "{e}");
     assert!(e.detail.contains("refused"), "{e}");
 }
 

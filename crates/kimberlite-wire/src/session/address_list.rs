@@ -339,7 +339,5 @@ fn describe(address: &str, error: Option<&Error>) -> String {
         Some(error) => &error.detail,
         None => "no response yet",
     };
-    // An error of the system may begin with the address.
-    let bare = why.strip_prefix(address).and_then(|rest| rest.strip_prefix(": "));
-    format!("{address}: {}", bare.unwrap_or(why))
+    format!("{address}: {why}")
 }

@@ -14,16 +14,17 @@ use crate::address::ServerAddress;
 /// If one of a host's addresses does not answer, the next is tried as well after this long.
 const STAGGER: Duration = Duration::from_millis(250);
 
-/// Connects to a host.
+/// Connects to a host. The error does not repeat the address, which the session adds.
 pub(super) async fn open_tcp(address: &ServerAddress) -> Result<TcpStream, Error> {
+    if let Ok(ip) = address.host.parse::<IpAddr>() {
+        let target = SocketAddr::new(ip, address.port);
+        return TcpStream::connect(target).await.map_err(|e| failed(e.to_string()));
+    }
     connect(resolve(address).await?).await
 }
 
 /// All addresses of a host, IPv4 and IPv6 in turns.
 async fn resolve(address: &ServerAddress) -> Result<VecDeque<SocketAddr>, Error> {
-    if let Ok(ip) = address.host.parse::<IpAddr>() {
-        return Ok(VecDeque::from([SocketAddr::new(ip, address.port)]));
-    }
     let found = tokio::net::lookup_host((address.host.as_str(), address.port)).await;
     let found = found.map_err(|e| failed(format!("{} cannot be resolved: {e}", address.host)))?;
     let (mut first, mut other): (VecDeque<_>, VecDeque<_>) = (VecDeque::new(), VecDeque::new());
