@@ -225,7 +225,7 @@ impl Committer {
         let (again, mut refused): (Vec<_>, Vec<_>) =
             decided.into_iter().partition(|(job, _)| job.may_use_reserve());
         if !is_unknown {
-            refused = self.reply_without_entries(refused);
+            refused = self.reply_without_entries(refused, error);
         }
         // A read-only log refuses every group, which is no failure.
         if error.code != ErrorCode::PermissionDenied
@@ -260,20 +260,19 @@ impl Committer {
     }
 
     /// Replies to the jobs of a rejected group that need no entry; returns the others.
-    fn reply_without_entries(&self, decided: Vec<DecidedJob>) -> Vec<DecidedJob> {
+    fn reply_without_entries(&self, decided: Vec<DecidedJob>, error: &Error) -> Vec<DecidedJob> {
         let Ok(next_entry) = self.next_entry(decided.iter().map(|(job, _)| job)) else {
             return decided;
         };
         let mut group = CommitGroup::new(&self.decider.machine, next_entry, Vec::new());
-        // No decision has this code, so it marks the jobs that need space. The caller replaces it.
-        let error = &Error::new(ErrorCode::ConnectionFailed, "");
         let mut limit = SpaceLimit { left: LogSpace { bytes: 0, bytes_with_reserve: 0 }, error };
-        let decide = |(job, _): DecidedJob| {
+        let (mut rest, mut done) = (Vec::new(), Vec::new());
+        for (job, _) in decided {
             let result = group.add_within(&job, &mut limit);
-            (job, result)
-        };
-        let needs_entry = |job: &DecidedJob| job.1.as_ref().is_err_and(|e| e.code == error.code);
-        let (rest, done): (Vec<_>, Vec<_>) = decided.into_iter().map(decide).partition(needs_entry);
+            let needs_entry = group.has_denied_space.take() && result.is_err();
+            let jobs = if needs_entry { &mut rest } else { &mut done };
+            jobs.push((job, result));
+        }
         drop(group);
         self.decider.reply(done);
         rest

@@ -4,6 +4,7 @@
 //! Decisions of a group rest on the applied state and on what earlier operations of the group have
 //! decided. Nothing of it counts until the log holds the entries.
 
+use std::cell::Cell;
 use std::collections::hash_map::Entry;
 
 use kimberlite_log::{EntryDraft, EntryKind, LogSpace, RequestRow};
@@ -68,6 +69,8 @@ pub(super) struct CommitGroup<'a> {
     pub(super) is_ended: bool,
     /// Set while the current operation must not add an entry.
     no_space: Option<Error>,
+    /// Set when [`CommitGroup::check_space`] rejects an operation.
+    pub(super) has_denied_space: Cell<bool>,
 }
 
 impl<'a> CommitGroup<'a> {
@@ -102,6 +105,7 @@ impl<'a> CommitGroup<'a> {
             operations: 0,
             is_ended: false,
             no_space: None,
+            has_denied_space: Cell::new(false),
         }
     }
 
@@ -136,7 +140,9 @@ impl<'a> CommitGroup<'a> {
 
     /// Every operation calls this before it stages its first change.
     pub(super) fn check_space(&self) -> Result<(), Error> {
-        self.no_space.clone().map_or(Ok(()), Err)
+        let Some(error) = &self.no_space else { return Ok(()) };
+        self.has_denied_space.set(true);
+        Err(error.clone())
     }
 
     /// Every operation calls this before it stages a change that older releases cannot apply.
