@@ -10,11 +10,9 @@ use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream}
 use crate::failure::CliResult;
 use crate::output::confirm::confirm;
 use crate::output::{Output, note};
+use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::time::parse_duration;
-
-const LIST: &str = "SELECT stream, prefix, keep_for_ms / 86400000.0 AS keep_for_days, locked, \
-     expire_after_ms / 86400000.0 AS expire_after_days, whole_stream, pack_blocks";
 
 /// Lists or sets retention policies
 #[derive(Debug, clap::Args)]
@@ -113,8 +111,8 @@ fn parse_period(text: &str) -> Result<Duration, String> {
 /// Runs the action.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     match &args.action {
-        None => args.list.print_chosen(list_query, signals).await,
-        Some(Action::List(list)) => list.print_chosen(list_query, signals).await,
+        None => print_list(&args.list, signals).await,
+        Some(Action::List(list)) => print_list(list, signals).await,
         Some(Action::Set(args)) => {
             let work = async |client: Client| signals.interruptible(set(&client, args)).await;
             args.connection.with_client(DatabaseMode::MustExist, signals, work).await
@@ -122,14 +120,35 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
 }
 
+async fn print_list(list: &ListArgs, signals: &Signals) -> CliResult<()> {
+    list.print_chosen(async |client: &Client| list_query(client, list.format).await, signals).await
+}
+
+/// A period's column. A table shows less than a day in seconds; other formats keep the number.
+fn days_sql(period: &str, format: RowFormat) -> String {
+    let days = format!("{period}_ms / 86400000.0");
+    match format {
+        RowFormat::Table => format!(
+            "CASE WHEN {period}_ms BETWEEN 1 AND 86399999 THEN printf('%gs', {period}_ms / 1000.0) \
+             ELSE {days} END AS {period}_days"
+        ),
+        _ => format!("{days} AS {period}_days"),
+    }
+}
+
 /// Has the column `delete_empty` only if it is used, because older servers and scripts lack it.
-async fn list_query(client: &Client) -> CliResult<String> {
+async fn list_query(client: &Client, format: RowFormat) -> CliResult<String> {
     let is_used = match client.query("SELECT 1 FROM _policies WHERE delete_empty LIMIT 1", ()).await
     {
         Err(error) if error.code == ErrorCode::QuerySyntax => false,
         result => result?.row_count() > 0,
     };
-    Ok(format!("{LIST}{} FROM _policies", if is_used { ", delete_empty" } else { "" }))
+    let (keep, expire) = (days_sql("keep_for", format), days_sql("expire_after", format));
+    let more = if is_used { ", delete_empty" } else { "" };
+    Ok(format!(
+        "SELECT stream, prefix, {keep}, locked, {expire}, whole_stream, pack_blocks{more} \
+         FROM _policies"
+    ))
 }
 
 async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {

@@ -52,6 +52,15 @@ fn a_pattern_as_a_prefix_is_reported() {
     assert_eq!(set("tr") + &set("future-") + &set("ward/1/"), "");
 }
 
+/// A table shows a short period in seconds, and CSV keeps the number of days.
+#[test]
+fn short_periods_are_listed_in_seconds() {
+    let home = home();
+    home.ok(&words("policies set --all --keep-for 12h"));
+    assert!(home.ok(&["policies"]).contains(" 43200s "));
+    assert_eq!(home.ok(&words("policies -f csv")).lines().nth(1), Some(",,0.5,0,0.0,0,0"));
+}
+
 /// Expiry needs confirmation, and setting one period keeps the other.
 #[test]
 fn settings_are_merged() {
