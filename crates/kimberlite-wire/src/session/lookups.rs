@@ -7,6 +7,7 @@ use super::Session;
 use super::calls::{CallOwner, CallStage, CallState};
 use super::types::{Call, CallId, CallKind, ConnectionId};
 use crate::error::Error;
+use crate::generated_traits::tag;
 
 impl Session {
     /// The cached id of a stream name. The next connection may have another one.
@@ -25,7 +26,11 @@ impl Session {
     fn try_resolve(&mut self, id: CallId) -> Result<bool, Error> {
         let Some(call) = self.calls.get_mut(&id.0) else { return Ok(false) };
         let Some(stream) = &call.stream else { return Ok(true) };
-        if stream.stream_id() == 0 && !call.is_looked_up {
+        // With a `read_position`, the database detects a recreated stream.
+        if stream.stream_id() == 0
+            && !call.is_looked_up
+            && call.tags.get(tag::READ_POSITION).is_none()
+        {
             self.names.pin(stream, &call.request);
         }
         if let Some(stream_id) = self.names.get(&stream.name, stream.create) {

@@ -104,7 +104,7 @@ impl NameCache {
     }
 }
 
-/// Offset 0 is right for any new stream. With a `read_position`, the database checks instead.
+/// Offset 0 is right for any new stream.
 fn depends_on_offsets(request: &Request) -> bool {
     let is_later = |offset| (1..ANY_OFFSET).contains(&offset);
     match request {

@@ -275,6 +275,12 @@ fn names_outlive_their_streams() {
             ErrorCode::Removed
         );
 
+        // The position is checked even if the client still knows the name's previous stream.
+        delete();
+        visit(&admin, "cart", "c");
+        let error = user.append_named("cart", ["d"], &derived.expected_offset(1_u64)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::Removed);
+
         delete();
         visit(&admin, "cart", "d e");
         assert_eq!(user.read_named("cart", ReadOptions::default()).unwrap().count(), 2);

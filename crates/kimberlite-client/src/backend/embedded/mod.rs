@@ -95,7 +95,7 @@ impl EmbeddedBackend {
     ) -> Result<Answer, Error> {
         let deadline = CallDeadline::new(request.body.operation().name(), timeout, stop);
         let actor = actor.as_ref();
-        let turn = self.resolve(actor, stream, &mut request.body, &deadline).await?;
+        let turn = self.resolve(actor, stream, request, &deadline).await?;
         let sent = pin!(self.send(actor, request, payload, &deadline));
         release_when_queued(turn, sent).await
     }

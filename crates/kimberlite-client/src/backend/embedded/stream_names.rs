@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use kimberlite_wire::session::NamedStream;
-use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Tagged, tag};
 use tokio::sync::{Mutex as FairMutex, MutexGuard};
 
 use super::EmbeddedBackend;
@@ -32,7 +32,7 @@ impl EmbeddedBackend {
         &self,
         actor: Option<&Arc<Actor>>,
         stream: Option<&NamedStream>,
-        request: &mut Request,
+        Tagged { body: request, tags }: &mut Tagged<Request>,
         deadline: &CallDeadline<'_>,
     ) -> Result<Option<CreationTurn<'_>>, Error> {
         let mut turn = None;
@@ -40,7 +40,10 @@ impl EmbeddedBackend {
             turn = Some(self.take_turn(deadline).await?);
         }
         let Some(stream) = stream else { return Ok(turn) };
-        lock(&self.names).pin(stream, request);
+        // With a `read_position`, the database detects a recreated stream.
+        if tags.get(tag::READ_POSITION).is_none() {
+            lock(&self.names).pin(stream, request);
+        }
         let stream_id = match self.find(actor, stream, deadline).await? {
             Some(stream_id) => stream_id,
             None => {
