@@ -83,11 +83,22 @@ fn install_requirements(root: &Path, name: &str) -> Result<(), String> {
     install(root, &["--requirement", &requirements.to_string_lossy()]).map(drop)
 }
 
+/// Whether [`test()`] checks the coverage instead of [`lint`]. The gate runs both, and sets this
+/// variable so that the tests run once.
+fn tests_check_coverage() -> bool {
+    std::env::var_os("KIMBERLITE_TESTS_CHECK_COVERAGE").is_some()
+}
+
+/// Runs the tests, and fails below the minimum coverage in pyproject.toml.
+fn check_coverage(root: &Path) -> Result<(), String> {
+    install_requirements(root, "requirements-dev.txt")?;
+    native::build_all(root)?;
+    check(root, &mut plain(root)?, words!("pytest --verbose --durations=10 --cov"))
+}
+
 /// Checks style, types, stubs, the API reference and test coverage.
 pub fn lint(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
-    // The coverage run includes tests of the CLI.
-    native::build_all(root)?;
     let interpreter = interpreter(root)?;
     let target = target(root);
     let allowed = "tests/typing/stubtest-allowed.txt";
@@ -105,13 +116,11 @@ pub fn lint(root: &Path) -> Result<(), String> {
         // The sources are their own stubs: what they promise must be there at run time.
         words!("mypy.stubtest kimberlite --mypy-config-file=pyproject.toml --allowlist={allowed}"),
         words!("sphinx -q -W --keep-going -b html docs {target}/python-docs"),
-        // pyproject.toml sets the minimum coverage.
-        words!("pytest --quiet --cov"),
     ];
     for arguments in checks {
         check(root, &mut command(root)?, arguments)?;
     }
-    Ok(())
+    if tests_check_coverage() { Ok(()) } else { check_coverage(root) }
 }
 
 fn check(root: &Path, python: &mut Command, arguments: Vec<OsString>) -> Result<(), String> {
@@ -124,7 +133,7 @@ fn check(root: &Path, python: &mut Command, arguments: Vec<OsString>) -> Result<
 
 /// Runs the tests on the installed Python.
 pub fn test(root: &Path) -> Result<(), String> {
-    pytest(root, &mut plain(root)?)
+    if tests_check_coverage() { check_coverage(root) } else { pytest(root, &mut plain(root)?) }
 }
 
 fn pytest(root: &Path, python: &mut Command) -> Result<(), String> {
