@@ -16,7 +16,7 @@ use crate::native::{self, PROFILE};
 use crate::process::{
     captured, cmd, cores, in_parallel, lock, path_with, quiet, run, run_within, target, words,
 };
-use crate::{csharp, files, go, java, python, typescript};
+use crate::{cpp, csharp, files, go, java, python, typescript};
 
 /// What is taken from a released commit, as Git pathspecs.
 const RELEASED_FILES: &[&str] = &[
@@ -231,21 +231,22 @@ fn c(tree: &Tree<'_>) -> Result<(), String> {
 
 fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     let headers = format!("-I{}/sdks/cpp/include", tree.root.display());
-    let flags = ["-std=c++17", "-O0", "-g0", "-pthread", &headers];
-    let precompiled = &format!("{}/sdk.hpp", tree.folder.display());
-    files::write(Path::new(precompiled), "#include <kimberlite/kimberlite.hpp>\n")?;
-    let ffi = tree.root.join("crates/kimberlite-ffi");
-    run(cmd!("c++ {flags...} -I {ffi} -x c++-header {precompiled} -o {precompiled}.gch"))?;
-    for source in examples(tree, "cpp", ".cpp")?.distinct {
+    let compile = |source: &PathBuf, own: &[&str]| {
         let name =
             format!("{}-cpp-{}", tree.commit, source.file_stem().unwrap_or_default().display());
-        let own = match source.ends_with("infusion_pump.cpp") {
-            true => ["-fno-exceptions", "-fno-rtti"],
-            false => ["-include", precompiled.as_str()],
-        };
-        let flags = [&flags[..], &own[..]].concat();
-        let program = native::compile(tree.root, "c++", &[source], &name, &flags)?;
-        run_example(tree, &mut Command::new(program))?;
+        let flags = [&["-std=c++17", "-O0", "-g0", "-pthread", &headers], own].concat();
+        native::compile(tree.root, "c++", std::slice::from_ref(source), &name, &flags)
+    };
+    let (devices, others): (Vec<_>, Vec<_>) = (examples(tree, "cpp", ".cpp")?.distinct.into_iter())
+        .partition(|source| source.ends_with("infusion_pump.cpp"));
+    for source in &devices {
+        run_example(tree, &mut Command::new(compile(source, &["-fno-exceptions", "-fno-rtti"])?))?;
+    }
+    let combined = tree.folder.join("examples.cpp");
+    files::write(&combined, &cpp::combine(tree.root, &others)?)?;
+    let program = compile(&combined, &[&format!("-I{}/examples/cpp", tree.folder.display())])?;
+    for source in &others {
+        run_example(tree, Command::new(&program).args(source.file_stem()))?;
     }
     Ok(())
 }

@@ -2,14 +2,34 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::native;
 use crate::process::{command, cores, run};
+use crate::{files, native};
 
 /// Builds a program of one file against the library of this build; returns its path.
 pub fn build(root: &Path, source: &str, name: &str) -> Result<PathBuf, String> {
     let headers = format!("-I{}", root.join("sdks/cpp/include").display());
     let more = ["-std=c++17", "-pthread", &headers];
     native::compile(root, "c++", &[root.join(source)], name, &more)
+}
+
+/// The source of one program that runs the example which its argument names, as in the tests' unity
+/// build. Most of an example's compile time goes to the SDK's headers.
+pub fn combine(root: &Path, examples: &[PathBuf]) -> Result<String, String> {
+    let (mut includes, mut namespaces, mut calls) = (String::new(), String::new(), String::new());
+    for example in examples {
+        let name = example.file_stem().unwrap_or_default().display();
+        let text = files::read(example)?;
+        includes.extend(text.split_inclusive('\n').filter(|line| line.starts_with("#include")));
+        // Only the global `main` returns 0 implicitly. It is the last function of an example.
+        let (body, _) = text.rsplit_once('}').ok_or(format!("{name}.cpp has no function"))?;
+        namespaces += &format!("namespace example_{name} {{\n{body}  return 0;\n}}\n}}\n");
+        calls +=
+            &format!("if (name == \"{name}\") return start(example_{name}::main, argv + 1);\n");
+    }
+    Ok(files::read(&root.join("sdks/cpp/tests/examples.cpp.in"))?
+        .replace("@example_includes@", &includes)
+        .replace("@example_namespaces@", &namespaces)
+        .replace("@example_calls@", &calls))
 }
 
 fn step(root: &Path, program: &str, arguments: &[&str]) -> Result<(), String> {
