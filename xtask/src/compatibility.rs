@@ -31,7 +31,7 @@ const RELEASED_FILES: &[&str] = &[
 ];
 
 /// The current SDKs that are copied, because their tools build them together with their tests.
-const CURRENT_FILES: [&str; 5] = ["LICENSE", "sdks/csharp", "sdks/go", "sdks/java", "sdks/python"];
+const CURRENT_FILES: [&str; 4] = ["LICENSE", "sdks/go", "sdks/java", "sdks/python"];
 
 /// Lists the released commits, and the tests of each.
 const DIFFERENCES: &str = "test-fixtures/released-differences.toml";
@@ -352,9 +352,13 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
         &table,
         &String::from_iter(text.split_inclusive('\n').filter(|r| !is_duplicate(r))),
     )?;
+    // All commits share a build of the SDK.
+    let (classes, built) = (java::classes(tree.root)?, tree.folder.join("sdks/java/target"));
+    files::create(&built)?;
+    quiet(cmd!("cp -R {classes} {built}"))?;
     let native = native::built(tree.root);
     let mut maven = java::maven(tree.root, PROFILE)?;
-    maven.args(words!("test {tests} -Dnative.folder={native}"));
+    maven.args(words!("test {tests} -Dmaven.main.skip=true -Dnative.folder={native}"));
     // Each example starts a JVM, which exits before the optimizing compiler pays off.
     let options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
     maven.env("JAVA_TOOL_OPTIONS", options + " -XX:TieredStopAtLevel=1");
@@ -365,10 +369,16 @@ fn csharp(tree: &Tree<'_>) -> Result<(), String> {
     let sources = examples(tree, "csharp", ".cs")?.distinct;
     let (examples, built) = (tree.folder.join("examples/csharp"), tree.folder.join("target"));
     // The released project files target .NET Core 3.1, which is not installed.
-    files::copy_tracked(&tree.root.join("examples/csharp"), &["*.csproj", "*.props"], &examples)?;
+    let sdk = tree.root.join("sdks/csharp").display().to_string();
+    for name in ["Examples.csproj", "Directory.Build.props"] {
+        let current = files::read(&tree.root.join("examples/csharp").join(name))?;
+        files::write(&examples.join(name), &current.replace("../../sdks/csharp", &sdk))?;
+    }
     let build = words!("build --nologo --verbosity quiet {examples} --output {built}/examples");
-    // The current projects have the same names, and their builds must not be overwritten.
-    run(csharp::dotnet(tree.root, build)?.env("CARGO_TARGET_DIR", &built))?;
+    // All commits share a build of the SDK. The usual directory has the current examples' build.
+    let shared = tree.folder.with_file_name("shared");
+    files::fresh(shared.join("csharp/obj/Examples"))?;
+    run(csharp::dotnet(tree.root, build)?.env("CARGO_TARGET_DIR", shared))?;
     for source in sources {
         let name = source.file_stem().unwrap_or_default();
         if name != "Examples" {
