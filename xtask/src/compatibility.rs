@@ -268,6 +268,8 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
     for name in examples(tree, "python", ".py")?.duplicates {
         tests.arg(format!("--deselect=tests/test_examples.py::test_example[{name}.py"));
     }
+    // Without this cache, every example would compile the SDK again.
+    tests.env_remove("PYTHONDONTWRITEBYTECODE");
     run_within(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"), LIMIT)
 }
 
