@@ -58,6 +58,10 @@ fn start(root: &Path, package: Option<&str>, arguments: impl Arguments) -> Resul
     } else {
         command("dotnet", arguments)
     };
+    if dotnet.get_args().next().is_some_and(|verb| verb == "build" || verb == "pack") {
+        // The compiler exits before recompiling it or a heap for each core pays off.
+        dotnet.env("DOTNET_TieredCompilation", "0").env("DOTNET_gcServer", "0");
+    }
     for (variable, name) in
         [("DOTNET_CLI_HOME", "home"), ("XDG_DATA_HOME", "data"), ("TMPDIR", "tmp")]
     {
@@ -92,9 +96,7 @@ pub fn dotnet_for_package(root: &Path, arguments: impl Arguments) -> Result<Comm
 fn program(root: &Path, project: &str) -> Result<PathBuf, String> {
     let file = root.join(project);
     // The projects depend on each other, so more MSBuild processes would only add startup time.
-    let mut build = dotnet(root, words!("build --verbosity quiet -maxcpucount:1 {file}"))?;
-    // The compiler exits before recompiling it or a heap for each core pays off.
-    build.env("DOTNET_TieredCompilation", "0").env("DOTNET_gcServer", "0");
+    let build = dotnet(root, words!("build --verbosity quiet -maxcpucount:1 {file}"))?;
     once(project, || run(build))?;
     let name = file.file_stem().unwrap_or_default().to_string_lossy();
     Ok(target(root).join(format!("csharp/bin/{name}/Release/{name}.dll")))
