@@ -36,6 +36,8 @@
     <native.engine>libkimberlite_embedded.so</native.engine>
     <native.system>linux</native.system>
     <native.processor>x86_64</native.processor>
+    <!-- Off where the jar is discarded or repacked: the development libraries have 90 MB. -->
+    <jar.compress>true</jar.compress>
     <error-prone.version>2.42.0</error-prone.version>
     <junit.version>5.14.5</junit.version>
     <jackson-annotations.version>2.21</jackson-annotations.version>
@@ -286,6 +288,11 @@
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
         <version>3.4.2</version>
+        <configuration>
+          <archive>
+            <compress>${jar.compress}</compress>
+          </archive>
+        </configuration>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>

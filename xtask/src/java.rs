@@ -98,7 +98,7 @@ pub fn spark(root: &Path) -> Result<(), String> {
 pub fn lint(root: &Path) -> Result<(), String> {
     // Maven would skip the classes and pages that a failed run left behind.
     files::fresh(package(root).join("target/lint"))?;
-    run(maven(root, PROFILE)?.args(["-Plint", "verify", "-DskipTests"]))
+    run(maven(root, PROFILE)?.args(["-Plint", "verify", "-DskipTests", "-Djar.compress=false"]))
 }
 
 /// Runs the tests at full size and with default JVM options, on the oldest supported and the newest

@@ -21,7 +21,8 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     let (root, here) = (builds.root, builds.here());
     let native = builds.folder(here, Artifact::Jni)?;
     let mut maven = cmd!("mvn --batch-mode --no-transfer-progress -Dnative.folder={native}");
-    run(maven.current_dir(package(root)).args(words!("--quiet package -DskipTests")))?;
+    maven.args(words!("--quiet package -DskipTests -Djar.compress=false"));
+    run(maven.current_dir(package(root)))?;
     let name = |suffix: &str| format!("kimberlite-client-{VERSION}{suffix}.jar");
     let built = package(root).join("target");
     let mut classes = zip_entries::read(&built.join(name("")))
