@@ -1,4 +1,4 @@
-//! The parts of the tests. Within a tier they start in this order, the longest first.
+//! The parts of the tests. Within a tier they start in this order, which keeps the cores busy.
 
 use std::path::Path;
 use std::time::Duration;
@@ -75,8 +75,10 @@ const CARGO: Toolchain = &[need("Cargo", "", || true)];
 const EXCLUSIVE: [Toolchain; 6] = [CARGO, PYTHON, NODE, JAVA, DOTNET, GTEST];
 
 const SDKS: &[Toolchain] = &[CARGO, CPP, PYTHON, GO, NODE, JAVA, DOTNET];
+
+/// Without `CARGO`: packaging needs the lock only at its start, and then keeps just one core busy.
 const PACKAGES: &[Toolchain] =
-    &[CARGO, CPP, PYTHON, GO, NODE, JAVA, DOTNET, RPM, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
+    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, RPM, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
 
 pub static PARTS: &[Part] = {
     use Tier::{Check, Default, Long, Manual};
@@ -104,8 +106,9 @@ pub static PARTS: &[Part] = {
             .needing(SDKS),
         part(Check, "api", "the SDKs' APIs compared with the last release", api::test)
             .needing(&[PYTHON, GO, NODE, JAVA, DOTNET]),
-        part(Check, "compatibility", "programs of the released commits", compatibility::test)
-            .needing(SDKS),
+        // This mostly waits, and needs two toolchains. Started later, it would end up alone.
+        part(Check, "site", "links, and the site in Chromium", site::test)
+            .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
         part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
         part(Check, "console", "the web console in Chromium", |root| console::test(root, false))
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
@@ -120,8 +123,6 @@ pub static PARTS: &[Part] = {
             CPP_LINTERS,
         ]),
         part(Check, "docs", "Rust reference", docs).needing(&[CARGO]),
-        part(Check, "site", "links, and the site in Chromium", site::test)
-            .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
         part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
@@ -145,6 +146,9 @@ pub static PARTS: &[Part] = {
             .needing(&[DOTNET]),
         part(Check, "proofs", "proofs verified by Go's note and tlog", proofs::test)
             .needing(&[CARGO, GO]),
+        // This needs every toolchain, but keeps the cores busy by itself.
+        part(Check, "compatibility", "programs of the released commits", compatibility::test)
+            .needing(SDKS),
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
             .needing(&[GO, SHELLCHECK]),
