@@ -42,6 +42,16 @@ const FIRST: [&str; 2] = ["--test", "wire"];
 const OPTIMIZED: [&str; 5] =
     ["--profile=long", "--test=backup", "--test=engine", "--test=log", "--test=simulation"];
 
+/// These test programs copy simulated disks thousands of times, and measure no resident memory.
+const COPY_DISKS: [&str; 4] = ["backup", "engine", "log", "simulation"];
+
+/// Makes glibc reuse large blocks, instead of returning them and faulting their pages in again.
+const REUSE_MEMORY: [(&str, &str); 3] = [
+    ("MALLOC_MMAP_THRESHOLD_", "33554432"),
+    ("MALLOC_TOP_PAD_", "16777216"),
+    ("MALLOC_TRIM_THRESHOLD_", "268435456"),
+];
+
 /// This test is for users of plain `cargo test`; the part `c` runs the same programs.
 const C_TESTS: &str = "c_tests_pass";
 
@@ -151,6 +161,9 @@ pub fn compile(
             command.env("PROPTEST_RNG_SEED", seed);
             let target = &message["target"];
             let kind = if target["kind"][0] == "test" { target["name"].as_str() } else { None };
+            if kind.is_some_and(|name| COPY_DISKS.contains(&name)) {
+                command.envs(REUSE_MEMORY);
+            }
             let package = package.file_name().unwrap_or_default().display();
             let name = format!("{package}/{}", kind.unwrap_or("src"));
             let slow_tests = slow::find(target["src_path"].as_str().unwrap_or_default().as_ref())?;
