@@ -316,7 +316,8 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     let examples = examples(tree, "typescript", ".ts")?.distinct;
     let tests = folder.join("sdks/typescript/test");
     let named = |end| Vec::from_iter(suite.files.iter().map(|n| tests.join(format!("{n}{end}"))));
-    let mut tsc = node(words!("{sdk}/node_modules/typescript/bin/tsc --strict --skipLibCheck"));
+    let mut tsc = node(words!("--no-opt {sdk}/node_modules/typescript/bin/tsc"));
+    tsc.args(words!("--strict --skipLibCheck"));
     tsc.args(words!("--exactOptionalPropertyTypes --noUncheckedIndexedAccess --module nodenext"));
     tsc.args(words!("--target es2022 --lib es2022,esnext.disposable --types node"));
     tsc.args(words!("--typeRoots {sdk}/node_modules/@types"));
