@@ -303,6 +303,26 @@ fn open_intervals_are_searched() {
     assert!(matches == 196 && pairs <= 250, "{matches} of {pairs}");
 }
 
+/// One long interval does not make probes read the short ones after it, in memory or in a file.
+#[test]
+fn long_intervals_are_skipped_over() {
+    let directory = tempfile::tempdir().unwrap();
+    let temporary = Some(TemporarySpace::new(directory.path(), 1 << 30));
+    let spilling = QueryLimits { memory_bytes: 1 << 20, temporary, ..without_timeout() };
+    for limits in [without_timeout(), spilling] {
+        let tables = [("t", 1_500), ("meter", 2)].map(|(t, n)| stream(t, n, |_| "'k':1".into()));
+        let snapshot = FakeSnapshot::of(tables.into());
+        let sql = "SELECT count(b.wide) FROM t a LEFT JOIN (SELECT id, data ->> 'k' AS k, \
+            zeroblob(500 + id % 2) AS wide, CAST(id + 0 AS INTEGER) AS since, \
+            CAST(iif(id = 0, 9999, id) AS INTEGER) AS until FROM t) b ON b.k = a.data ->> 'k' \
+            AND (SELECT min(data ->> 'k') FROM meter WHERE typeof(b.id) <> text) \
+            AND b.since <= a.id AND a.id <= b.until";
+        let count = query_within(&snapshot, sql, &[], &limits);
+        assert_eq!(count, Ok(vec![vec![Value::Int64(2_999)]]));
+        assert_eq!(snapshot.tables[1].loaded_blocks() / 2, 2_999);
+    }
+}
+
 /// A plan says when it compares all pairs of two large tables.
 #[test]
 fn quadratic_plans_are_explained() {

@@ -11,6 +11,7 @@ mod current_event;
 mod current_query;
 mod fields;
 mod footprint;
+mod interval_ends;
 mod join_feedback;
 mod lookups;
 mod query_state;

@@ -8,6 +8,7 @@ use kimberlite_sql::{Scalar, SortType};
 use kimberlite_wire::Error;
 
 use super::fields::{Field, values};
+use super::interval_ends::IntervalEnds;
 use super::sorted_file::{SortedFile, take_row};
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::TemporaryFile;
@@ -54,8 +55,8 @@ pub(crate) struct RowIndex {
     order: Vec<u32>,
     /// Where each bucket ends in `order`.
     buckets: Vec<u32>,
-    /// For intervals, the latest end among each row of `order` and the earlier ones with its hash.
-    reach: Vec<i64>,
+    /// For intervals, the ends of the rows in `order`, or of the file's pages.
+    ends: IntervalEnds,
     /// If there is a file, a finished index has all its rows there.
     file: Option<SortedFile>,
     pub(crate) charged_bytes: usize,
@@ -82,8 +83,10 @@ impl RowIndex {
         let (hash, key_at) = (key.key(), fields.len());
         // Most integers are their own hash, and are not stored again.
         Field::Value(Some(key).filter(|key| *key != Scalar::Integer(hash))).encode(fields);
-        let length = HEADER_BYTES + SLOT_BYTES + fields.len();
-        while self.bytes.len() + self.count * SLOT_BYTES + length > self.charged_bytes {
+        let has_ends = self.row_order == RowOrder::Intervals;
+        let slot_bytes = SLOT_BYTES + if has_ends { IntervalEnds::ENTRY_BYTES } else { 0 };
+        let length = HEADER_BYTES + slot_bytes + fields.len();
+        while self.bytes.len() + self.count * slot_bytes + length > self.charged_bytes {
             let more = length.max(self.charged_bytes / 8).max(MIN_GROWTH_BYTES);
             let may_grow = self.charged_bytes < MAX_MEMORY_BYTES;
             let share = account.limit_bytes() / if self.is_optional { 3 } else { 2 };
@@ -107,7 +110,7 @@ impl RowIndex {
             }
             self.charged_bytes += more;
             self.bytes
-                .reserve_exact(self.charged_bytes - self.count * SLOT_BYTES - self.bytes.len());
+                .reserve_exact(self.charged_bytes - self.count * slot_bytes - self.bytes.len());
         }
         self.bytes.extend_from_slice(&hash.to_le_bytes());
         self.bytes.extend_from_slice(&(fields.len() as u32).to_le_bytes());
@@ -166,7 +169,11 @@ impl RowIndex {
         self.bytes.shrink_to_fit();
         if let Some(file) = &mut self.file {
             account.release(std::mem::take(&mut self.charged_bytes));
-            return file.merge(check);
+            file.merge(check)?;
+            if self.row_order == RowOrder::Intervals {
+                self.ends = IntervalEnds::new(file.page_maxima(interval_end, check)?);
+            }
+            return Ok(());
         }
         let (mut buckets, mut order) = (vec![0; self.count + NEIGHBORS], vec![0; self.count]);
         self.offsets().for_each(|offset| buckets[self.bucket(self.row(offset).0)] += 1);
@@ -184,21 +191,9 @@ impl RowIndex {
             }
         }
         (self.buckets, self.order) = (buckets, order);
-        let reach_bytes = self.count * size_of::<i64>();
-        if self.row_order == RowOrder::Intervals
-            && account.charge_below(reach_bytes, account.limit_bytes() / 8 * 5)
-        {
-            self.charged_bytes += reach_bytes;
-            let reach = self.order.iter().scan((0, i64::MIN), |latest, offset| {
-                let (hash, fields) = self.row(*offset);
-                let earlier = if latest.0 == hash { latest.1 } else { i64::MIN };
-                // An interval without a start contains nothing.
-                let has_start = values(fields).nth(1).flatten().is_some();
-                *latest =
-                    (hash, if has_start { earlier.max(position(fields, 1)) } else { earlier });
-                Some(latest.1)
-            });
-            self.reach = reach.collect();
+        if self.row_order == RowOrder::Intervals {
+            let ends = self.order.iter().map(|offset| interval_end(self.row(*offset).1));
+            self.ends = IntervalEnds::new(ends.collect());
         }
         Ok(())
     }
@@ -222,6 +217,11 @@ fn position(row: &[u8], field: usize) -> i64 {
     position.unwrap_or(i64::MIN)
 }
 
+/// The position of an interval's end. One without a start contains nothing.
+fn interval_end(row: &[u8]) -> i64 {
+    if values(row).nth(1).flatten().is_some() { position(row, 1) } else { i64::MIN }
+}
+
 /// A position in a finished [`RowIndex`].
 #[derive(Default)]
 pub(crate) struct RowCursor {
@@ -230,6 +230,8 @@ pub(crate) struct RowCursor {
     backwards: bool,
     /// The wanted key, encoded; empty for all rows.
     probe: Vec<u8>,
+    /// Intervals that end before this are not wanted.
+    min_end: Option<i64>,
     /// The wanted sort keys, and the file's pages that remain to be searched for them.
     keys: (i128, i128),
     pages: Range<usize>,
@@ -245,6 +247,7 @@ impl RowCursor {
         (self.rows, self.keys, self.backwards) = (0..index.count, (i128::MIN, i128::MAX), false);
         self.pages = index.file.as_ref().map_or(0..0, |f| f.pages_with(i128::MIN..=i128::MAX));
         self.probe.clear();
+        self.min_end = None;
     }
 
     /// Selects the rows with a key, but may skip those whose first field is outside `firsts`, and
@@ -259,6 +262,7 @@ impl RowCursor {
         let hash = key.key();
         let (low, high) = (sort_key(hash, *firsts.start()), sort_key(hash, *firsts.end()));
         (self.rows, self.keys, self.backwards) = (0..0, (low, high), backwards);
+        self.min_end = (index.row_order == RowOrder::Intervals).then_some(min_end);
         self.probe.clear();
         Field::Value(Some(key)).encode(&mut self.probe);
         if let Some(file) = &index.file {
@@ -275,15 +279,21 @@ impl RowCursor {
             let rows = &index.order[self.rows.clone()];
             self.rows = start + rows.partition_point(|at| index.sort_key_at(*at) < low)
                 ..start + rows.partition_point(|at| index.sort_key_at(*at) <= high);
-            let reach = index.reach.get(self.rows.clone()).unwrap_or_default();
-            self.rows.start += reach.partition_point(|end| *end < min_end);
         }
         self.skip_others(index);
     }
 
     fn skip_others(&mut self, index: &RowIndex) {
-        while !self.rows.is_empty() && !self.probe.is_empty() {
-            if self.stored(index).0 == (self.keys.0 >> 64) as i64
+        while !self.probe.is_empty() {
+            if index.file.is_none() {
+                self.rows.start = self.first_reaching(index, &self.rows);
+            }
+            if self.rows.is_empty() {
+                return;
+            }
+            let (hash, row) = self.stored(index);
+            if hash == (self.keys.0 >> 64) as i64
+                && self.min_end.is_none_or(|min_end| interval_end(row) >= min_end)
                 && let Some(Some(probe)) = values(&self.probe).next()
                 && let key = self.key(index)
                 && (key == probe || key.compare(probe).is_eq())
@@ -294,15 +304,21 @@ impl RowCursor {
         }
     }
 
+    /// The first of these rows or pages that may have a wanted interval, or their end.
+    #[inline]
+    fn first_reaching(&self, index: &RowIndex, range: &Range<usize>) -> usize {
+        self.min_end.map_or(range.start, |end| index.ends.next(range.start, end).min(range.end))
+    }
+
     pub(crate) fn clear(&mut self) {
         (self.rows, self.pages) = (0..0, 0..0);
     }
 
     /// Reads the file's next page once the current rows are used up.
     pub(crate) fn refill(&mut self, index: &RowIndex) -> Result<(), Error> {
-        while let Some(file) = index.file.as_ref().filter(|_| self.rows.is_empty())
-            && let Some(number) = take(&mut self.pages, self.backwards)
-        {
+        while let Some(file) = index.file.as_ref().filter(|_| self.rows.is_empty()) {
+            self.pages.start = self.first_reaching(index, &self.pages);
+            let Some(number) = take(&mut self.pages, self.backwards) else { break };
             if self.page_number != Some(number) {
                 (self.page, self.page_number) = (file.read_page(number)?, Some(number));
                 self.page_rows.clear();

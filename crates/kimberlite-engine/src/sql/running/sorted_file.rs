@@ -132,6 +132,19 @@ impl SortedFile {
         self.read(&self.pages[number])
     }
 
+    /// For each merged page, the largest `value` of its rows.
+    pub(super) fn page_maxima(
+        &self,
+        value: fn(&[u8]) -> i64,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<Vec<i64>, Error> {
+        let maximum = |page| {
+            check()?;
+            Ok(rows(&self.read(page)?).map(|(_, row)| value(row)).fold(i64::MIN, i64::max))
+        };
+        self.pages.iter().map(maximum).collect()
+    }
+
     /// Whether a merged row with one of these keys passes a test.
     pub(super) fn any(
         &self,
