@@ -20,6 +20,9 @@ pub trait Catalog: Send {
     /// The approximate number of rows of a table that [`Catalog::schema`] has found.
     fn rows(&self, table: &str) -> u64;
 
+    /// Whether reads of that table may be audited, so that lookups by subject never become a scan.
+    fn is_audited(&self, table: &str) -> bool;
+
     /// How well that table finds rows by a column. Both names are in lower case.
     fn index(&self, table: &str, column: &str) -> Index;
 

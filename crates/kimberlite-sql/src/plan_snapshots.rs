@@ -22,6 +22,10 @@ impl Catalog for Streams {
         10_u64.pow(table.len() as u32)
     }
 
+    fn is_audited(&self, _: &str) -> bool {
+        false
+    }
+
     fn index(&self, _: &str, column: &str) -> Index {
         match column {
             "id" => Index::Unique,

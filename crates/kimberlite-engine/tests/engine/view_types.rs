@@ -268,7 +268,7 @@ fn declarations_give_the_notation() {
             "631152000000|1769731200|20260131|0",
             "1990-01-01,2026-01-30,2026-01-31,1970-01-01",
         ),
-        ("date or null", "864000000|31536000|'never'", "1997-05-19,1971-01-01,-"),
+        ("date or null", "864086400|31536000|'never'", "1997-05-20,1971-01-01,-"),
         ("date unit days zone '-05:00'", "5538|'2191'|-1", "1985-03-01,1976-01-01,1969-12-31"),
         ("date unit ms", "5097600000|'2026-01-31'", "1970-03-01,2026-01-31"),
         ("date format 'mdy'", "'01/02/2026'", "2026-01-02"),
@@ -282,7 +282,10 @@ fn declarations_give_the_notation() {
         declare(&admin, values, declaration);
         assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected, "{declaration}");
     }
-    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5"] {
+    // 1970-01-15 in milliseconds, in UTC and in Chicago, and in the two smaller units.
+    let near_1970 = ["1209600000", "1231200000", "1209600000000", "1209600000000000", "-86400000"];
+    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5"].iter().chain(&near_1970)
+    {
         for declaration in ["date", "date or null"] {
             declare(&admin, value, declaration);
             let error = admin.query("SELECT a FROM v").unwrap_err();
@@ -305,6 +308,19 @@ fn declarations_give_the_notation() {
     }
 }
 
+/// `->>` returns a JSON boolean as 1 or 0, which every numeric type accepts alike.
+#[test]
+fn booleans_are_numbers() {
+    let admin = root(&memory());
+    admin.append(admin.stream("flags"), &[br#"{"a": true}"#, br#"{"a": false}"#]).unwrap();
+    for (declared, expected) in [("integer", "1,0"), ("decimal(3, 1)", "1.0,0.0")] {
+        admin
+            .set_view("v", "SELECT data ->> 'a' AS a FROM flags", &format!("a {declared}"))
+            .unwrap();
+        assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected);
+    }
+}
+
 /// A text column keeps the digits of a JSON number, also through a subquery and in a condition.
 #[test]
 fn text_keeps_the_digits_of_numbers() {
@@ -324,6 +340,29 @@ fn text_keeps_the_digits_of_numbers() {
         .set_view("v", "SELECT id, data ->> 'dx' COLLATE NOCASE AS dx FROM codes", "dx text")
         .unwrap();
     assert_eq!(run(&admin, "SELECT id FROM v WHERE dx IN ('v58.6', '250.10')", &[]), ["0", "2"]);
+}
+
+/// The plan of a join of PHI by subject and a range says how to avoid reading all pairs of a
+/// subject's events, and following that advice keeps the result.
+#[test]
+fn joins_of_phi_by_subject_are_explained() {
+    let admin = root(&memory());
+    for (name, class) in [("phi", DataClass::Phi), ("other", DataClass::NonPhi)] {
+        let stream = admin.create_stream(name, class).unwrap().stream_id;
+        let events = EventBatch::from_events((0..40).map(|_| NewEvent::new("{}").subject("p7")));
+        admin.append_with(stream, ANY, &events.unwrap(), NO_KEY).unwrap();
+    }
+    for (table, on, pairs, is_quadratic) in [
+        ("phi", "b.subject = a.subject AND b.id < a.id", "780", true),
+        ("phi", "+b.subject = +a.subject AND b.id < a.id", "780", false),
+        ("phi", "b.subject = a.subject", "1600", false),
+        ("other", "b.subject = a.subject AND b.id < a.id", "780", false),
+    ] {
+        let sql = format!("SELECT count(*) FROM {table} a JOIN {table} b ON {on}");
+        assert_eq!(run(&admin, &sql, &[]), [pairs]);
+        let plan = run(&admin, &format!("EXPLAIN QUERY PLAN {sql}"), &[]).join("\n");
+        assert_eq!(plan.contains("QUADRATIC"), is_quadratic, "{sql}: {plan}");
+    }
 }
 
 /// Days and months follow a zone's clock changes. Windows has no time zone database.

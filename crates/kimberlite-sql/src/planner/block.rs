@@ -35,6 +35,8 @@ pub(crate) struct Estimate {
     pub(crate) has_few_rows: bool,
     /// Whether it has a join in a fixed order, which SQLite cannot combine with other tables well.
     pub(crate) is_ordered: bool,
+    /// See [`Catalog::is_audited`](crate::Catalog::is_audited).
+    pub(crate) is_audited: bool,
     /// Whether it calls `random` or `randomblob`.
     pub(crate) is_volatile: bool,
     /// Whether it only computes columns from each row of one table.

@@ -139,6 +139,7 @@ impl<'a> Graph<'a> {
             all.read = all.read.max(estimate.read);
             all.is_materialized |= estimate.is_materialized;
             all.is_ordered |= estimate.is_ordered;
+            all.is_audited |= estimate.is_audited;
             all.is_volatile |= estimate.is_volatile;
             all.is_projection = estimate.is_projection;
             all.has_few_rows = estimate.has_few_rows && self.nodes.len() == 1;

@@ -40,6 +40,12 @@ impl Step<'_> {
         let [only] = self.keys[..] else { return None };
         only.replaces.filter(|_| self.is_lookup && self.alternatives.is_none())
     }
+
+    /// Whether it uses its table's own index, although a lookup could use more conditions.
+    fn has_avoidable_index(&self) -> bool {
+        let has_more = self.keys.len() + self.bounds.len() > 1 || !self.avoidable_keys.is_empty();
+        !self.is_lookup && !self.keys.is_empty() && has_more
+    }
 }
 
 /// The numbers of cross products and of crowded keys, and then the work for everything else.
@@ -87,10 +93,7 @@ pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
     for step in steps[..cycle_end].iter_mut().filter(|step| !step.is_crowded) {
         step.avoidable_keys = step.keys.iter().map(|key| key.id).collect();
     }
-    let has_avoidable_index = steps.iter().any(|step| {
-        let has_more = step.keys.len() + step.bounds.len() > 1 || !step.avoidable_keys.is_empty();
-        !step.is_lookup && !step.keys.is_empty() && has_more
-    });
+    let has_avoidable_index = steps.iter().any(Step::has_avoidable_index);
     let warnings = steps.iter().filter_map(|step| warning(graph, step, alias(step))).collect();
     let is_ordered = graph.estimate().is_ordered || steps.iter().any(|step| step.is_crowded);
     match steps.iter().any(|step| step.is_connected && (step.is_lookup || is_ordered)) {
@@ -122,6 +125,12 @@ fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
         ));
     }
     let is_unique = step.keys.iter().any(|key| key.index == Index::Unique);
+    if step.has_avoidable_index() && node.estimate.is_audited && !is_unique {
+        return Some(format!(
+            "QUADRATIC if many rows of {alias} share a subject or type: PHI is searched by that \
+             alone, so that no others are audited as read; compare +subject or +type to scan it once"
+        ));
+    }
     (node.unsorted_ranges & step.placed != 0 && !step.keys.is_empty() && !is_unique).then(|| {
         format!(
             "QUADRATIC if many rows of {alias} share a key: a range narrows them only on a column \

@@ -119,6 +119,7 @@ impl<'a> Rewriter<'a> {
                 (&mut planned.estimate, self.plan_arm(arm, usage, &mut Vec::new())?.estimate);
             (all.read, all.kept) = (all.read + other.read, all.kept + other.kept);
             all.is_ordered |= other.is_ordered;
+            all.is_audited |= other.is_audited;
             all.is_volatile |= other.is_volatile;
             all.is_materialized |= other.is_materialized || !keeps_duplicates;
             all.is_projection = false;

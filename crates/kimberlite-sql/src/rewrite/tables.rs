@@ -47,8 +47,14 @@ impl<'a> Rewriter<'a> {
             return Err(unknown_table(&qualified, name.at));
         };
         let rows = self.catalog.rows(&name.text) as f64;
-        let estimate =
-            Estimate { read: rows, kept: rows, is_projection: true, ..Estimate::default() };
+        let is_audited = self.catalog.is_audited(&name.text);
+        let estimate = Estimate {
+            read: rows,
+            kept: rows,
+            is_audited,
+            is_projection: true,
+            ..Estimate::default()
+        };
         let columns = self.schema_columns(&name.text, schema);
         Ok(Relation { sql, columns, estimate, ..Relation::default() })
     }

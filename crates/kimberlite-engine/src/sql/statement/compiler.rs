@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use kimberlite_sql::{Catalog, Index, JoinKey, Plan, ViewDefinition, not_allowed};
-use kimberlite_wire::{Error, ErrorCode, Value};
+use kimberlite_wire::{DataClass, Error, ErrorCode, Value};
 
 use super::authorizer::refuse_table;
 use super::bound_stream::BoundStream;
@@ -153,6 +153,11 @@ impl Catalog for Compiler<'_> {
             ACCESS_TABLE => 1 << 40,
             _ => self.stream(table).map_or(0, |s| s.count().saturating_sub(s.first_id())),
         }
+    }
+
+    fn is_audited(&self, table: &str) -> bool {
+        table.eq_ignore_ascii_case(ALL_EVENTS)
+            || self.stream(table).is_some_and(|stream| stream.data_class() == DataClass::Phi)
     }
 
     fn index(&self, table: &str, column: &str) -> Index {
