@@ -1349,8 +1349,8 @@ typedef struct {
   size_t traceparent_len;
   /**
    * Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
-   * position. Pass that of the first page from which the new events are derived. Servers before
-   * protocol version 4 do not check it.
+   * position. Pass that of the first page from which the new events are derived. With a server
+   * before protocol version 4, the append fails with KMB_ERR_VERSION_MISMATCH.
    */
   uint64_t read_position;
   /**

@@ -45,6 +45,7 @@ const UNRESOLVED: StreamId = StreamId(0);
 pub struct Client {
     pub(crate) backend: Arc<Backend>,
     leases: Arc<Leases>,
+    has_audited_queries: bool,
 }
 
 impl fmt::Debug for Client {
@@ -64,7 +65,7 @@ impl Client {
     /// Like [`Client::connect`], with additional options such as a token file.
     pub async fn connect_with(config: Config, options: ConnectOptions) -> Result<Client, Error> {
         let backend = Arc::new(Backend::open(config, options).await?);
-        Ok(Client { backend, leases: Arc::default() })
+        Ok(Client { backend, leases: Arc::default(), has_audited_queries: false })
     }
 
     /// A client whose requests an executor handles. It is for the server's HTTP API.
@@ -72,7 +73,7 @@ impl Client {
     #[doc(hidden)]
     pub fn direct(executor: Arc<dyn crate::Executor>, tenant_id: u64, log_id: [u8; 16]) -> Client {
         let backend = Arc::new(Backend::direct(executor, tenant_id, log_id));
-        Client { backend, leases: Arc::default() }
+        Client { backend, leases: Arc::default(), has_audited_queries: false }
     }
 
     /// The same client on behalf of a person, whose name and purpose are recorded with what it
@@ -81,7 +82,14 @@ impl Client {
     pub fn acting_for(&self, user: &str, purpose: &str) -> Result<Client, Error> {
         let actor = Actor { user: user.to_string(), purpose: purpose.to_string() };
         let backend = Arc::new(self.backend.acting_for(actor)?);
-        Ok(Client { backend, leases: Arc::clone(&self.leases) })
+        Ok(Client { backend, ..self.clone() })
+    }
+
+    /// The same client, whose queries are audited whatever they read, and write nothing else. It is
+    /// for the MCP server.
+    #[doc(hidden)]
+    pub fn with_audited_queries(&self) -> Client {
+        Client { has_audited_queries: true, ..self.clone() }
     }
 
     /// The identity of the database.
@@ -445,7 +453,7 @@ impl Client {
         at: At,
         options: &CallOptions,
     ) -> Result<QueryResult, Error> {
-        let request = query_request(sql, params, at, options);
+        let request = self.query_request(sql, params, at, options);
         QueryResult::from_answer(self.backend.call(request, Bytes::new(), options, None).await?)
     }
 
@@ -461,7 +469,7 @@ impl Client {
         at: At,
         options: &CallOptions,
     ) -> Result<RowCursor, Error> {
-        RowCursor::open(&self.backend, query_request(sql, params, at, options), options).await
+        RowCursor::open(&self.backend, self.query_request(sql, params, at, options), options).await
     }
 
     /// Lets the database verify a stream's hash chain. Logs a warning for each cluster member that
@@ -740,18 +748,25 @@ impl Client {
     ) -> Result<Response, Error> {
         Ok(self.backend.call(request, Bytes::new(), options, None).await?.body)
     }
-}
 
-fn query_request(sql: &str, params: &[Value], at: At, options: &CallOptions) -> Request {
-    let (at_kind, at) = at.parts();
-    Request::Query(QueryRequest {
-        sql: sql.to_string(),
-        params: params.to_vec(),
-        at_kind: at_kind.number(),
-        at,
-        min_position: options.min_position,
-        stale: options.stale,
-    })
+    fn query_request(
+        &self,
+        sql: &str,
+        params: &[Value],
+        at: At,
+        options: &CallOptions,
+    ) -> Tagged<Request> {
+        let (at_kind, at) = at.parts();
+        let request = Request::Query(QueryRequest {
+            sql: sql.to_string(),
+            params: params.to_vec(),
+            at_kind: at_kind.number(),
+            at,
+            min_position: options.min_position,
+            stale: options.stale,
+        });
+        Tagged::from(request).with(tag::AUDITED_READ_ONLY, self.has_audited_queries)
+    }
 }
 
 fn no_stream() -> Error {

@@ -588,6 +588,8 @@ pub mod tag {
     pub const SKIPS_BLOCKING: Tag<bool> = Tag::new(25, true);
     /// In a PHI stream, stores each event in its own block, unless a policy sets `pack_blocks`.
     pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
+    /// The query is audited whatever it reads, and cannot record an attestation.
+    pub const AUDITED_READ_ONLY: Tag<bool> = Tag::new(27, true);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -746,5 +748,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::SEPARATE_BLOCKS.number,
         requests: &[Operation::Append],
         is_valid: |bytes| is_valid(tag::SEPARATE_BLOCKS, bytes),
+    },
+    TaggedField {
+        name: "audited_read_only",
+        number: tag::AUDITED_READ_ONLY.number,
+        requests: &[Operation::Query],
+        is_valid: |bytes| is_valid(tag::AUDITED_READ_ONLY, bytes),
     },
 ];

@@ -143,8 +143,8 @@ export interface AppendOptions extends WriteOptions {
   createStream?: DataClass | undefined;
   /**
    * Fails the append with {@link RemovedError} if any of the stream's events were erased after this
-   * position. Pass that of the first page from which the new events are derived. Servers before
-   * protocol version 4 do not check it.
+   * position. Pass that of the first page from which the new events are derived. With a server
+   * before protocol version 4, the append fails with {@link VersionMismatchError}.
    */
   readPosition?: number | bigint | undefined;
   /**

@@ -8,7 +8,6 @@ mod tools;
 use std::time::Duration;
 
 use kimberlite::Client;
-use kimberlite_server::LogOutput;
 
 use self::tools::Tools;
 use crate::connect::{ConnectionOptions, DatabaseMode};
@@ -38,7 +37,7 @@ pub(crate) struct Args {
 
 /// Serves until standard input closes.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    let (person, purpose) = args.connection.actor()?.ok_or_else(|| {
+    let (_, purpose) = args.connection.actor()?.ok_or_else(|| {
         Failure::usage("an assistant must act for a person")
             .hint("name one with --acting-for USER or KIMBERLITE_ACTING_FOR")
     })?;
@@ -50,19 +49,14 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         "" => PURPOSE_PREFIX.to_string(),
         stated => format!("{PURPOSE_PREFIX}: {stated}"),
     };
-    let connection =
-        ConnectionOptions { purpose: Some(purpose.clone()), ..args.connection.clone() };
+    let connection = ConnectionOptions { purpose: Some(purpose), ..args.connection.clone() };
     let timeout = Duration::from_millis(connection.timeout_ms);
-    // An application that never reads standard error must not block the calls.
-    let log = LogOutput::stderr()?;
-    let serve = async |client: Client| {
-        let (allow_phi, log) = (args.allow_phi, log.clone());
-        let tools = Tools { client, allow_phi, timeout, person, purpose, log };
+    let serve = async |unaudited: Client| {
+        let client = unaudited.as_core().with_audited_queries().into();
+        let tools = Tools { client, unaudited, allow_phi: args.allow_phi, timeout };
         tools.check_token().await?;
         protocol::serve(tools).await
     };
     let work = async |client: Client| signals.interruptible(serve(client)).await;
-    let outcome = connection.with_client(DatabaseMode::MustExist, signals, work).await;
-    log.finish(Duration::from_secs(1));
-    outcome
+    connection.with_client(DatabaseMode::MustExist, signals, work).await
 }

@@ -87,7 +87,7 @@ impl Table {
 }
 
 /// Escapes the characters that could control a terminal or reorder text.
-pub(super) fn encode(json: &Json) -> String {
+fn encode(json: &Json) -> String {
     escape::json(&json.to_string())
 }
 

@@ -1,14 +1,12 @@
 //! Runs the tools. Each consists only of queries.
 
-use std::io::Write;
 use std::time::Duration;
 
 use kimberlite::{At, CallOptions, Client, Value};
-use kimberlite_server::LogOutput;
 use serde_json::{Value as Json, json};
 
 use super::catalog::{Call, notice};
-use super::table::{MAX_VALUE_BYTES, Table, encode, parameter};
+use super::table::{MAX_VALUE_BYTES, Table, parameter};
 use crate::failure::{CliResult, Failure, exit};
 use crate::reports::{ACCESSES_SQL, bind_subjects};
 use crate::statements::{field_hint, json_fields, quoted};
@@ -30,16 +28,13 @@ const TIMELINE_SQL: &str = "SELECT stream, id, position, \
 const PHI_STREAMS_SQL: &str =
     "SELECT 1 FROM _streams WHERE data_class NOT IN ('NonPHI', 'Deidentified') LIMIT 1";
 
-const ATTESTING_VIEWS_SQL: &str = "SELECT 1 FROM _views WHERE instr(lower(sql), '_attestations')";
-
 pub(super) struct Tools {
-    /// It acts for the person, with the purpose.
+    /// It acts for the person, with the purpose. Each of its queries is audited.
     pub(super) client: Client,
+    /// The same without the audit, for queries that only check permissions or describe columns.
+    pub(super) unaudited: Client,
     pub(super) allow_phi: bool,
     pub(super) timeout: Duration,
-    pub(super) person: String,
-    pub(super) purpose: String,
-    pub(super) log: LogOutput,
 }
 
 impl Tools {
@@ -52,7 +47,7 @@ impl Tools {
         let allowed = self.client.as_core().describe_permissions().await?;
         if allowed.has_grants
             && !allowed.may_read_audit
-            && self.client.query(PHI_STREAMS_SQL, ()).await?.row_count() == 0
+            && self.unaudited.query(PHI_STREAMS_SQL, ()).await?.row_count() == 0
         {
             return Ok(());
         }
@@ -64,12 +59,6 @@ impl Tools {
 
     /// Returns the text of the result or of the error.
     pub(super) async fn call(&self, name: &str, arguments: &Json) -> Result<String, String> {
-        // The database does not audit reads of other streams than PHI. A statement about PHI may
-        // name a patient, and this log is beyond erasure.
-        let sql = arguments["sql"].as_str().filter(|_| !self.allow_phi);
-        let (person, purpose) = (&self.person, &self.purpose);
-        let line = json!({"tool": name, "acting_for": person, "purpose": purpose, "sql": sql});
-        let _ = self.log.clone().write_all((encode(&line) + "\n").as_bytes());
         let call = serde_json::from_value(json!({"name": name, "arguments": arguments}));
         let checked = async {
             let call = call.map_err(|e| Failure::usage(format!("invalid arguments: {e}")))?;
@@ -97,37 +86,13 @@ impl Tools {
             Call::Query { sql, params, at_time, at_position } => {
                 let params = params.iter().flatten().map(parameter);
                 let params = params.collect::<CliResult<Vec<_>>>()?;
-                let at = self.moment(&sql, at_time, at_position).await?;
-                self.query(&sql, &params, at).await
+                self.query(&sql, &params, moment(at_time, at_position)?).await
             }
             Call::SubjectTimeline { subject, skip } => {
                 self.page(TIMELINE_SQL, &[&subject], skip).await
             }
             Call::SubjectAccessReport { subject, skip } => {
                 self.page(ACCESSES_SQL, &[&subject], skip).await
-            }
-        }
-    }
-
-    async fn moment(
-        &self,
-        sql: &str,
-        time: Option<String>,
-        position: Option<u64>,
-    ) -> CliResult<At> {
-        match (time, position) {
-            (Some(_), Some(_)) => Err(Failure::usage("pass either at_time or at_position")),
-            (Some(time), None) => {
-                time::parse_inclusive(&time).map(At::TimestampNs).map_err(Failure::usage)
-            }
-            (None, Some(position)) => Ok(At::Position(position)),
-            // A lookup in `_attestations` writes a record, which the database rejects in a query as
-            // of a position.
-            (None, None) => {
-                let views = self.client.query(ATTESTING_VIEWS_SQL, ()).await?;
-                let may_attest =
-                    views.row_count() > 0 || sql.to_ascii_lowercase().contains("_attestations");
-                Ok(if may_attest { At::Position(views.position()) } else { At::Now })
             }
         }
     }
@@ -171,12 +136,22 @@ impl Tools {
         for mut row in rows {
             let sql = format!("DESCRIBE SELECT * FROM {}", quoted(row[0].as_str().unwrap_or("")));
             // A view whose stream was deleted has no columns.
-            let columns = self.client.query_as::<(String, Option<String>)>(&sql, ()).await;
+            let columns = self.unaudited.query_as::<(String, Option<String>)>(&sql, ()).await;
             row.push(json!(columns.ok()));
             if !table.push(row)? {
                 break;
             }
         }
         Ok(table)
+    }
+}
+
+fn moment(time: Option<String>, position: Option<u64>) -> CliResult<At> {
+    match (time, position) {
+        (Some(_), Some(_)) => Err(Failure::usage("pass either at_time or at_position")),
+        (Some(time), None) => {
+            time::parse_inclusive(&time).map(At::TimestampNs).map_err(Failure::usage)
+        }
+        (None, position) => Ok(position.map_or(At::Now, At::Position)),
     }
 }

@@ -207,6 +207,38 @@ fn reads_are_audited_and_erasure_applies() {
     rejected(assistant.call("query", json!({"sql": sql, "at_time": "2001-01-01"})), "not exist");
 }
 
+/// Each call without PHI is in the trail before its result arrives, without its parameters. Such
+/// records are no accesses in the report, and other callers' queries of the same data have none.
+#[test]
+fn every_call_is_audited() {
+    let (_server, home) = clinic("reader", WITHOUT_PHI);
+    let mut assistant = Assistant::start(&home, "--token own");
+    let logged = "FROM _audit WHERE event = 'query_logged'";
+    let count = || rows(&home, &format!("SELECT id {logged}")).len();
+    rows(&home, "SELECT * FROM prices");
+    assert_eq!(count(), 0);
+    let sql = "SELECT cost FROM costs WHERE ? <> ''";
+    for (tool, arguments) in [
+        ("query", json!({"sql": sql, "params": ["private"]})),
+        ("query", json!({"sql": "SELECT count(*) FROM prices"})),
+        ("list_streams", json!({})),
+        ("list_views", json!({})),
+        ("subject_timeline", json!({"subject": "p7"})),
+    ] {
+        let before = count();
+        assistant.call(tool, arguments).unwrap();
+        assert!(count() > before, "{tool}");
+    }
+    let columns = "principal, acting_for, purpose, operation, stream, sql, rows";
+    let expected = json!({
+        "principal": "own", "acting_for": "dr-lee", "purpose": "AI assistant",
+        "operation": "query", "stream": "prices", "sql": sql, "rows": 1,
+    });
+    assert_eq!(rows(&home, &format!("SELECT {columns} {logged} LIMIT 1")), [expected]);
+    assert!(rows(&home, &format!("SELECT id {logged} AND instr(text, 'private')")).is_empty());
+    assert!(rows(&home, "SELECT id FROM _access WHERE acting_for = 'dr-lee'").is_empty());
+}
+
 /// Even an admin's token writes nothing, not even the attestation that a query can record.
 #[test]
 fn nothing_is_written() {
@@ -312,7 +344,5 @@ fn malformed_messages_are_survived() {
     );
     drop(assistant.child.stdin.take());
     let log = io::read_to_string(assistant.child.stderr.take().unwrap()).unwrap();
-    let line =
-        r#"{"acting_for":"dr-lee","purpose":"AI assistant","sql":"SELECT ?","tool":"query"}"#;
-    assert!(log.contains(line) && !log.contains("private"), "{log}");
+    assert!(log.contains("DEBUG") && !log.contains("private"), "{log}");
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_wire::{Column, Error, ErrorCode, Request};
+use kimberlite_wire::{Column, Error, ErrorCode, Request, Tagged};
 
 use super::result::QueryResult;
 use super::row::find_column;
@@ -29,10 +29,10 @@ pub struct RowCursor {
 impl RowCursor {
     pub(crate) async fn open(
         backend: &Arc<Backend>,
-        request: Request,
+        request: Tagged<Request>,
         options: &CallOptions,
     ) -> Result<RowCursor, Error> {
-        let (opened, response) = backend.stream(request.into(), options).await?;
+        let (opened, response) = backend.stream(request, options).await?;
         let (columns, position) = columns_and_position(opened.body)?;
         Ok(RowCursor {
             columns,

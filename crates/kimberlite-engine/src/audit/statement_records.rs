@@ -27,7 +27,7 @@ pub(crate) struct StatementAccess<'a> {
     /// Whether it reads `_events`, and so can see every stream that the grants allow.
     pub(crate) all_streams: bool,
     pub(crate) grants: Option<&'a Grants>,
-    /// False if it is audited only because it reads `trail_tables`.
+    /// False if it is audited because it reads `trail_tables`, or at its caller's request.
     pub(crate) reads_phi: bool,
     pub(crate) trail_tables: &'a [&'static str],
     /// What it has read, and no earlier record of this run covers.
@@ -45,6 +45,25 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) is_count: bool,
 }
 
+/// Why a statement is audited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum StatementKind {
+    Phi,
+    Trail,
+    Requested,
+}
+
+impl StatementKind {
+    /// The names of its start record and its closing record.
+    fn events(self) -> [&'static str; 2] {
+        match self {
+            StatementKind::Phi => ["query_started", "query_ended"],
+            StatementKind::Trail => ["trail_read", "trail_read_ended"],
+            StatementKind::Requested => ["query_logged", "query_logged_ended"],
+        }
+    }
+}
+
 /// A statement with its parameters and what it has read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct AuditedStatement {
@@ -54,7 +73,7 @@ pub(super) struct AuditedStatement {
     input_hash: Sha256,
     /// The position that a query of the past asked for.
     past: Option<u64>,
-    reads_phi: bool,
+    kind: StatementKind,
 }
 
 impl AuditedStatement {
@@ -78,7 +97,11 @@ impl AuditedStatement {
             input_hash: content_hash(&input),
             // A record of a query of the past covers no other position, least of all the present.
             past: access.is_past.then_some(access.position),
-            reads_phi: access.reads_phi,
+            kind: match access.trail_tables {
+                _ if access.reads_phi => StatementKind::Phi,
+                [] => StatementKind::Requested,
+                _ => StatementKind::Trail,
+            },
         }
     }
 }
@@ -108,7 +131,7 @@ pub(super) fn query_started(
 ) -> Result<EventBatch, Error> {
     let StatementAccess { sql, position, reads_phi, .. } = *access;
     let mut fields = json!({
-        "event": if reads_phi { "query_started" } else { "trail_read" },
+        "event": statement.kind.events()[0],
         "sql": truncated_sql(sql),
         "sql_sha256": hex(&statement.sql_sha256),
         "params_sha256": window_digest(by, terms.window_name),
@@ -122,8 +145,10 @@ pub(super) fn query_started(
     add_list(&mut fields, if reads_phi { "report_subjects" } else { "subjects" }, &reported);
     if reads_phi {
         fields["until_ns"] = json!(terms.until_ns);
-        add_streams(&mut fields, access);
         add_scans(&mut fields, access, &scans);
+    }
+    if statement.kind != StatementKind::Trail {
+        add_streams(&mut fields, access);
     }
     if !access.trail_tables.is_empty() {
         fields["trail_tables"] = json!(access.trail_tables);
@@ -220,7 +245,7 @@ pub(super) fn query_ended(
     window_ms: u64,
 ) -> Result<EventBatch, Error> {
     let mut fields = json!({
-        "event": if statement.reads_phi { "query_ended" } else { "trail_read_ended" },
+        "event": statement.kind.events()[1],
         "sql_sha256": hex(&statement.sql_sha256),
         "params_sha256": window_digest(by, window_name),
         "past": statement.past.is_some(),

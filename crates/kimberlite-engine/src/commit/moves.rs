@@ -14,7 +14,7 @@ use crate::queue::{MoveRequest, ReaderChange, RemovalChange, WriteOperation};
 use crate::state::{Tenant, TenantMove};
 
 /// The audit records without which no event or audit record is returned.
-const ACCESS_RECORDS: [&str; 3] = ["access_started", "query_started", "trail_read"];
+const ACCESS_RECORDS: [&str; 4] = ["access_started", "query_started", "query_logged", "trail_read"];
 
 impl CommitGroup<'_> {
     /// TENANT_MOVED if the operation would change a frozen tenant, or let somebody read it.

@@ -234,7 +234,8 @@ impl Engine {
                 ready(ledger::read_ledger(self.read_paths(), caller, &read))
             }
             Request::Query(request) => {
-                Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))
+                let query = (request, tags.or_default(tag::AUDITED_READ_ONLY));
+                Box::pin(query::run_query(queries.clone(), caller.clone(), query, deadline))
             }
             Request::SetView(request) => {
                 Box::pin(query::set_view(queries.clone(), caller.clone(), request, deadline))

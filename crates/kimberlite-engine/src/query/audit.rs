@@ -32,19 +32,20 @@ pub(super) struct QueryAudit<'a> {
 }
 
 impl<'a> QueryAudit<'a> {
-    /// `None` unless the statement can read PHI or the trail.
+    /// `None` unless the statement can read PHI or the trail, or is always audited.
     pub(super) fn begin(
         reads: &'a ReadPath,
         (caller, request): (&'a Caller, &'a QueryRequest),
         snapshot: &'a TenantSnapshot,
         prepared: &PreparedStatement,
+        is_always_audited: bool,
     ) -> Result<Option<QueryAudit<'a>>, Error> {
         let (tables, all_streams) = (prepared.tables(), prepared.reads_all_streams());
         let reads_phi = tables.iter().any(|table| table.data_class == DataClass::Phi)
             || (all_streams && snapshot.has_phi()?);
         let mut trail_tables = Vec::from_iter(prepared.reads_report().then_some(ACCESS_TABLE));
         trail_tables.extend(tables.iter().any(|it| is_audit(&it.name)).then_some(AUDIT_STREAM));
-        if !reads_phi && trail_tables.is_empty() {
+        if !reads_phi && trail_tables.is_empty() && !is_always_audited {
             return Ok(None);
         }
         let (tenant, principal) = (caller.tenant_id(), caller.principal());

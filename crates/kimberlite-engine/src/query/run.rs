@@ -30,7 +30,7 @@ const READER_PATIENCE: Duration = Duration::from_millis(20);
 pub(crate) async fn run_query(
     queries: Arc<QueryPath>,
     caller: Arc<Caller>,
-    request: QueryRequest,
+    (request, is_audited_read_only): (QueryRequest, bool),
     mut deadline: Deadline,
 ) -> OperationResult {
     queries.reads.check(&caller, Operation::Query)?;
@@ -40,11 +40,12 @@ pub(crate) async fn run_query(
     let position = as_of::resolve(&queries, as_of, &mut deadline).await?;
     let mut snapshot = TenantSnapshot::new(&queries.reads, &caller, position, as_of);
     snapshot.erasures = Some(queries.removals.clone());
-    snapshot.caller = Some(caller.clone());
+    snapshot.attester = (!is_audited_read_only).then(|| caller.clone());
     snapshot.views =
         queries.reads.applied.catalogue().tenant(caller.tenant_id()).map(|t| t.views.clone());
     let snapshot = Arc::new(snapshot);
-    let query = Query { queries, caller, request, snapshot };
+    let query =
+        Query { queries, caller, request, snapshot, is_always_audited: is_audited_read_only };
     if let Some(response) = query.run_inline(&mut deadline).await? {
         return Ok(response);
     }
@@ -69,6 +70,7 @@ struct Query {
     caller: Arc<Caller>,
     request: QueryRequest,
     snapshot: Arc<TenantSnapshot>,
+    is_always_audited: bool,
 }
 
 impl Query {
@@ -126,7 +128,8 @@ impl Query {
         if is_latest && (has_events || prepared.reads_report()) {
             reads.log_reads.check_end(end)?;
         }
-        QueryAudit::begin(reads, (&self.caller, &self.request), &self.snapshot, prepared)
+        let query = (&*self.caller, &self.request);
+        QueryAudit::begin(reads, query, &self.snapshot, prepared, self.is_always_audited)
     }
 }
 

@@ -54,9 +54,9 @@ pub(crate) struct TenantSnapshot {
     role: Role,
     grants: Option<Grants>,
     audit_window_ms: u64,
-    /// Only queries set these. Views have their current definitions, whatever the position.
+    /// Only queries set these, and read-only ones have no attester. Views have their current definitions, whatever the position.
     pub(crate) erasures: Option<Arc<dyn ErasureSource>>,
-    pub(crate) caller: Option<Arc<Caller>>,
+    pub(crate) attester: Option<Arc<Caller>>,
     pub(crate) views: Option<Arc<Views>>,
 }
 
@@ -79,7 +79,7 @@ impl TenantSnapshot {
             grants: caller.grants().cloned(),
             audit_window_ms: reads.audit.window_ms(),
             erasures: None,
-            caller: None,
+            attester: None,
             views: None,
         }
     }
@@ -334,8 +334,9 @@ impl Snapshot for TenantSnapshot {
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<u64, Error> {
         permissions::check_retention_tables(self.role, self.grants.as_ref())?;
-        match (self.as_of, &self.erasures, &self.caller) {
+        match (self.as_of, &self.erasures, &self.attester) {
             (AsOf::Now, Some(source), Some(caller)) => source.attest(caller, attestation, check),
+            (AsOf::Now, ..) => Err(Error::invalid("a read-only query cannot use _attestations")),
             _ => Err(Error::invalid("_attestations cannot be queried as of the past")),
         }
     }

@@ -21,7 +21,8 @@ namespace Kimberlite.Client
 
         /// <summary>Fails the append with <c>RemovedException</c> if any of the stream's events
         /// were erased after this position. Pass that of the first page from which the new events
-        /// are derived. Servers before protocol version 4 do not check it.</summary>
+        /// are derived. With a server before protocol version 4, the append fails with
+        /// <c>VersionMismatchException</c>.</summary>
         public long ReadPosition { get; set; }
 
         /// <summary>Makes the append <c>Idempotent</c>, and gives its events ids that consist of

@@ -130,7 +130,7 @@ fn stream_names(record: &Json) -> Vec<&str> {
 /// The operation of a record whose kind says it; empty for any other.
 fn implied_operation(record: &Json) -> &'static str {
     match record["event"].as_str() {
-        Some("query_started" | "query_ended") => Operation::Query.name(),
+        Some(event) if event.starts_with("query_") => Operation::Query.name(),
         Some("log_read" | "log_read_ended") => Operation::ReadLog.name(),
         _ => "",
     }
