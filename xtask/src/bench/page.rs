@@ -8,7 +8,8 @@ use crate::files;
 /// The folder of the pages with all figures and of their plots.
 const FOLDER: &str = "docs/benchmarks";
 /// The pages that repeat figures, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
-const QUOTING: [&str; 2] = ["README.md", "docs/BENCHMARKS.md"];
+const QUOTING: [&str; 2] = [README, "docs/BENCHMARKS.md"];
+const README: &str = "README.md";
 /// The start of the quoted line that names the hardware.
 const HARDWARE: &str = "Measured on ";
 
@@ -23,7 +24,7 @@ pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<()
     for name in QUOTING {
         let page = read(name)?;
         if page.contains(&mark("quoted", experiment)) {
-            let quoting = replace(&page, "quoted", experiment, |old| quote(old, text));
+            let quoting = replace(&page, "quoted", experiment, |old| renew(name, old, text));
             pages.push((name.to_owned(), quoting.map_err(|e| format!("{name}: {e}"))?));
         }
     }
@@ -79,6 +80,14 @@ fn quote(old: &str, text: &str) -> Result<String, String> {
         quote_row(line, text)
     });
     Ok(renewed.collect::<Result<Vec<_>, _>>()?.join("\n"))
+}
+
+/// Like [`quote`], but the README keeps its choice of workloads, which are the rows' first cells.
+fn renew(page: &str, old: &str, text: &str) -> Result<String, String> {
+    let workload = |row: &str| Some(row.strip_prefix('|')?.split_once('|')?.0.to_owned());
+    let chosen = Vec::from_iter(old.lines().filter_map(workload));
+    let is_kept = |row: &&str| page != README || workload(row).is_none_or(|w| chosen.contains(&w));
+    Ok(Vec::from_iter(quote(old, text)?.lines().filter(is_kept)).join("\n"))
 }
 
 /// Parses the first line of a run: "COMMAND at COMMIT, DATE, HARDWARE. Medians of ...".
@@ -140,6 +149,13 @@ mod tests {
         assert_eq!(new, "Measured on 2 cores.\n\n| a | 3 | 2 to 4 | 9 |\n| b | 4 | 3 to 5 | 9 |");
     }
 
+    /// The README keeps its own choice of workloads.
+    #[test]
+    fn keeps_the_rows_of_the_readme() {
+        let new = renew(README, "| b | 1 |", TEXT).unwrap();
+        assert_eq!(new, "Measured on 2 cores.\n\n| b | 4 | 3 to 5 | 9 |");
+    }
+
     /// A row that the run did not measure must not keep an old figure among new ones.
     #[test]
     fn refuses_rows_that_were_not_measured() {
@@ -197,7 +213,8 @@ mod tests {
             for name in QUOTING {
                 let page = files::read(&root.join(name)).unwrap();
                 if page.contains(&mark("quoted", &experiment)) {
-                    let renewed = replace(&page, "quoted", &experiment, |old| quote(old, &text));
+                    let renewed =
+                        replace(&page, "quoted", &experiment, |old| renew(name, old, &text));
                     assert!(renewed.unwrap() == page, "{name} misquotes {experiment}");
                 }
             }
@@ -213,11 +230,11 @@ mod tests {
         for name in QUOTING.into_iter().chain(["docs/benchmarks/aged.md"]) {
             files::copy(&crate::root().join(name), &root.join(name)).unwrap();
         }
-        write(root, root, "aged", TEXT).unwrap();
+        write(root, root, "aged", &TEXT.replace("| a |", "| time / server CPU |")).unwrap();
         for name in QUOTING {
             let page = files::read(&root.join(name)).unwrap();
             let first = page.split_once("<!-- quoted:").unwrap().1;
-            assert!(first.starts_with("aged -->\n\nMeasured on 2 cores.\n\n| a |"), "{name}");
+            assert!(first.starts_with("aged -->\n\nMeasured on 2 cores.\n\n| time /"), "{name}");
         }
     }
 }
