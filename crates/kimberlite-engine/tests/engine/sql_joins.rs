@@ -303,6 +303,29 @@ fn open_intervals_are_searched() {
     assert!(matches == 196 && pairs <= 250, "{matches} of {pairs}");
 }
 
+/// Either limit of an interval may be open, and either table may be the one that is searched. The
+/// results equal those of comparing all pairs, also for a NULL between two open limits.
+#[test]
+fn open_limits_are_searched_from_both_sides() {
+    let points = "(SELECT n, CAST(nullif(id, 77) AS INTEGER) AS x FROM i) p";
+    let intervals = "(SELECT n, CAST(iif(id > 1, id - 4) AS INTEGER) AS since, \
+        CAST(iif(id BETWEEN 1 AND 196, id) AS INTEGER) AS until FROM i) b";
+    for start in ["b.since <= p.x", "(b.since IS NULL OR p.x >= b.since)"] {
+        for end in ["b.until > p.x", "(p.x < b.until OR b.until IS NULL)"] {
+            for (outer, inner) in [(points, intervals), (intervals, points)] {
+                let sql = format!(
+                    "SELECT count(b.n + p.n) FROM {outer} LEFT JOIN {inner} \
+                     ON b.n = p.n % 4 AND $ AND {start} AND {end}"
+                );
+                let (matches, pairs) = metered(&sql, "b.n || p.n");
+                let (expected, all_pairs) = metered(&sql.replace("p.x", "p.x + 0"), "b.n || p.n");
+                assert_eq!(matches, expected, "{sql}");
+                assert!(matches > 150 && pairs < 800 && all_pairs > 4_000, "{pairs}: {sql}");
+            }
+        }
+    }
+}
+
 /// One long interval does not make probes read the short ones after it, in memory or in a file.
 #[test]
 fn long_intervals_are_skipped_over() {

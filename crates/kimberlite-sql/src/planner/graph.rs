@@ -49,8 +49,10 @@ pub(super) struct Bound {
     pub(super) is_upper: bool,
     /// The other operand.
     pub(super) probe: Sql,
-    /// Whether the statement also accepts NULL, which `own` turns into the largest value.
+    /// Whether the statement only implies it, by an OR that lets an interval's limit be NULL.
     pub(super) is_open: bool,
+    /// Whether that holds only if another bound rejects a NULL in the same column.
+    pub(super) needs_value: bool,
     /// Whether reading it involves no computation that could fail.
     pub(super) is_stored: bool,
 }
@@ -215,7 +217,7 @@ impl<'a> Graph<'a> {
         for term in conditions.iter().flat_map(Sql::conjuncts) {
             self.add_term(term, owner);
             let implied = implied(term);
-            self.add_open_end(term, owner);
+            self.add_open_limit(term, owner);
             if let Some(compared) = null_safe_equality(term) {
                 self.add_links(&compared, owner, false);
             } else if implied.is_empty() && allows_copies {
@@ -227,8 +229,9 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// Recognizes `end IS NULL OR x < end`, the end of an interval that may still be open.
-    fn add_open_end(&mut self, term: &Sql, owner: Option<usize>) -> Option<()> {
+    /// Recognizes `end IS NULL OR x < end` and `start IS NULL OR start < x`. Each implies an
+    /// inequality once NULL is replaced by an extreme value, and either side can be searched by it.
+    fn add_open_limit(&mut self, term: &Sql, owner: Option<usize>) -> Option<()> {
         let [left, right] = term.branches()?;
         let ([a], [b]) = (&left[..], &right[..]) else { return None };
         let (compared, test) = [(a, b), (b, a)].into_iter().find_map(|(range, test)| {
@@ -237,34 +240,47 @@ impl<'a> Graph<'a> {
                 test,
             ))
         })?;
-        let end = usize::from(matches!(compared.comparison, Less | LessOrEqual));
-        let [Some(own), Some(other)] = [end, 1 - end].map(|side| compared.sortable[side]) else {
-            return None;
+        let [Some(first), Some(second)] = compared.sortable else { return None };
+        let limit = compared.sides.iter().position(|side| tests_null(test, side))?;
+        let [smallest, largest] = match first.sort_type {
+            sort_type if sort_type != second.sort_type => return None,
+            SortType::Integer => ["-9223372036854775808", "9223372036854775807"],
+            SortType::Real => ["-9e999", "9e999"],
+            SortType::Date => ["'0000-00-00'", "'9999-12-31'"],
         };
-        let [column, probe] =
-            [end, 1 - end].map(|side| self.without_aliases(&compared.sides[side]));
-        let is_column = own.is_converted || column.as_column().is_some();
-        (is_column && own.sort_type == other.sort_type && tests_null(test, &compared.sides[end]))
-            .then_some(())?;
-        let (node, needs) = (self.node_of(self.reads(&column).0, owner)?, self.reads(&probe).0);
-        let largest = match own.sort_type {
-            SortType::Integer => "9223372036854775807",
-            SortType::Real => "9e999",
-            SortType::Date => "'9999-12-31'",
-        };
-        let (sort_type, own, node) =
-            (own.sort_type, call!("ifnull", column, largest), &mut self.nodes[node]);
-        let bound = Bound {
-            own,
-            needs,
-            sort_type,
-            is_upper: false,
-            probe,
-            is_open: true,
-            is_stored: false,
-        };
-        (needs != 0 && needs & node.tables == 0 && node.bounds.len() < MAX_LINKS)
-            .then(|| node.bounds.push(bound))
+        let lower = usize::from(!matches!(compared.comparison, Less | LessOrEqual));
+        let sides = compared.sides.each_ref().map(|side| self.without_aliases(side));
+        let is_end = |side: usize| side == limit && side != lower;
+        let filled = [0, 1].map(|side| {
+            call!("ifnull", &sides[side], if is_end(side) { largest } else { smallest })
+        });
+        for (side, Sortable { sort_type, is_converted }) in [first, second].into_iter().enumerate()
+        {
+            let (column, needs) = (&sides[side], self.reads(&sides[1 - side]).0);
+            let Some(node) = self.node_of(self.reads(column).0, owner) else { continue };
+            let node = &mut self.nodes[node];
+            let is_column = is_converted || column.as_column().is_some();
+            if !is_column
+                || needs == 0
+                || needs & node.tables != 0
+                || node.bounds.len() >= MAX_LINKS
+            {
+                continue;
+            }
+            let bound = |own: &Sql, needs_value| Bound {
+                own: own.clone(),
+                needs,
+                sort_type,
+                is_upper: side == lower,
+                probe: filled[1 - side].clone(),
+                is_open: true,
+                needs_value,
+                is_stored: false,
+            };
+            node.bounds.push(bound(&filled[side], false));
+            node.bounds.extend((side != limit).then(|| bound(column, true)));
+        }
+        Some(())
     }
 
     /// The node that has all these tables, if a condition with this owner restricts it.
@@ -348,6 +364,7 @@ impl<'a> Graph<'a> {
                     is_upper,
                     probe,
                     is_open: false,
+                    needs_value: false,
                     is_stored,
                 });
             } else {

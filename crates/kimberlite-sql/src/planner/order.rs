@@ -128,13 +128,13 @@ fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
     if step.has_avoidable_index() && node.estimate.is_audited && !is_unique {
         return Some(format!(
             "QUADRATIC if many rows of {alias} share a subject or type: PHI is searched by that \
-             alone, so that no others are audited as read; compare +subject or +type to scan it once"
+             alone; comparing +subject or +type scans it once, but is audited as a read of all rows"
         ));
     }
     (node.unsorted_ranges & step.placed != 0 && !step.keys.is_empty() && !is_unique).then(|| {
         format!(
             "QUADRATIC if many rows of {alias} share a key: a range narrows them only on a column \
-             that is declared as integer, real, date or timestamp"
+             that is declared as integer, real, date or timestamp, not on an expression of it"
         )
     })
 }

@@ -53,7 +53,7 @@ pub(crate) fn render(
     let fields = steps.iter().map(|_| Vec::new()).collect();
     let mut renderer = Renderer { graph, steps, fields };
     for (at, step) in steps.iter().enumerate() {
-        renderer.fields[at].extend(sorting_bounds(step).into_iter().flatten().map(bound_field));
+        renderer.fields[at].extend(sorted_fields(step).into_iter().flatten().map(bound_field));
     }
     let mut block = Block { sources: Vec::new(), filter: renderer.conditions(None) };
     let (mut outer_probes, mut positions) = (Vec::new(), Vec::new());
@@ -70,9 +70,10 @@ pub(crate) fn render(
         if step.is_lookup && (!step.keys.is_empty() || step.alternatives.is_some()) {
             let terms = if node.owner.is_some() { on } else { &mut block.filter };
             terms.insert(0, renderer.probe(at, alias));
-            if let [_, Some(end @ Bound { is_open: true, .. })] = sorting_bounds(step) {
+            for bound in sorting_bounds(step).into_iter().flatten().filter(|it| it.is_open) {
                 // The statement's own condition implies this one, but a table cannot see an OR.
-                terms.push(renderer.redirect(&end.own.infix(">=", &end.probe)));
+                let operator = if bound.is_upper { "<=" } else { ">=" };
+                terms.push(renderer.redirect(&bound.own.infix(operator, &bound.probe)));
             }
             let uses = step.alternatives.map_or(1, |alternatives| alternatives.keys.len());
             for key in step.keys.iter().filter(|key| key.needs == OUTER) {
@@ -108,22 +109,25 @@ fn sources_of(graph: &Graph<'_>, step: &Step<'_>) -> Vec<Source> {
     sources
 }
 
-/// The inequality by whose column a lookup sorts the rows of each key. If each row is an interval
-/// that must contain a value, that column is its start, and the second inequality has its end.
+/// The inequalities by which a lookup searches the rows of each key: an upper and a lower bound, or
+/// a single one.
 fn sorting_bounds<'a>(step: &Step<'a>) -> [Option<&'a Bound>; 2] {
-    let bounds = || step.bounds.iter().copied().filter(|_| step.is_lookup);
-    let ends = |start: &'a Bound| {
-        // The start's inequality rejects a NULL probe, which an open end would accept.
-        let applies = move |end: &&Bound| !end.is_open || end.probe == start.probe;
-        bounds().filter(move |end| start.is_upper && !end.is_upper).filter(applies)
-    };
-    let pairs = bounds().flat_map(|start| ends(start).map(move |end| (start, end)));
-    match pairs.min_by_key(|(start, end)| start.own != end.own) {
-        Some((start, end)) => [Some(start), Some(end).filter(|end| end.own != start.own)],
-        None => {
-            [bounds().filter(|bound| !bound.is_open).min_by_key(|bound| !bound.is_stored), None]
-        }
+    let all = || step.bounds.iter().copied().filter(|_| step.is_lookup);
+    let has_value = |bound: &Bound| all().any(|other| !other.is_open && other.own == bound.own);
+    let bounds = Vec::from_iter(all().filter(|bound| !bound.needs_value || has_value(bound)));
+    let side = |is_upper| bounds.iter().copied().filter(move |bound| bound.is_upper == is_upper);
+    let pairs = side(true).flat_map(|upper| side(false).map(move |lower| (upper, lower)));
+    match pairs.min_by_key(|(upper, lower)| (upper.own != lower.own, upper.is_open)) {
+        Some((upper, lower)) => [Some(upper), Some(lower)],
+        None => [bounds.iter().copied().min_by_key(|it| (it.is_open, !it.is_stored)), None],
     }
+}
+
+/// The bound by whose column a lookup sorts the rows of each key. If each row is an interval that
+/// must contain a value, that column is its start, and the second bound has its end.
+fn sorted_fields<'a>(step: &Step<'a>) -> [Option<&'a Bound>; 2] {
+    let [first, second] = sorting_bounds(step);
+    [first, second.filter(|second| first.is_some_and(|first| first.own != second.own))]
 }
 
 /// The field of a column by which a lookup searches. It is stored after its conversion.
@@ -289,7 +293,7 @@ impl Renderer<'_> {
         let built = call!("ifnull", call!("kimberlite_built", number), build.subquery());
         let name = format!("_lookup#{number}");
         let sql = sql!("main.\"{}\"({})", &name, sql!("SELECT {}", built).subquery());
-        let [sorted_by, interval_end] = sorting_bounds(step).map(|bound| Some(bound?.sort_type));
+        let [sorted_by, interval_end] = sorted_fields(step).map(|bound| Some(bound?.sort_type));
         let (avoidable_keys, is_hashed) = (step.avoidable_keys.clone(), step.replaces().is_none());
         lookups.push(Lookup { name, columns, sorted_by, interval_end, avoidable_keys, is_hashed });
         sql
