@@ -40,8 +40,8 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "memory")]
     pub(crate) no_create: bool,
 
-    /// A file on another disk that records the data directory. A single node then refuses to start
-    /// if that directory's database is gone, as when its disk is not mounted.
+    /// A file on another disk that records the first start. A single node then refuses to start
+    /// if its data directory has no database, as when its disk is not mounted.
     #[arg(long, value_name = "FILE")]
     pub(crate) database_marker: Option<PathBuf>,
 

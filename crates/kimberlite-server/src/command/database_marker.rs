@@ -1,13 +1,17 @@
 //! The file of `--database-marker`, which tells an unmounted disk from a first start.
 
+use std::io;
 use std::path::Path;
 
 use kimberlite_engine::has_database_files;
 use kimberlite_server::{Server, ServerSettings};
 use kimberlite_wire::{Error, ErrorCode};
 
-/// Starts the server, and records its data directory in the marker. STORAGE if the marker already
-/// names that directory, but the database is gone.
+/// Tells a marker from another file, which a typo could name.
+const CONTENT: &[u8] = b"A Kimberlite server has had a database. See --database-marker.\n";
+
+/// Starts the server, and then creates the marker. STORAGE if the marker already exists, but the
+/// data directory has no database.
 pub(super) fn start_server(
     marker: Option<&Path>,
     config: &ServerSettings,
@@ -17,19 +21,32 @@ pub(super) fn start_server(
     let Some(marker) = marker.filter(|_| is_single_node) else {
         return Server::start_with(config.clone());
     };
-    let directory = config.data_dir.as_os_str().as_encoded_bytes();
-    let is_recorded = std::fs::read(marker).is_ok_and(|recorded| recorded == directory);
-    if is_recorded && !has_database_files(&config.data_dir) {
+    let (file, directory) = (marker.display(), config.data_dir.display());
+    let failed = |e: io::Error| {
+        Error::new(ErrorCode::Storage, format!("cannot use --database-marker {file}: {e}"))
+    };
+    let resolved = |path: &Path| std::path::absolute(path).map_err(failed);
+    if resolved(marker)?.starts_with(resolved(&config.data_dir)?) {
+        return Err(Error::invalid("--database-marker must be outside the data directory"));
+    }
+    // A crash may have left the marker empty.
+    let is_marked = match std::fs::read(marker) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => false,
+        content => match &content.map_err(failed)?[..] {
+            [] => false,
+            CONTENT => true,
+            _ => return Err(Error::invalid(format!("{file} is not a database marker"))),
+        },
+    };
+    if is_marked && !has_database_files(&config.data_dir) {
         let detail = format!(
-            "the database in {} is gone. If its disk is not mounted, mount it and start again; to \
-             begin with an empty database, delete {}",
-            config.data_dir.display(),
-            marker.display()
+            "the database in {directory} is gone. If its disk is not mounted, mount it and start \
+             again; to begin with an empty database, delete {file}"
         );
         return Err(Error::new(ErrorCode::Storage, detail));
     }
     let server = Server::start_with(config.clone())?;
-    if !is_recorded && let Err(error) = std::fs::write(marker, directory) {
+    if !is_marked && let Err(error) = std::fs::write(marker, CONTENT) {
         tracing::warn!(%error, "cannot write --database-marker, so a missing disk goes unnoticed");
     }
     Ok(server)

@@ -421,7 +421,8 @@ fn a_missing_mount_is_detected() {
     ServerProcess::start(folder.path(), &[&args[..], &["--no-create"]].concat());
 }
 
-/// The marker allows a first start, a restart and another directory, but not a vanished database.
+/// The marker allows a first start and a restart, but not a vanished database, however its path is
+/// spelled. It overwrites no other file.
 #[test]
 fn a_marker_detects_a_missing_mount() {
     let folder = tempfile::tempdir().unwrap();
@@ -434,16 +435,22 @@ fn a_marker_detects_a_missing_mount() {
         process.signal("TERM");
         assert_eq!(process.exit_code(), Some(0));
     };
-    start("old");
     start("data");
     start("data");
     std::fs::rename(path("data"), path("unmounted")).unwrap();
     std::fs::create_dir(path("data")).unwrap();
-    let mut refused = binary();
-    refused.args(args("data")).args(["--listen", "127.0.0.1:0"]).current_dir(&folder);
-    let output = refused.output().unwrap();
-    let error = text(&output.stderr);
-    assert!(output.status.code() == Some(1) && error.contains("delete marker"), "{error}");
+    let refuse = |directory, reason| {
+        let mut refused = binary();
+        refused.args(args(directory)).args(["--listen", "127.0.0.1:0"]).current_dir(&folder);
+        let output = refused.output().unwrap();
+        let error = text(&output.stderr);
+        assert!(!output.status.success() && error.contains(reason), "{error}");
+    };
+    refuse("data", "delete marker");
+    refuse("./data/", "delete marker");
+    refuse(".", "outside the data directory");
+    std::fs::write(path("marker"), "a key").unwrap();
+    refuse("data", "not a database marker");
     assert_eq!(path("data").read_dir().unwrap().count(), 0);
     std::fs::remove_file(path("marker")).unwrap();
     start("data");

@@ -214,6 +214,8 @@ fn check_files(unpacked: &Path, notices: &str) -> Result<(), String> {
     let unit = files::read(&unpacked.join(UNIT))?;
     let start = unit.lines().find_map(|line| line.strip_prefix("ExecStart="));
     let paths = start.ok_or("the unit has no ExecStart")?.split(' ');
+    // The service creates its own files in /var.
+    let paths = paths.filter(|word| !word.starts_with("/var/"));
     let mut paths = paths.filter_map(|word| word.strip_prefix('/'));
     match paths.find(|path| !unpacked.join(path).is_file()) {
         Some(path) => Err(format!("the unit needs /{path}, which is not in the package")),
