@@ -173,10 +173,14 @@ fn grants_apply_to_every_tool() {
     let mut assistant = Assistant::start(&home, &format!("--token own {WITH_PHI}"));
     assert_eq!(assistant.column("list_streams", json!({}), 0), json!(["prices", "visits"]));
     assert_eq!(assistant.column("list_views", json!({}), 0), json!(["reasons"]));
-    assert!(rows(&home, "SELECT id FROM _audit WHERE principal = 'own'").is_empty());
+    assert!(rows(&home, "SELECT id FROM _audit WHERE event = 'access_refused'").is_empty());
     let subject = json!({"subject": "p7"});
     assert_eq!(assistant.column("subject_timeline", subject.clone(), 0), json!(["visits"]));
+    // The admin's report leaves its statement in the cache.
+    Assistant::start(&home, WITH_PHI).call("subject_access_report", subject.clone()).unwrap();
     rejected(assistant.call("subject_access_report", subject), "Auditor");
+    let reads = "SELECT id FROM _audit WHERE principal = 'own' AND event = 'trail_read'";
+    assert!(rows(&home, reads).is_empty());
     rejected(assistant.query("SELECT * FROM prices"), "PERMISSION_DENIED");
     rejected(assistant.query("SELECT * FROM other"), "no such table");
 }
@@ -235,6 +239,11 @@ fn every_call_is_audited() {
         "operation": "query", "stream": "prices", "sql": sql, "rows": 1,
     });
     assert_eq!(rows(&home, &format!("SELECT {columns} {logged} LIMIT 1")), [expected]);
+    for sql in ["DELETE FROM prices", "SELEC 1", "SELECT * FROM visits"] {
+        assert!(assistant.query(sql).is_err());
+        let failed = format!("SELECT id {logged} AND sql = '{sql}' AND data ->> 'error' NOTNULL");
+        assert_eq!(rows(&home, &failed).len(), 1, "{sql}");
+    }
     assert!(rows(&home, &format!("SELECT id {logged} AND instr(text, 'private')")).is_empty());
     assert!(rows(&home, "SELECT id FROM _access WHERE acting_for = 'dr-lee'").is_empty());
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::block::{Hash as Sha256, content_hash};
 use kimberlite_wire::codec::{Field, put_bytes};
-use kimberlite_wire::{DataClass, Error, EventBatch};
+use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch};
 use serde_json::{Value, json};
 
 use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_record, recorded};
@@ -18,7 +18,7 @@ use crate::sql::{ACCESS_TABLE, ALL_EVENTS, ScanKind, ScannedEvents, TableRead};
 use crate::state::View;
 
 /// A statement whose rows or error are about to be sent.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StatementAccess<'a> {
     pub(crate) sql: &'a str,
     pub(crate) params: &'a [kimberlite_wire::Value],
@@ -43,6 +43,8 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) newest_ns: u64,
     /// Whether it only counts offsets, and reads no event.
     pub(crate) is_count: bool,
+    /// Set if it is recorded only because it failed.
+    pub(crate) error: Option<ErrorCode>,
 }
 
 /// Why a statement is audited.
@@ -80,6 +82,7 @@ impl AuditedStatement {
     pub(super) fn of(access: &StatementAccess<'_>) -> AuditedStatement {
         let (stored, mut input) = (truncated_sql(access.sql), Vec::new());
         put_bytes(&mut input, &access.sql.as_bytes()[stored.len()..]);
+        put_bytes(&mut input, access.error.map_or("", ErrorCode::name).as_bytes());
         // A replaced view may read other streams, so it needs a new record.
         (access.views.len() as u64).put(&mut input);
         access.views.iter().for_each(|view| view.version.put(&mut input));
@@ -163,6 +166,9 @@ pub(super) fn query_started(
     }
     if let Some(rows) = access.rows {
         fields["rows"] = json!(rows);
+    }
+    if let Some(code) = access.error {
+        fields["error"] = json!(code.name());
     }
     if sql.len() > MAX_SQL_BYTES {
         fields["sql_bytes"] = json!(sql.len());

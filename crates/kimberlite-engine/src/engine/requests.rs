@@ -233,9 +233,11 @@ impl Engine {
             Request::ReadLedger(read) => {
                 ready(ledger::read_ledger(self.read_paths(), caller, &read))
             }
+            Request::Query(request) if tags.or_default(tag::AUDITED_READ_ONLY) => Box::pin(
+                query::run_audited_query(queries.clone(), caller.clone(), request, deadline),
+            ),
             Request::Query(request) => {
-                let query = (request, tags.or_default(tag::AUDITED_READ_ONLY));
-                Box::pin(query::run_query(queries.clone(), caller.clone(), query, deadline))
+                Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))
             }
             Request::SetView(request) => {
                 Box::pin(query::set_view(queries.clone(), caller.clone(), request, deadline))

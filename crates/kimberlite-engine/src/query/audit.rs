@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_wire::{DataClass, Error, QueryRequest};
+use kimberlite_wire::{DataClass, Error, ErrorCode, QueryRequest};
 
 use crate::audit::{AuditTicket, StatementAccess};
 use crate::caller::Caller;
@@ -98,6 +98,7 @@ impl<'a> QueryAudit<'a> {
                 (true, false) => self.snapshot.newest_event_ns(&self.tables)?,
             },
             is_count: self.is_count,
+            error: None,
         };
         let ticket = self.reads.audit.statement(self.caller, &access).await?;
         self.first.get_or_insert((ticket, rows.is_some()));
@@ -113,4 +114,16 @@ impl<'a> QueryAudit<'a> {
         }
         Ok(())
     }
+}
+
+/// Records a statement that failed before its first rows.
+pub(super) async fn record_failure(
+    reads: &ReadPath,
+    caller: &Caller,
+    QueryRequest { sql, params, .. }: &QueryRequest,
+    code: ErrorCode,
+) -> Result<(), Error> {
+    let (position, error) = (reads.applied.position(), Some(code));
+    let access = StatementAccess { sql, params, position, error, ..StatementAccess::default() };
+    reads.audit.statement(caller, &access).await.map(drop)
 }

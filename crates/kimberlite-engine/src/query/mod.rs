@@ -12,5 +12,5 @@ mod views;
 
 pub(crate) use self::indexes::set_index;
 pub(crate) use self::query_path::QueryPath;
-pub(crate) use self::run::run_query;
+pub(crate) use self::run::{run_audited_query, run_query};
 pub(crate) use self::views::set_view;

@@ -12,7 +12,7 @@ use kimberlite_wire::{
 use tokio::sync::oneshot;
 
 use super::as_of;
-use super::audit::QueryAudit;
+use super::audit::{QueryAudit, record_failure};
 use super::query_path::QueryPath;
 use crate::caller::Caller;
 use crate::panics::guarded;
@@ -30,7 +30,33 @@ const READER_PATIENCE: Duration = Duration::from_millis(20);
 pub(crate) async fn run_query(
     queries: Arc<QueryPath>,
     caller: Arc<Caller>,
-    (request, is_audited_read_only): (QueryRequest, bool),
+    request: QueryRequest,
+    deadline: Deadline,
+) -> OperationResult {
+    start_query(queries, caller, request, false, deadline).await
+}
+
+/// Runs a query that is audited even if it reads no PHI or is rejected, and writes nothing else.
+pub(crate) async fn run_audited_query(
+    queries: Arc<QueryPath>,
+    caller: Arc<Caller>,
+    request: QueryRequest,
+    deadline: Deadline,
+) -> OperationResult {
+    queries.reads.check(&caller, Operation::Query)?;
+    let result =
+        start_query(queries.clone(), caller.clone(), request.clone(), true, deadline).await;
+    if let Err(error) = &result {
+        record_failure(&queries.reads, &caller, &request, error.code).await?;
+    }
+    result
+}
+
+async fn start_query(
+    queries: Arc<QueryPath>,
+    caller: Arc<Caller>,
+    request: QueryRequest,
+    is_audited_read_only: bool,
     mut deadline: Deadline,
 ) -> OperationResult {
     queries.reads.check(&caller, Operation::Query)?;
@@ -121,6 +147,10 @@ impl Query {
         }
         permissions::check_tables(&catalogue, &self.caller, prepared.tables())?;
         drop(catalogue);
+        // Another caller may have compiled the statement.
+        if prepared.reads_report() {
+            permissions::check_audit(&self.caller, Operation::Query)?;
+        }
         // Exports of a damaged log need `_streams`, so only queries of events are rejected.
         let has_events = prepared.reads_all_streams() || !prepared.tables().is_empty();
         let (as_of, end) = (self.snapshot.as_of, reads.applied.position());
