@@ -318,7 +318,10 @@ fn open_limits_are_searched_from_both_sides() {
                      ON b.n = p.n % 4 AND $ AND {start} AND {end}"
                 );
                 let (matches, pairs) = metered(&sql, "b.n || p.n");
-                let (expected, all_pairs) = metered(&sql.replace("p.x", "p.x + 0"), "b.n || p.n");
+                let unsorted = ["p.x", "b.since", "b.until"]
+                    .iter()
+                    .fold(sql.clone(), |sql, name| sql.replace(name, &format!("({name} + 0)")));
+                let (expected, all_pairs) = metered(&unsorted, "b.n || p.n");
                 assert_eq!(matches, expected, "{sql}");
                 assert!(matches > 150 && pairs < 800 && all_pairs > 4_000, "{pairs}: {sql}");
             }
