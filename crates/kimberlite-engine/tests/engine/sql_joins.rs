@@ -303,6 +303,9 @@ fn open_intervals_are_searched() {
     assert!(matches == 196 && pairs <= 250, "{matches} of {pairs}");
 }
 
+/// Overflows if a join pairs a value `x` with an interval that is not near it.
+const ONLY_NEAR: &str = "abs(iif(x > until OR x < since, -9223372036854775807 - 1, 1))";
+
 /// Either limit of an interval may be open, and either table may be the one that is searched. The
 /// results equal those of comparing all pairs, also for a NULL between two open limits.
 #[test]
@@ -312,18 +315,20 @@ fn open_limits_are_searched_from_both_sides() {
         CAST(iif(id BETWEEN 1 AND 196, id) AS INTEGER) AS until FROM i) b";
     for start in ["b.since <= p.x", "(b.since IS NULL OR p.x >= b.since)"] {
         for end in ["b.until > p.x", "(p.x < b.until OR b.until IS NULL)"] {
+            // Each shape has a few rows whose NULL gives the search no bound.
+            let guard = format!("iif(since + until IS NULL, 1, {ONLY_NEAR})");
             for (outer, inner) in [(points, intervals), (intervals, points)] {
-                let sql = format!(
-                    "SELECT count(b.n + p.n) FROM {outer} LEFT JOIN {inner} \
-                     ON b.n = p.n % 4 AND $ AND {start} AND {end}"
-                );
-                let (matches, pairs) = metered(&sql, "b.n || p.n");
-                let unsorted = ["p.x", "b.since", "b.until"]
-                    .iter()
-                    .fold(sql.clone(), |sql, name| sql.replace(name, &format!("({name} + 0)")));
-                let (expected, all_pairs) = metered(&unsorted, "b.n || p.n");
-                assert_eq!(matches, expected, "{sql}");
-                assert!(matches > 150 && pairs < 800 && all_pairs > 4_000, "{pairs}: {sql}");
+                let count = |guard: &str, range: &str| {
+                    let from = format!("{outer} LEFT JOIN {inner} ON b.n = p.n AND {guard}");
+                    let sql = format!("{TABLES} SELECT count(b.n + p.n) FROM {from} AND {range}");
+                    query(&shop(), &sql, &[]).map_err(|error| error.code)
+                };
+                let range = format!("{start} AND {end}");
+                let unsorted = (["p.x", "b.since", "b.until"].iter())
+                    .fold(range.clone(), |sql, name| sql.replace(name, &format!("({name} + 0)")));
+                assert_eq!(count(&guard, &unsorted), Err(ErrorCode::QueryExecution), "{range}");
+                let expected = count("1", &unsorted).unwrap();
+                assert_eq!(count(&guard, &range), Ok(expected), "{range} from {outer}");
             }
         }
     }
@@ -332,20 +337,26 @@ fn open_limits_are_searched_from_both_sides() {
 /// One long interval does not make probes read the short ones after it, in memory or in a file.
 #[test]
 fn long_intervals_are_skipped_over() {
+    let snapshot = FakeSnapshot::of(vec![stream("t", 1_500, |_| "'k':1".into())]);
+    let sql = format!(
+        "SELECT count(wide) FROM (SELECT id AS x, data ->> 'k' AS k FROM t) a LEFT JOIN \
+         (SELECT data ->> 'k' AS k, zeroblob(4000 + id) AS wide, \
+         CAST(id + 0 AS INTEGER) AS since, \
+         CAST(iif(id = 0, 9999, id) AS INTEGER) AS until FROM t) b \
+         ON b.k = a.k AND {ONLY_NEAR} AND since <= x AND x <= until"
+    );
+    let small = QueryLimits { memory_bytes: 4 << 20, ..without_timeout() };
+    assert_eq!(
+        query_within(&snapshot, &sql, &[], &small).unwrap_err().code,
+        ErrorCode::LimitExceeded
+    );
     let directory = tempfile::tempdir().unwrap();
     let temporary = Some(TemporarySpace::new(directory.path(), 1 << 30));
-    let spilling = QueryLimits { memory_bytes: 1 << 20, temporary, ..without_timeout() };
-    for limits in [without_timeout(), spilling] {
-        let tables = [("t", 1_500), ("meter", 2)].map(|(t, n)| stream(t, n, |_| "'k':1".into()));
-        let snapshot = FakeSnapshot::of(tables.into());
-        let sql = "SELECT count(b.wide) FROM t a LEFT JOIN (SELECT id, data ->> 'k' AS k, \
-            zeroblob(500 + id % 2) AS wide, CAST(id + 0 AS INTEGER) AS since, \
-            CAST(iif(id = 0, 9999, id) AS INTEGER) AS until FROM t) b ON b.k = a.data ->> 'k' \
-            AND (SELECT min(data ->> 'k') FROM meter WHERE typeof(b.id) <> text) \
-            AND b.since <= a.id AND a.id <= b.until";
-        let count = query_within(&snapshot, sql, &[], &limits);
-        assert_eq!(count, Ok(vec![vec![Value::Int64(2_999)]]));
-        assert_eq!(snapshot.tables[1].loaded_blocks() / 2, 2_999);
+    for limits in [without_timeout(), QueryLimits { temporary, ..small }] {
+        assert_eq!(
+            query_within(&snapshot, &sql, &[], &limits),
+            Ok(vec![vec![Value::Int64(2_999)]])
+        );
     }
 }
 
