@@ -54,7 +54,8 @@ pub(crate) struct TenantSnapshot {
     role: Role,
     grants: Option<Grants>,
     audit_window_ms: u64,
-    /// Only queries set these, and read-only ones have no attester. Views have their current definitions, whatever the position.
+    /// Only queries set these, and read-only ones have no attester. Views have their current
+    /// definitions, whatever the position.
     pub(crate) erasures: Option<Arc<dyn ErasureSource>>,
     pub(crate) attester: Option<Arc<Caller>>,
     pub(crate) views: Option<Arc<Views>>,
