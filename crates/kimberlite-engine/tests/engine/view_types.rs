@@ -268,7 +268,7 @@ fn declarations_give_the_notation() {
             "631152000000|1769731200|20260131|0",
             "1990-01-01,2026-01-30,2026-01-31,1970-01-01",
         ),
-        ("date or null", "864086400|31536000|'never'", "1997-05-20,1971-01-01,-"),
+        ("date or null", "864000000|31536000|'never'", "1997-05-19,1971-01-01,-"),
         ("date unit days zone '-05:00'", "5538|'2191'|-1", "1985-03-01,1976-01-01,1969-12-31"),
         ("date unit ms", "5097600000|'2026-01-31'", "1970-03-01,2026-01-31"),
         ("date format 'mdy'", "'01/02/2026'", "2026-01-02"),
@@ -282,10 +282,7 @@ fn declarations_give_the_notation() {
         declare(&admin, values, declaration);
         assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected, "{declaration}");
     }
-    // 1970-01-15 in milliseconds, in UTC and in Chicago, and in the two smaller units.
-    let near_1970 = ["1209600000", "1231200000", "1209600000000", "1209600000000000", "-86400000"];
-    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5"].iter().chain(&near_1970)
-    {
+    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5"] {
         for declaration in ["date", "date or null"] {
             declare(&admin, value, declaration);
             let error = admin.query("SELECT a FROM v").unwrap_err();

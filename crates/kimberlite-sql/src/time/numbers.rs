@@ -40,14 +40,8 @@ pub(crate) fn is_certain_day(number: i64, time: ParsedTime) -> bool {
     };
     // As a count of days, the first midnight after 0 would be in the year 2206.
     let is_midnight = i128::from(number) * unit_ns % NANOS_PER_DAY == 0;
-    // In the next smaller unit, the number is a time near 1970. Java writes a date as milliseconds
-    // of the local midnight, which is on a quarter hour. Finer units come from naive timestamps.
-    let midnights = if unit_ns == NANOS_PER_SECOND { NANOS_PER_DAY / 96 } else { NANOS_PER_DAY };
-    let other_nanos = i128::from(number) * (unit_ns / 1_000);
-    let may_be_other_midnight = other_nanos != 0 && other_nanos % midnights == 0;
     PLACEHOLDERS.contains(&seconds)
         || (is_midnight || number.unsigned_abs() >= 100_000_000)
-            && !may_be_other_midnight
             && (unit_ns < NANOS_PER_SECOND || LIKELY_SECONDS.contains(&seconds))
 }
 
