@@ -59,7 +59,7 @@ async fn find_hint(client: &Client, sql: &str, params: &[Value], at: usize) -> O
     let is_defined = STREAM_COLUMNS.split(", ").any(|column| column.eq_ignore_ascii_case(name))
         || has_words(sql, &format!("AS {name}"));
     // The name is an unknown column if the error remains when it is quoted, but not when `data`
-    // replaces it. DESCRIBE reads no events, and is not audited.
+    // replaces it. DESCRIBE reads no events.
     let fails_with = |column: &str| {
         let sql = format!("DESCRIBE {before}{table}{column}{after}");
         let position = ("DESCRIBE ".len() + at) as u64;

@@ -43,7 +43,7 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) newest_ns: u64,
     /// Whether it only counts offsets, and reads no event.
     pub(crate) is_count: bool,
-    /// Set if it is recorded only because it failed.
+    /// The error of a statement that is recorded only because it failed.
     pub(crate) error: Option<ErrorCode>,
 }
 
@@ -56,7 +56,7 @@ enum StatementKind {
 }
 
 impl StatementKind {
-    /// The names of its start record and its closing record.
+    /// The event names of a statement's start record and closing record.
     fn events(self) -> [&'static str; 2] {
         match self {
             StatementKind::Phi => ["query_started", "query_ended"],

@@ -7,7 +7,7 @@ use kimberlite_engine::has_database_files;
 use kimberlite_server::{Server, ServerSettings};
 use kimberlite_wire::{Error, ErrorCode};
 
-/// Tells a marker from another file, which a typo could name.
+/// The marker's text. A file with other content is never overwritten, in case of a mistyped path.
 const CONTENT: &[u8] = b"A Kimberlite server has had a database. See --database-marker.\n";
 
 /// Starts the server, and then creates the marker. STORAGE if the marker already exists, but the

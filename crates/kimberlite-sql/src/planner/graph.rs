@@ -51,7 +51,7 @@ pub(super) struct Bound {
     pub(super) probe: Sql,
     /// Whether the statement only implies it, by an OR that lets an interval's limit be NULL.
     pub(super) is_open: bool,
-    /// Whether that holds only if another bound rejects a NULL in the same column.
+    /// Whether the bound is valid only if another bound rejects a NULL in the same column.
     pub(super) needs_value: bool,
     /// Whether reading it involves no computation that could fail.
     pub(super) is_stored: bool,
