@@ -282,11 +282,11 @@ fn intervals_are_searched() {
     let typed = "(SELECT id, n, CAST(id - n AS INTEGER) AS since, \
         CAST(iif(id = 190, 999, id - n + 4) AS INTEGER) AS until FROM i)";
     let sql = format!(
-        "SELECT count(b.id) FROM i LEFT JOIN {typed} b \
-         ON b.n = i.n AND $ AND b.since <= i.id AND i.id < b.until"
+        "SELECT count(b.id) FROM (SELECT n, id AS x FROM i) p LEFT JOIN {typed} b \
+         ON b.n = p.n AND {ONLY_NEAR} AND since <= x AND x < until"
     );
     // The interval of event 190 also contains the next two events with its key.
-    assert_eq!(metered(&sql, "b.id"), (202, 202));
+    assert_eq!(integers(&shop(), &format!("{TABLES} {sql}")), [202]);
 }
 
 /// Intervals without an end are searched too, and those without a start do not prevent that.
@@ -295,12 +295,10 @@ fn open_intervals_are_searched() {
     let typed = "(SELECT id, n, CAST(nullif(id - n, 0) AS INTEGER) AS since, \
         CAST(iif(id > 3 AND id < 196, id - n + 4) AS INTEGER) AS until FROM i)";
     let sql = format!(
-        "SELECT count(b.id) FROM i LEFT JOIN {typed} b \
-         ON b.n = i.n AND $ AND b.since <= i.id AND (b.until IS NULL OR i.id < b.until)"
+        "SELECT count(b.id) FROM (SELECT n, id AS x FROM i) p LEFT JOIN {typed} b \
+         ON b.n = p.n AND {ONLY_NEAR} AND since <= x AND (until IS NULL OR x < until)"
     );
-    // The search includes an interval that ends at the value, which the condition then rejects.
-    let (matches, pairs) = metered(&sql, "b.id");
-    assert!(matches == 196 && pairs <= 250, "{matches} of {pairs}");
+    assert_eq!(integers(&shop(), &format!("{TABLES} {sql}")), [196]);
 }
 
 /// Overflows if a join pairs a value `x` with an interval that is not near it.
