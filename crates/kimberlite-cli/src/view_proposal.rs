@@ -294,9 +294,7 @@ impl FieldShape {
                 return (format!("CASE data -> '{path}' {words} ELSE {value} END"), "text".into());
             }
             Some(FieldType::Text) | None => return (value, "text".into()),
-            Some(FieldType::Decimal | FieldType::LargeDecimal) => {
-                return self.decimal(value, &path);
-            }
+            Some(FieldType::Decimal | FieldType::LargeDecimal) => return (value, self.decimal()),
             // A later file may reveal that the digits are a code, such as 0416.
             Some(FieldType::Integer | FieldType::LargeInteger) if self.has_numeric_strings => {
                 "integer strict"
@@ -315,18 +313,14 @@ impl FieldShape {
         (format!("coalesce(parse_time({value}, '{order}'{year}), {value})"), type_name.into())
     }
 
-    /// The expression and type of a decimal column, with room for larger values.
-    fn decimal(&self, mut value: String, path: &str) -> (String, String) {
+    /// The type of a decimal column, with room for larger values.
+    fn decimal(&self) -> String {
         let (whole, scale) = self.digits;
         let precision = if whole + scale <= 12 { 18 } else { 38 };
-        if precision == 38 && value.starts_with("nullif") {
-            // The result of `nullif` is a real, which lacks the last digits of a long JSON number.
-            value = format!("iif({value} IS NULL, NULL, data -> '{path}')");
-        }
         // Programs write the amount 9.50 as the JSON number 9.5, so a later one may have cents.
         let (scale, strict) =
             if self.has_numeric_strings { (scale, " strict") } else { (scale.max(2), "") };
-        (value, format!("decimal({precision},{scale}){strict}"))
+        format!("decimal({precision},{scale}){strict}")
     }
 
     /// What a user may not expect of the column.

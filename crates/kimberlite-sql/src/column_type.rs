@@ -4,7 +4,10 @@ use chrono::{Datelike, NaiveDate};
 
 use crate::errors::is_one_of;
 use crate::scalar::Scalar::{self, Bytes, Integer, Real, Text};
-use crate::time::{NANOS_PER_DAY, ParsedTime, TimeError, TimeHints, TimeZone, is_certain_day};
+use crate::time::{
+    ImpliedUnits, NANOS_PER_DAY, ParsedTime, TimeError, TimeHints, TimeZone, is_certain_day,
+    is_near_1970,
+};
 
 /// From here on, a real may be a rounded integer.
 const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
@@ -66,16 +69,24 @@ impl Notation<'_> {
         Ok(if is_day_count { ParsedTime { offset_seconds: None, ..time } } else { time })
     }
 
+    /// The whole part of a number whose meaning the declaration does not give.
+    fn undeclared_number(&self, value: Scalar<'_>) -> Option<i64> {
+        if self.unit_ns > 0 || self.format.is_some_and(|f| f != "dmy" && f != "mdy") {
+            return None;
+        }
+        match value.number()? {
+            Integer(number) => Some(number),
+            Real(number) => Some(number as i64),
+            _ => None,
+        }
+    }
+
     /// Whether reading a value as the day of `time` depends on a guess about a number.
     fn guesses_day(&self, value: Scalar<'_>, time: ParsedTime) -> bool {
-        let is_declared = self.unit_ns > 0 || self.format.is_some_and(|f| f != "dmy" && f != "mdy");
         // FHIR writes a year as a string.
         let is_calendar_string = matches!(value, Text(_)) && time.offset_seconds.is_none();
-        match value.number().filter(|_| !is_declared && !is_calendar_string) {
-            Some(Integer(number)) => !is_certain_day(number, time),
-            Some(Real(number)) => !is_certain_day(number as i64, time),
-            _ => false,
-        }
+        !is_calendar_string
+            && self.undeclared_number(value).is_some_and(|number| !is_certain_day(number, time))
     }
 }
 
@@ -114,6 +125,14 @@ impl ColumnType {
         Self::ALL[self as usize].1
     }
 
+    /// For a time whose unit follows only from its size, the units that it may have.
+    #[inline]
+    pub fn implied_units(self, value: Scalar<'_>, notation: &Notation<'_>) -> Option<ImpliedUnits> {
+        matches!(self, Self::Timestamp | Self::TimestampNs | Self::Date).then_some(())?;
+        let spelled = if let Bytes(bytes) = value { Text(bytes) } else { value };
+        ImpliedUnits::of(notation.undeclared_number(spelled)?)
+    }
+
     /// Converts a value.
     #[inline]
     pub fn convert(self, value: Scalar<'_>, notation: &Notation<'_>) -> Converted {
@@ -136,6 +155,12 @@ impl ColumnType {
                     self.time(time, notation.zone.as_ref())
                 }
                 Ok(_) => return Converted::Undeclared(AMBIGUOUS_NUMBER),
+                Err(TimeError::Unit)
+                    if self == Self::Date
+                        && notation.undeclared_number(spelled).is_some_and(is_near_1970) =>
+                {
+                    return Converted::Undeclared(AMBIGUOUS_NUMBER);
+                }
                 Err(TimeError::Unit) => return Converted::Invalid(Some(AMBIGUOUS_NUMBER)),
                 Err(error) => return Converted::Invalid(error.advice()),
             },

@@ -30,6 +30,6 @@ pub use rewrite::{StringForm, plan};
 pub use scalar::Scalar;
 pub use syntax::quote;
 pub use time::{
-    ParsedTime, Period, TimeError, TimeForm, TimeHints, TimePrecision, TimeScale, TimeZone,
-    is_time_pattern, parse_offset,
+    ImpliedUnits, ParsedTime, Period, TimeError, TimeForm, TimeHints, TimePrecision, TimeScale,
+    TimeZone, is_time_pattern, parse_offset,
 };

@@ -138,12 +138,13 @@ fn long_numbers_keep_their_digits() {
     admin
         .set_view(
             "v",
-            "SELECT x, coalesce(x, 0) AS y FROM raw",
-            "x decimal(20, 2), y decimal(20, 2)",
+            "SELECT x, max(x, 0) AS y, coalesce(x, 0) AS z FROM raw",
+            "x decimal(20, 2), y decimal(20, 2), z decimal(20, 2)",
         )
         .unwrap();
     for sql in [
         "SELECT x FROM v",
+        "SELECT z FROM v",
         "SELECT b.x FROM v a JOIN v b USING (x)",
         "SELECT decimal(data ->> 'x', 20, 2) FROM t",
         "SELECT CAST(x AS DECIMAL(20, 2)) || '' FROM raw",

@@ -305,6 +305,43 @@ fn declarations_give_the_notation() {
     }
 }
 
+/// In a column of milliseconds or a smaller unit, no date near 1970 becomes another date or NULL,
+/// whichever row comes first.
+#[test]
+fn dates_near_1970_are_not_misread() {
+    let admin = root(&memory());
+    for (per_second, unit) in [(1_000_i64, "ms"), (1_000_000, "us"), (1_000_000_000, "ns")] {
+        let later = 631_152_000 * per_second;
+        for (day, offset_seconds) in [(-400, 0), (-1, 0), (0, 18_000), (14, -20_700), (900, 0)] {
+            let early = (day * 86_400 + offset_seconds) * per_second;
+            for values in [format!("{early}|{later}"), format!("'{later}'|{early}")] {
+                for declared in ["date", "date or null", "timestamp"] {
+                    declare(&admin, &values, declared);
+                    let error = admin.query("SELECT a FROM v").expect_err(&values);
+                    assert_eq!(error.code, ErrorCode::QueryExecution, "{values}: {error}");
+                    assert!(error.detail.contains("in v.a, "), "{values}: {error}");
+                }
+            }
+        }
+        let values = format!("{}|{later}", 1_209_600 * per_second);
+        declare(&admin, &values, &format!("date unit {unit}"));
+        assert_eq!(run(&admin, "SELECT a FROM v", &[]), ["1970-01-15", "1990-01-01"]);
+    }
+}
+
+/// Neither another column, an earlier query nor a placeholder makes a number of seconds ambiguous.
+#[test]
+fn units_belong_to_one_column_of_one_query() {
+    let admin = root(&memory());
+    let sql = "SELECT column1 AS a, 631152000000 AS b \
+        FROM (VALUES (1209600000), (253402214400000), (99999999999), (20260131103000))";
+    declare(&admin, "631152000000", "date");
+    assert_eq!(run(&admin, "SELECT a FROM v", &[]), ["1990-01-01"]);
+    admin.set_view("v", sql, "a date or null, b date or null").unwrap();
+    let found = run(&admin, "SELECT a FROM v WHERE b = '1990-01-01'", &[]);
+    assert_eq!(found, ["2008-05-01", "9999-12-31", "-", "2026-01-31"]);
+}
+
 /// `->>` returns a JSON boolean as 1 or 0, which every numeric type accepts alike.
 #[test]
 fn booleans_are_numbers() {
@@ -318,7 +355,7 @@ fn booleans_are_numbers() {
     }
 }
 
-/// A text column keeps the digits of a JSON number, also through a subquery and in a condition.
+/// A text column keeps the digits of a JSON number, through branches, subqueries and set operations.
 #[test]
 fn text_keeps_the_digits_of_numbers() {
     let admin = root(&memory());
@@ -327,11 +364,37 @@ fn text_keeps_the_digits_of_numbers() {
     let events = codes.map(|code| NewEvent::new(format!(r#"{{"dx": {code}}}"#)));
     admin.append_with(stream, ANY, &EventBatch::from_events(events).unwrap(), NO_KEY).unwrap();
     let plain = "SELECT id, data ->> 'dx' AS dx FROM codes";
-    for sql in [plain.to_string(), format!("SELECT * FROM ({plain})")] {
+    let chosen = [
+        "@",
+        "nullif(nullif(@, 'NA'), '')",
+        "coalesce(data ->> 'icd', @)",
+        "iif(id < 9, @, 'late')",
+        "CASE WHEN id > 9 THEN 0 ELSE ifnull(@, NULL) END",
+    ];
+    let chosen = chosen.map(|it| plain.replace("data ->> 'dx'", &it.replace('@', "data ->> 'dx'")));
+    let combined = [
+        plain.replace("SELECT", "SELECT DISTINCT"),
+        format!("{plain} UNION {plain}"),
+        format!("{plain} WHERE id <> 2 UNION ALL SELECT 2, 'V58.6'"),
+    ];
+    let nested = |sql: String| [format!("SELECT * FROM ({sql})"), sql];
+    for sql in chosen.into_iter().flat_map(nested).chain(combined) {
         admin.set_view("v", &sql, "dx text").unwrap();
         let all = run(&admin, "SELECT dx FROM v ORDER BY id", &[]);
         assert_eq!(all.join(","), "250.10,250.1,V58.6,416,-", "{sql}");
         assert_eq!(run(&admin, "SELECT id FROM v WHERE dx = '250.10'", &[]), ["0"], "{sql}");
+    }
+    let dx = "SELECT data ->> 'dx' AS dx FROM codes WHERE id < 3";
+    let distinct = dx.replace("SELECT", "SELECT DISTINCT");
+    let any_case = dx.replace(" AS", " COLLATE NOCASE AS");
+    for (sql, declared, expected) in [
+        (distinct.clone(), "text", "250.1,250.10,V58.6"),
+        (distinct, "decimal(5, 2) or null", "-,250.10"),
+        (format!("{dx} EXCEPT SELECT 250.1"), "text", "250.10,V58.6"),
+        (format!("{any_case} EXCEPT SELECT 'v58.6'"), "text", "250.1,250.10"),
+    ] {
+        admin.set_view("v", &sql, &format!("dx {declared}")).unwrap();
+        assert_eq!(run(&admin, "SELECT dx FROM v ORDER BY 1", &[]).join(","), expected, "{sql}");
     }
     admin
         .set_view("v", "SELECT id, data ->> 'dx' COLLATE NOCASE AS dx FROM codes", "dx text")

@@ -12,7 +12,7 @@ use crate::column_type::{ColumnType, Converted, Notation};
 use crate::errors::Result;
 use crate::scalar::Scalar;
 use crate::time::{NANOS_PER_DAY, TimeForm};
-use crate::tree::{Sql, call, sql};
+use crate::tree::{Sql, Trait, call, sql};
 
 const DATE: Kind = Kind::Formatted("date");
 
@@ -50,6 +50,20 @@ pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()>
         }
     }
     Ok(())
+}
+
+/// For a `result` that is one of `branches`, its [`Operand::as_written`] form. `choose` makes the
+/// same choice among the branches' own written forms.
+pub(super) fn written_choice(
+    result: &Operand,
+    branches: &[Operand],
+    choose: impl FnOnce(Vec<Sql>) -> Sql,
+) -> Option<Sql> {
+    let has_digits =
+        result.kind == Kind::Any && branches.iter().any(|it| it.as_written().is_some());
+    let may_repeat = !result.sql.has(Trait::Query) && !result.sql.has(Trait::Random);
+    let written = branches.iter().map(|it| it.as_written().unwrap_or(&it.sql).clone());
+    (has_digits && may_repeat).then(|| choose(written.collect()))
 }
 
 /// The SQL by which ORDER BY sorts a value, if that differs from the value itself.

@@ -5,7 +5,7 @@ use std::slice;
 
 use sqlite3_parser::ast::Expr;
 
-use super::branches::{Choice, sort_key, unify};
+use super::branches::{Choice, sort_key, unify, written_choice};
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
@@ -178,10 +178,15 @@ impl<'a> Rewriter<'a> {
             results.push(self.expr(otherwise)?);
         }
         unify(&mut Vec::from_iter(&mut results), Choice::Conditional)?;
-        let mut parts = vec!["CASE".into(), sort_key(&volatile).unwrap_or(volatile.sql)];
-        parts.extend(keywords.into_iter().zip(trees(&results)).flat_map(<[Sql; 2]>::from));
-        parts.push("END".into());
-        Ok(Operand::one_of(Sql::list(" ", parts), results.iter()))
+        let operand = sort_key(&volatile).unwrap_or(volatile.sql);
+        let choose = |values: Vec<Sql>| {
+            let mut parts = vec!["CASE".into(), operand.clone()];
+            parts.extend(keywords.iter().cloned().zip(values).flat_map(<[Sql; 2]>::from));
+            parts.push("END".into());
+            Sql::list(" ", parts)
+        };
+        let result = Operand::one_of(choose(trees(&results)), results.iter());
+        Ok(Operand { precise: written_choice(&result, &results, choose), ..result })
     }
 
     pub(super) fn in_list(&mut self, left: &'a Expr<'a>, items: &'a [Expr<'a>]) -> Result<Sql> {

@@ -13,7 +13,7 @@ use crate::tree::{IndexedField, Shape, Sql, call};
 #[derive(Clone, Debug)]
 pub(super) struct Conversion {
     to: ColumnType,
-    /// The SQL for the column's name in errors, or NULL if invalid values become NULL.
+    /// The SQL for the column's name in errors.
     label: String,
     declared: Rc<Declaration>,
 }
@@ -21,11 +21,7 @@ pub(super) struct Conversion {
 impl Conversion {
     pub(super) fn new(view: &str, column: &Declaration) -> Conversion {
         let label = string_literal(&format!("{view}.{:.100}", column.name));
-        Conversion {
-            to: column.column_type,
-            label: if column.or_null { "NULL".into() } else { label },
-            declared: Rc::new(column.clone()),
-        }
+        Conversion { to: column.column_type, label, declared: Rc::new(column.clone()) }
     }
 
     /// Converts a branch of an expression to the type of the others.
@@ -36,14 +32,15 @@ impl Conversion {
 
     /// The call that converts a value. An expression's own unit overrides the declared one.
     fn call(&self, value: &Operand) -> Sql {
-        let Declaration { unit_ns, format, zone, is_strict, .. } = &*self.declared;
+        let Declaration { unit_ns, format, zone, is_strict, or_null, .. } = &*self.declared;
         let (number, unit_ns) = (self.to as u8, time_unit_ns(value).or(*unit_ns).unwrap_or(0));
         let mut arguments =
             vec![value.sql.clone(), number.into(), unit_ns.into(), (&self.label).into()];
-        if format.is_some() || zone.is_some() || *is_strict {
+        if format.is_some() || zone.is_some() || *is_strict || *or_null {
             let [format, zone] =
                 [format, zone].map(|text| text.as_deref().map_or("NULL".into(), string_literal));
-            arguments.extend([format.into(), zone.into(), u8::from(*is_strict).into()]);
+            arguments.extend([format.into(), zone.into()]);
+            arguments.extend([*is_strict, *or_null].map(|flag| u8::from(flag).into()));
         }
         Sql::call("kimberlite_convert", arguments)
     }
@@ -51,7 +48,8 @@ impl Conversion {
     pub(super) fn apply(&self, value: Operand) -> Operand {
         if let Some(to) = self.declared.decimal {
             let digits = decimals::digits(&value, to.scale).map_or(value.sql, |(digits, _)| digits);
-            return decimals::converted(digits, to, Some((&self.label, self.declared.is_strict)));
+            let label = if self.declared.or_null { "NULL" } else { &self.label };
+            return decimals::converted(digits, to, Some((label, self.declared.is_strict)));
         }
         let value_type = ValueType::Declared(self.to);
         let (declared_type, kind) = match self.to {
@@ -87,9 +85,10 @@ impl Conversion {
         let precise = value.nanos().filter(|_| is_utc_date).cloned();
         let field = value.field.and_then(|field| match self.to {
             ColumnType::Text => Some(field),
-            ColumnType::Integer => {
-                Some(IndexedField { is_integer: field.is_integer || self.label != "NULL", ..field })
-            }
+            ColumnType::Integer => Some(IndexedField {
+                is_integer: field.is_integer || !self.declared.or_null,
+                ..field
+            }),
             _ => None,
         });
         Operand {

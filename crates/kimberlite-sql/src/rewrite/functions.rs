@@ -5,7 +5,7 @@ use sqlite3_parser::ast::{
     Window, WindowDef,
 };
 
-use super::branches::{Choice, sort_key, unify};
+use super::branches::{Choice, sort_key, unify, written_choice};
 use super::conversion::time_unit_ns;
 use super::decimals;
 use super::expressions::{direction, keywords};
@@ -102,6 +102,7 @@ impl<'a> Rewriter<'a> {
             !is_one_of(&name, DATE_FUNCTIONS) && !is_one_of(&name, "count date_trunc sign")
         });
         let result = Operand::new(sql, kind).scaled_like(&values);
+        let precise = precise.or_else(|| written_result(&name, &values, &result));
         Ok(Operand { has_constant_arguments, precise, field, label, value_type, ..result })
     }
 
@@ -356,4 +357,19 @@ fn is_modifier(text: &str) -> bool {
     }
     let word = unit.strip_suffix('s').unwrap_or(unit).trim_start();
     unit.starts_with(char::is_whitespace) && is_one_of(word, "second minute hour day month year")
+}
+
+/// The [`Operand::as_written`] form of a call that returns one of its arguments.
+fn written_result(name: &str, arguments: &[Operand], result: &Operand) -> Option<Sql> {
+    match name {
+        // As a condition of `iif`, a number's digits have the same truth value as the number.
+        "iif" | "if" => written_choice(result, arguments, |all| Sql::call("iif", all)),
+        "coalesce" | "ifnull" => {
+            written_choice(result, arguments, |all| Sql::call("coalesce", all))
+        }
+        "nullif" => written_choice(result, arguments.get(..1)?, |first| {
+            call!("iif", result.sql.infix("IS", "NULL"), "NULL", &first[0])
+        }),
+        _ => None,
+    }
 }

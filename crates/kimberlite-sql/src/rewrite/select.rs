@@ -125,9 +125,8 @@ impl<'a> Rewriter<'a> {
             all.is_projection = false;
             all.has_few_rows &= other.has_few_rows;
         }
-        if usage == Usage::Result
-            || self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select))
-        {
+        let is_view = self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select));
+        if usage == Usage::Result || is_view {
             self.scopes.push(std::mem::take(&mut arms[0].scope));
             self.analyze(select, &arms[0].columns);
             self.scopes.pop();
@@ -137,6 +136,11 @@ impl<'a> Rewriter<'a> {
             Usage::Table(Some(index)) => check_recursion(&self.ctes[index], &arms)?,
             _ => false,
         };
+        for index in 0..arms[0].columns.len() {
+            let name = arms[0].columns[index].name.to_ascii_lowercase();
+            let is_text = is_view && self.views.text_columns.contains(&name);
+            prepare_duplicates(&mut arms, index, keeps_duplicates, is_text);
+        }
         let mut query = self.combine(arms, usage, keeps_duplicates)?;
         let terms = select.order_by.unwrap_or_default().iter().zip(positions);
         let mut has_keys = false;
@@ -222,17 +226,11 @@ impl<'a> Rewriter<'a> {
 
     fn combine(
         &mut self,
-        mut arms: Vec<Arm>,
+        arms: Vec<Arm>,
         usage: Usage,
         keeps_duplicates: bool,
     ) -> Result<Relation> {
         let is_table = matches!(usage, Usage::Table(_));
-        for column in arms.iter_mut().flat_map(|arm| &mut arm.columns) {
-            if !keeps_duplicates {
-                column.value.precise = None;
-                column.value.forget_index();
-            }
-        }
         let (mut lists, mut extras) = (vec![Vec::new(); arms.len()], vec![Vec::new(); arms.len()]);
         let mut columns = Vec::new();
         let hidden = arms[0].hidden.iter().filter(|_| is_table);
@@ -377,8 +375,9 @@ impl<'a> Rewriter<'a> {
                 arm.is_distinct = *distinctness == Some(Distinctness::Distinct);
                 // A row that stands for several events has no single time in nanoseconds.
                 for Column { value, .. } in &mut arm.columns {
-                    let is_grouped = group_by.is_some() && value.nanos().is_some();
-                    value.precise.take_if(|_| arm.is_distinct || is_grouped);
+                    if (arm.is_distinct || group_by.is_some()) && value.nanos().is_some() {
+                        value.precise = None;
+                    }
                 }
             }
         }
@@ -567,6 +566,30 @@ impl<'a> Rewriter<'a> {
             sql.append(sql!("{} {}", separator, self.expr(second)?.sql));
         }
         Ok(sql)
+    }
+}
+
+/// Decides whether a column's precise form takes part in the search for duplicate rows. It does
+/// only for a view's text column, in which the JSON numbers 250.10 and 250.1 differ.
+fn prepare_duplicates(arms: &mut [Arm], index: usize, keeps_duplicates: bool, is_text: bool) {
+    let values = || arms.iter().map(|arm| &arm.columns[index].value);
+    let has_digits = is_text
+        && (arms.len() > 1 || arms[0].is_distinct)
+        && values().any(|value| value.as_written().is_some())
+        && values().all(|value| value.kind != Kind::Bytes);
+    let collation = values().find_map(|it| it.explicit_collation.or(it.column_collation));
+    for arm in arms {
+        let value = &mut arm.columns[index].value;
+        if has_digits {
+            let digits = value.as_written().unwrap_or(&value.sql).cast("TEXT");
+            value.precise = Some(digits.within(Shape::Collate(collation.unwrap_or("BINARY"))));
+            value.kind = Kind::Any;
+        } else if arm.is_distinct || !keeps_duplicates {
+            value.precise = None;
+        }
+        if !keeps_duplicates {
+            value.forget_index();
+        }
     }
 }
 

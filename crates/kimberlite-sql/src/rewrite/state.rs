@@ -180,6 +180,8 @@ pub(super) type ViewStorage<'a> = (&'a Bump, &'a [OnceCell<ParsedView<'a>>]);
 pub(super) struct ViewState<'a> {
     /// The queries of those being expanded, outermost first.
     pub(super) open: Vec<&'a Select<'a>>,
+    /// The lowercase names of the columns that the innermost of those views declares as text.
+    pub(super) text_columns: Vec<String>,
     pub(super) expanded_bytes: u64,
     /// How many were simple, and their conditions.
     pub(super) simple: usize,

@@ -45,7 +45,11 @@ impl<'a> Rewriter<'a> {
                 return Err(syntax_error("the view refers to itself", None));
             }
             self.views.open.push(select);
+            let texts = declarations.iter().filter(|it| it.column_type == Text);
+            let names = texts.map(|it| it.name.to_ascii_lowercase()).collect();
+            let outer_names = replace(&mut self.views.text_columns, names);
             let query = self.isolated(statement, select);
+            self.views.text_columns = outer_names;
             self.views.open.pop();
             query
         });

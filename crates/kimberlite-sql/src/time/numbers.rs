@@ -27,6 +27,13 @@ pub(super) fn unit_of(number: i64) -> Result<i128, TimeError> {
     Ok(1)
 }
 
+/// Whether a number is a time from 1968 to 1979 in a small unit, or a distant one in a larger unit.
+/// A row of nines is neither, because it marks a missing value.
+pub(crate) fn is_near_1970(number: i64) -> bool {
+    let size = number.unsigned_abs();
+    unit_of(number).is_err() && (size + 1).ilog10() == size.ilog10()
+}
+
 /// Whether a number without a declared unit can mean only the day of `time`, its usual reading.
 pub(crate) fn is_certain_day(number: i64, time: ParsedTime) -> bool {
     /// The years 1900 to 2099.
@@ -43,6 +50,41 @@ pub(crate) fn is_certain_day(number: i64, time: ParsedTime) -> bool {
     PLACEHOLDERS.contains(&seconds)
         || (is_midnight || number.unsigned_abs() >= 100_000_000)
             && (unit_ns < NANOS_PER_SECOND || LIKELY_SECONDS.contains(&seconds))
+}
+
+/// The units that the sizes of a column's numbers imply, as sets of bits.
+///
+/// A date near 1970 has the size of a larger unit: 1209600000 is January 15, 1970 in milliseconds,
+/// but 2008 in seconds. Only the column's other numbers can show that seconds would be a guess.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ImpliedUnits {
+    used: u64,
+    /// The smaller units in which one of the numbers is a midnight in some time zone.
+    alternatives: u64,
+}
+
+impl ImpliedUnits {
+    /// Returns `None` if the number says nothing about its column's unit.
+    pub(crate) fn of(number: i64) -> Option<ImpliedUnits> {
+        const QUARTER_HOUR_NS: i64 = 900_000_000_000;
+        let time = ParsedTime::from_integer(number).ok()?;
+        let is_placeholder = number == 0 || PLACEHOLDERS.contains(&(time.seconds() as i64));
+        if is_placeholder || time.offset_seconds.is_none() {
+            return None;
+        }
+        let implied_ns = unit_of(number).ok()? as i64;
+        let bit = |unit_ns: i64| 1 << unit_ns.trailing_zeros();
+        let smaller = [1, 1_000, 1_000_000].into_iter().filter(|unit_ns| *unit_ns < implied_ns);
+        let alternatives = smaller.filter(|unit_ns| number % (QUARTER_HOUR_NS / unit_ns) == 0);
+        Some(ImpliedUnits { used: bit(implied_ns), alternatives: alternatives.map(bit).sum() })
+    }
+
+    /// Adds another number of the column. Returns false if any of its numbers is now ambiguous.
+    pub fn admit(&mut self, other: ImpliedUnits) -> bool {
+        self.used |= other.used;
+        self.alternatives |= other.alternatives;
+        self.used & self.alternatives == 0
+    }
 }
 
 /// Reads `YYYY[MM[DD[HH[MM[SS]]]]]`. Unlikely years suggest a number that is not a date.

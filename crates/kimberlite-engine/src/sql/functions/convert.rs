@@ -3,6 +3,7 @@
 use kimberlite_sql::{
     ColumnType, Converted, Notation, ParsedTime, Period, Scalar, TimeError, TimeZone,
 };
+use kimberlite_wire::{Error, ErrorCode};
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::compare::{no_time, scalar, time_value};
@@ -17,13 +18,14 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 4] = [
 ];
 
 /// Takes a value, its new type, the unit of a time, the column's name, and optionally the format,
-/// the zone and whether it is strict. Without a name, an invalid value becomes NULL. The name is
-/// empty for a branch of an expression.
+/// the zone, whether it is strict, and whether an invalid value becomes NULL. The name is empty for
+/// a branch of an expression.
 fn convert(call: &FunctionCall<'_>) -> FunctionResult {
     let Some(value) = scalar(call, 0) else { return FunctionResult::Null };
     let (column_type, type_name) = ColumnType::ALL[call.integer(1) as usize];
     let mut notation = Notation { unit_ns: call.integer(2), ..Notation::default() };
-    if call.values.len() > 4 {
+    let has_options = call.values.len() > 4;
+    if has_options {
         notation.format = call.text(4).and_then(|format| str::from_utf8(format).ok());
         notation.is_strict = call.integer(6) == 1;
         notation.zone = match zone(call, 5) {
@@ -31,20 +33,32 @@ fn convert(call: &FunctionCall<'_>) -> FunctionResult {
             Err(failure) => return failure,
         };
     }
-    let advice = match column_type.convert(value, &notation) {
+    if let Some(units) = column_type.implied_units(value, &notation)
+        && let Some(column @ [_, ..]) = call.text(3)
+        && !call.state().admit_units(column, units)
+    {
+        let detail = format!(
+            "in {}, the sizes of numbers suggest different units, as they do for dates near 1970 \
+             (declare the unit, as in \"{type_name} unit ms\", with s, ms, us or ns)",
+            String::from_utf8_lossy(column)
+        );
+        // The ambiguous number may be an earlier one, so a join must not defer this error.
+        call.state().fail(Error::new(ErrorCode::QueryExecution, detail));
+        return FunctionResult::Interrupted;
+    }
+    let (advice, may_be_null) = match column_type.convert(value, &notation) {
         Converted::Integer(number) => return FunctionResult::Integer(number),
         Converted::Real(number) => return call.return_real(number),
         Converted::Date(date) => return call.return_text(date.as_bytes()),
-        Converted::IfJson if !is_strict(call.blob(0)) => None,
+        Converted::IfJson if !is_strict(call.blob(0)) => (None, true),
         Converted::IfJson | Converted::Unchanged => return call.return_argument(0),
-        Converted::Invalid(advice) => advice,
-        Converted::Undeclared(advice) if call.text(3).is_none() => {
-            return FunctionResult::refused(&format!("in a date column, {advice}"));
-        }
-        Converted::Undeclared(advice) => Some(advice),
+        Converted::Invalid(advice) => (advice, true),
+        Converted::Undeclared(advice) => (Some(advice), false),
     };
-    let Some(column) = call.text(3) else { return FunctionResult::Null };
-    let column = String::from_utf8_lossy(column);
+    if may_be_null && has_options && call.integer(7) == 1 {
+        return FunctionResult::Null;
+    }
+    let column = String::from_utf8_lossy(call.blob(3));
     FunctionResult::refused(&match advice {
         _ if column.is_empty() => format!(
             "a value does not convert to {type_name}, the type of the values that it is combined \

@@ -1,10 +1,12 @@
 //! What the parts of a query share: its snapshot, its limits, and its first error.
 
+use std::collections::BTreeMap;
 use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use kimberlite_sql::ImpliedUnits;
 use kimberlite_wire::{Error, ErrorCode, StreamInfo};
 use rusqlite::ffi;
 
@@ -67,6 +69,8 @@ struct CurrentQuery {
     timeout_ms: u64,
     failure: Option<Error>,
     now_seconds: Option<f64>,
+    /// The units of the numbers read so far, for each time column of a view that declares none.
+    units: BTreeMap<Box<[u8]>, ImpliedUnits>,
 }
 
 impl QueryState {
@@ -283,6 +287,15 @@ impl QueryState {
     /// Whether the run ends at SQLite's first check.
     pub(crate) fn is_short(&self) -> bool {
         self.short.load(Ordering::Relaxed)
+    }
+
+    /// Notes a number of a view's time column. Returns false if the column's unit is ambiguous.
+    pub(crate) fn admit_units(&self, column: &[u8], units: ImpliedUnits) -> bool {
+        let columns = &mut self.query().units;
+        match columns.get_mut(column) {
+            Some(known) => known.admit(units),
+            None => columns.entry(column.into()).or_default().admit(units),
+        }
     }
 
     /// The time that `now` stands for throughout the query, with milliseconds.
