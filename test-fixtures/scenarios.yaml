@@ -1472,6 +1472,7 @@ scenarios:
     steps:
       - cluster: {do: kill_leader}
       - verify: {stream: s, expected_valid: true, expected_head: $head}
+      - verify_cluster: {stream: s, expected_error: CLUSTER_UNAVAILABLE}
       - append: {stream: s, events: [c], expected_offset: 2, expected_first_offset: 2}
       - append: {stream: s, events: [x], expected_offset: 2, expected_error: OFFSET_MISMATCH}
       - next: {timeout_ms: 30000, expected_offsets: [2], expected_events: [c]}
@@ -1644,6 +1645,16 @@ scenarios:
       - set_quota: {tenant: 1, quota_bytes: 0, expected_quota_bytes: 0, expected_used_bytes_at_least: $used+264}
       - append: {stream: s, events: [{repeat: x, times: 2000}]}
       - set_quota: {tenant: 9, quota_bytes: 1, expected_error: TENANT_NOT_FOUND}
+
+  - name: verification_of_every_copy
+    doc: A single node has the only copy of a stream, so its verification is complete.
+    backends: [embedded, server]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b]}
+      - verify: {stream: s, save_head: head}
+    steps:
+      - verify_cluster: {stream: s, expected_count: 2, expected_head: $head}
 
   - name: legal_holds
     doc: A hold keeps its scope, can be repeated, and blocks deleting the tenant until it is released.

@@ -753,6 +753,13 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_VERIFY_CHECKPOINT 5
 
 /**
+ * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`, it
+ * fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
+ * `CORRUPTION` if any copy is damaged.
+ */
+#define KMB_INVOKE_VERIFY_CLUSTER 81
+
+/**
  * Permanently erases the events that match all given options, unless a hold or retention period
  * protects them. Requires a subject or a stream; a stream alone selects all of its events.
  * Repeating a call finishes its work.
@@ -946,7 +953,8 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_DELETE_READER 55
 
 /**
- * Verifies a stream's hash chain on the server. Damage is reported in the result.
+ * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+ * cluster members are skipped with a logged warning; `verify_cluster` fails instead.
  */
 #define KMB_INVOKE_VERIFY 56
 

@@ -280,6 +280,25 @@ func VerifyCheckpoint(
 	return readVerifiedCheckpoint(r), nil
 }
 
+// VerifyCluster verifies a stream's hash chain on every cluster member, or on a single node. Unlike
+// `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up,
+// and with `CORRUPTION` if any copy is damaged.
+//
+// stream: the stream.
+func (c *Client) VerifyCluster(
+	ctx context.Context,
+	stream StreamID,
+) (VerifiedStream, error) {
+	var args record
+	args.putNumber("stream", uint64(stream))
+	traced := TracedCall{Operation: "verify_cluster"}
+	r, err := c.invoke(ctx, traced, 81, args, true)
+	if err != nil {
+		return VerifiedStream{}, err
+	}
+	return readVerifiedStream(r), nil
+}
+
 // EraseOptions are the options of [Client.Erase].
 type EraseOptions struct {
 	_ keyed
@@ -1112,6 +1131,7 @@ func (c *Client) DeleteReader(
 }
 
 // Verify verifies a stream's hash chain on the server. Damage is reported in the result.
+// Unavailable cluster members are skipped with a logged warning; `verify_cluster` fails instead.
 //
 // stream: the stream.
 func (c *Client) Verify(
@@ -1379,6 +1399,22 @@ func readVerifiedCheckpoint(r record) (result VerifiedCheckpoint) {
 	result.Size = r.number()
 	result.Root = r.data()
 	result.Witnesses = r.number()
+	return result
+}
+
+// VerifiedStream is a stream of which every copy is intact.
+type VerifiedStream struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The number of events.
+	Count uint64
+	// The hash at the end of the chain.
+	Head []byte
+}
+
+func readVerifiedStream(r record) (result VerifiedStream) {
+	result.Count = r.number()
+	result.Head = r.data()
 	return result
 }
 

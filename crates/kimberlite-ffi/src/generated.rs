@@ -552,6 +552,11 @@ pub const KMB_INVOKE_VERIFY_PROOF: u32 = 4;
 /// Verifies a signed checkpoint without a database.
 pub const KMB_INVOKE_VERIFY_CHECKPOINT: u32 = 5;
 
+/// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`, it
+/// fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
+/// `CORRUPTION` if any copy is damaged.
+pub const KMB_INVOKE_VERIFY_CLUSTER: u32 = 81;
+
 /// Permanently erases the events that match all given options, unless a hold or retention period
 /// protects them. Requires a subject or a stream; a stream alone selects all of its events.
 /// Repeating a call finishes its work.
@@ -677,7 +682,8 @@ pub const KMB_INVOKE_LIST_READERS: u32 = 54;
 /// Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
 pub const KMB_INVOKE_DELETE_READER: u32 = 55;
 
-/// Verifies a stream's hash chain on the server. Damage is reported in the result.
+/// Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+/// cluster members are skipped with a logged warning; `verify_cluster` fails instead.
 pub const KMB_INVOKE_VERIFY: u32 = 56;
 
 /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts the

@@ -112,6 +112,10 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             )?;
             Ok(result.to_json())
         }
+        "verify_cluster" => {
+            let result = client.verify_cluster(a["stream"].stream(), &call_options(a))?;
+            Ok(result.to_json())
+        }
         "erase" => {
             let mut options = kimberlite_client::EraseOptions::default();
             if a.get("subject").is_some() {
@@ -550,6 +554,12 @@ impl ToJson for kimberlite_client::VerifiedCheckpoint {
             self.root.to_json(),
             self.witnesses.to_json(),
         ])
+    }
+}
+
+impl ToJson for kimberlite_client::VerifiedStream {
+    fn to_json(&self) -> Json {
+        Json::from([self.count.to_json(), self.head.to_json()])
     }
 }
 

@@ -13,8 +13,8 @@ pub use kimberlite_client::{
     PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
     RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult,
     SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, TenantUsage,
-    TokenIdentity, VerifiedCheckpoint, ViewInfo, ViewList, WaitResult, parse_removal_notice,
-    verify_checkpoint, verify_proof,
+    TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
+    parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -94,6 +94,15 @@ impl Client {
         public_key: &str,
     ) -> Result<HistoryReport, Error> {
         self.as_core().verify_history(checkpoint, public_key, &self.options).await
+    }
+
+    /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike
+    /// `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching
+    /// up, and with `CORRUPTION` if any copy is damaged.
+    ///
+    /// `stream`: The stream.
+    pub async fn verify_cluster(&self, stream: crate::StreamId) -> Result<VerifiedStream, Error> {
+        self.as_core().verify_cluster(stream, &self.options).await
     }
 
     /// Permanently erases the events that match all given options, unless a hold or retention
@@ -447,6 +456,11 @@ mod blocking {
             public_key: &str,
         ) -> Result<HistoryReport, Error> {
             block_on(self.to_async().verify_history(checkpoint, public_key))
+        }
+
+        /// See [`crate::Client::verify_cluster`].
+        pub fn verify_cluster(&self, stream: crate::StreamId) -> Result<VerifiedStream, Error> {
+            block_on(self.to_async().verify_cluster(stream))
         }
 
         /// See [`crate::Client::erase`].

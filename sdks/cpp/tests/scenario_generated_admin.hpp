@@ -89,6 +89,12 @@ inline Json fields_of(const kimberlite::VerifiedCheckpoint &r) {
       r.witnesses);
 }
 
+inline Json fields_of(const kimberlite::VerifiedStream &r) {
+  return row(
+      r.count,
+      hex(r.head));
+}
+
 inline Json fields_of(const kimberlite::ErasureSettlement &r) {
   return row(
       r.calls,
@@ -357,6 +363,12 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   }
   if (op == "verify_checkpoint") {
     const auto result = kimberlite::verify_checkpoint(text(a["checkpoint"]), text(a["public_key"]), text(a["origin"]));
+    return fields_of(result);
+  }
+  if (op == "verify_cluster") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout(a);
+    const auto result = client.verify_cluster(stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "erase") {

@@ -55,6 +55,11 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"checkpoint": "checkpoint", "public_key": "public_key", "origin": "origin", },
         lambda result: result,
     ),
+    "verify_cluster": (
+        "verify_cluster",
+        {"stream": "stream", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "erase": (
         "erase",
         {"reference": "reference", "subject": "subject", "stream": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},

@@ -26,6 +26,7 @@ export {
   type ProvenEvent,
   type IssuedProof,
   type VerifiedCheckpoint,
+  type VerifiedStream,
   type ErasureSettlement,
   type ErasureReceipt,
   type DeleteStreamResult,

@@ -551,6 +551,27 @@ function readVerifiedCheckpoint(r: RecordReader): VerifiedCheckpoint {
 }
 
 /**
+ * A stream of which every copy is intact.
+ */
+export interface VerifiedStream {
+  /**
+   * The number of events.
+   */
+  readonly count: number;
+  /**
+   * The hash at the end of the chain.
+   */
+  readonly head: Buffer;
+}
+
+function readVerifiedStream(r: RecordReader): VerifiedStream {
+  return withJson({
+    count: r.number(),
+    head: r.data(),
+  });
+}
+
+/**
  * The result of settling an erasure request.
  */
 export interface ErasureSettlement {
@@ -1568,6 +1589,23 @@ export abstract class AdminMethods extends CompatibilityMethods {
   }
 
   /**
+   * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`,
+   * it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
+   * `CORRUPTION` if any copy is damaged.
+   * @param stream The stream.
+   */
+  async verifyCluster(
+    stream: StreamId,
+    options: CallOptions = {},
+  ): Promise<VerifiedStream> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(81);
+    call.number('stream', stream);
+    const r = await this[INVOKE]('verify_cluster', call, options);
+    return readVerifiedStream(r);
+  }
+
+  /**
    * Permanently erases the events that match all given options, unless a hold or retention period
    * protects them. Requires a subject or a stream; a stream alone selects all of its events.
    * Repeating a call finishes its work.
@@ -2176,7 +2214,8 @@ export abstract class AdminMethods extends CompatibilityMethods {
   }
 
   /**
-   * Verifies a stream's hash chain on the server. Damage is reported in the result.
+   * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+   * cluster members are skipped with a logged warning; `verify_cluster` fails instead.
    * @param streamId The stream.
    */
   async verify(

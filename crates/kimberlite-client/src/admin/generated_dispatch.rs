@@ -26,6 +26,7 @@ pub async fn invoke(
         2 => Box::pin(prove(client, record, call)).await,
         15 => Box::pin(issue_proof(client, record, call)).await,
         3 => Box::pin(verify_history(client, record, call)).await,
+        81 => Box::pin(verify_cluster(client, record, call)).await,
         9 => Box::pin(erase(client, record, call)).await,
         16 => Box::pin(erase_subject(client, record, call)).await,
         17 => Box::pin(erase_offsets(client, record, call)).await,
@@ -73,8 +74,8 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
         _ if [
-            6, 7, 8, 1, 2, 15, 3, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34, 35,
-            36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            6, 7, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34,
+            35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -194,6 +195,17 @@ fn verify_checkpoint(record: &[u8]) -> Result<Vec<u8>, Error> {
     let public_key: String = given.required("public_key")?;
     let origin: String = given.required("origin")?;
     let result = super::generated_methods::verify_checkpoint(&checkpoint, &public_key, &origin)?;
+    result.to_record()
+}
+
+async fn verify_cluster(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["stream"])?;
+    let stream: crate::types::StreamId = given.required("stream")?;
+    let result = client.verify_cluster(stream, call).await?;
     result.to_record()
 }
 
@@ -699,6 +711,12 @@ impl ToRecord for VerifiedCheckpoint {
             ("root", &self.root),
             ("witnesses", &self.witnesses),
         ])
+    }
+}
+
+impl ToRecord for VerifiedStream {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("count", &self.count), ("head", &self.head)])
     }
 }
 

@@ -162,6 +162,20 @@ impl Client {
         super::proofs::verify_history(self, checkpoint, public_key, call).await
     }
 
+    /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike
+    /// `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching
+    /// up, and with `CORRUPTION` if any copy is damaged.
+    ///
+    /// `stream`: The stream.
+    pub async fn verify_cluster(
+        &self,
+        stream: crate::StreamId,
+        call: &CallOptions,
+    ) -> Result<VerifiedStream, Error> {
+        stream.check("stream")?;
+        super::verification::verify_cluster(self, stream, call).await
+    }
+
     /// Permanently erases the events that match all given options, unless a hold or retention
     /// period protects them. Requires a subject or a stream; a stream alone selects all of its
     /// events. Repeating a call finishes its work.
@@ -645,6 +659,15 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<HistoryReport, Error> {
             block_on(self.to_async().verify_history(checkpoint, public_key, call))
+        }
+
+        /// See [`crate::Client::verify_cluster`].
+        pub fn verify_cluster(
+            &self,
+            stream: crate::StreamId,
+            call: &CallOptions,
+        ) -> Result<VerifiedStream, Error> {
+            block_on(self.to_async().verify_cluster(stream, call))
         }
 
         /// See [`crate::Client::erase`].

@@ -653,6 +653,26 @@ impl std::fmt::Debug for VerifiedCheckpoint {
     }
 }
 
+/// A stream of which every copy is intact.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifiedStream {
+    /// The number of events.
+    pub count: u64,
+    /// The hash at the end of the chain.
+    pub head: Vec<u8>,
+}
+
+// Only the length of bytes is shown, so that no log contains event data.
+impl std::fmt::Debug for VerifiedStream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("VerifiedStream")
+            .field("count", &self.count)
+            .field("head", &self.head.len())
+            .finish()
+    }
+}
+
 /// The result of settling an erasure request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

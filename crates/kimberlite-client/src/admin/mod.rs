@@ -18,6 +18,7 @@ mod removal;
 mod retention;
 mod token;
 mod values;
+mod verification;
 mod views;
 
 pub use generated_methods::*;

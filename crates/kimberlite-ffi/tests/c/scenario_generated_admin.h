@@ -91,6 +91,13 @@ static void put_VerifiedCheckpoint_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_VerifiedCheckpoint(cJSON *list, KmbField record) { put_VerifiedCheckpoint_fields(put_list(list), record); }
 
+static void put_VerifiedStream_fields(cJSON *list, KmbField record) {
+  convert_number(list, field_of(record, "count", NULL));
+  convert_bytes(list, field_of(record, "head", NULL));
+}
+
+__attribute__((unused)) static void convert_VerifiedStream(cJSON *list, KmbField record) { put_VerifiedStream_fields(put_list(list), record); }
+
 static void put_ErasureSettlement_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "calls", NULL));
   convert_number(list, field_of(record, "kept", NULL));
@@ -376,6 +383,12 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "checkpoint", "checkpoint", "public_key", "public_key", "origin", "origin", NULL };
     TRY(invoke(KMB_INVOKE_VERIFY_CHECKPOINT, true, names, a, &out));
     put_VerifiedCheckpoint_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "verify_cluster") == 0) {
+    const char *const names[] = { "stream", "stream", NULL };
+    TRY(invoke(KMB_INVOKE_VERIFY_CLUSTER, false, names, a, &out));
+    put_VerifiedStream_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "erase") == 0) {

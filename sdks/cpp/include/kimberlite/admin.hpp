@@ -316,6 +316,14 @@ struct VerifiedCheckpoint {
   std::uint64_t witnesses{};
 };
 
+/// A stream of which every copy is intact.
+struct VerifiedStream : private internal::Extensible {
+  /// The number of events.
+  std::uint64_t count{};
+  /// The hash at the end of the chain.
+  std::string head{};
+};
+
 /// The result of settling an erasure request.
 struct ErasureSettlement {
   /// The number of calls that were settled.
@@ -719,6 +727,13 @@ inline VerifiedCheckpoint read_verified_checkpoint(RecordReader r) {
   return result;
 }
 
+inline VerifiedStream read_verified_stream(RecordReader r) {
+  VerifiedStream result;
+  result.count = r.number();
+  result.head = std::string(r.data());
+  return result;
+}
+
 inline ErasureSettlement read_erasure_settlement(RecordReader r) {
   ErasureSettlement result;
   result.calls = r.number();
@@ -1099,6 +1114,19 @@ class AdminCalls {
     arguments.add("public_key", public_key);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_HISTORY, arguments, options.timeout, internal::read_history_report);
+  }
+
+  /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`,
+  /// it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
+  /// `CORRUPTION` if any copy is damaged.
+  /// @param stream The stream.
+  /// @param options The options.
+  /// @return `VerifiedStream`
+  auto verify_cluster(StreamId stream, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream", stream);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
   }
 
   /// Permanently erases the events that match all given options, unless a hold or retention period
@@ -1527,7 +1555,8 @@ class AdminCalls {
         KMB_INVOKE_DELETE_READER, arguments, options.timeout, internal::read_nothing);
   }
 
-  /// Verifies a stream's hash chain on the server. Damage is reported in the result.
+  /// Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+  /// cluster members are skipped with a logged warning; `verify_cluster` fails instead.
   /// @param stream The stream.
   /// @param options The options.
   /// @return `Verification`

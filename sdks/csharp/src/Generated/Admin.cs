@@ -153,6 +153,26 @@ namespace Kimberlite.Client
                 r => HistoryReport.Read(r),
                 cancellationToken);
 
+        /// <summary>Verifies a stream's hash chain on every cluster member, or on a single node.
+        /// Unlike <c>verify</c>, it fails with <c>CLUSTER_UNAVAILABLE</c> if a member is
+        /// unreachable or still catching up, and with <c>CORRUPTION</c> if any copy is
+        /// damaged.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<VerifiedStream> VerifyClusterAsync(
+            StreamId stream,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify_cluster"),
+                81,
+                call =>
+                {
+                    call.Add("stream", stream);
+                },
+                r => VerifiedStream.Read(r),
+                cancellationToken);
+
         /// <summary>Permanently erases the events that match all given options, unless a hold or
         /// retention period protects them. Requires a subject or a stream; a stream alone selects
         /// all of its events. Repeating a call finishes its work.</summary>
@@ -805,8 +825,9 @@ namespace Kimberlite.Client
                 r => true,
                 cancellationToken);
 
-        /// <summary>Verifies a stream's hash chain on the server. Damage is reported in the
-        /// result.</summary>
+        /// <summary>Verifies a stream's hash chain on the server. Damage is reported in the result.
+        /// Unavailable cluster members are skipped with a logged warning; <c>verify_cluster</c>
+        /// fails instead.</summary>
         /// <param name="stream">The stream.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -1700,6 +1721,22 @@ namespace Kimberlite.Client
             Size = r.Number(),
             Root = r.Data().ToArray(),
             Witnesses = r.Number(),
+        };
+    }
+
+    /// <summary>A stream of which every copy is intact.</summary>
+    public sealed class VerifiedStream
+    {
+        /// <summary>The number of events.</summary>
+        public long Count { get; init; }
+
+        /// <summary>The hash at the end of the chain.</summary>
+        public byte[] Head { get; init; } = Array.Empty<byte>();
+
+        internal static VerifiedStream Read(RecordReader r) => new VerifiedStream
+        {
+            Count = r.Number(),
+            Head = r.Data().ToArray(),
         };
     }
 

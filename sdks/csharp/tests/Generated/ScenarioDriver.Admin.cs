@@ -19,6 +19,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "ProveAsync",
             "IssueProofAsync",
             "VerifyHistoryAsync",
+            "VerifyClusterAsync",
             "EraseAsync",
             "EraseSubjectAsync",
             "EraseOffsetsAsync",
@@ -111,6 +112,11 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (op == "verify_checkpoint")
             {
                 var result = Proofs.VerifyCheckpoint(a.Text("checkpoint"), a.Text("public_key"), a.Text("origin"));
+                return result;
+            }
+            if (op == "verify_cluster")
+            {
+                var result = await client.VerifyClusterAsync(a.Stream("stream"));
                 return result;
             }
             if (op == "erase")
@@ -348,6 +354,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ProvenEvent r => new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects },
             IssuedProof r => new object[] { r.Proof, r.OtherEvents, r.OtherSubjects },
             VerifiedCheckpoint r => new object[] { r.Origin, r.Size, r.Root, r.Witnesses },
+            VerifiedStream r => new object[] { r.Count, r.Head },
             ErasureSettlement r => new object[] { r.Calls, r.Kept },
             ErasureReceipt r => new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof },
             DeleteStreamResult r => new object[] { r.Deleted, r.Position },

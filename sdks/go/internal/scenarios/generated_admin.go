@@ -83,6 +83,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 	case "verify_checkpoint":
 		result, err := kimberlite.VerifyCheckpoint(a.text("checkpoint"), a.text("public_key"), a.text("origin"))
 		return result, err
+	case "verify_cluster":
+		result, err := client.VerifyCluster(ctx, a.stream("stream"))
+		return result, err
 	case "erase":
 		var options kimberlite.EraseOptions
 		if a.has("subject") {

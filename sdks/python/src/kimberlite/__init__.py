@@ -123,6 +123,7 @@ if TYPE_CHECKING:
         TenantUsage,
         TokenIdentity,
         VerifiedCheckpoint,
+        VerifiedStream,
         ViewInfo,
         ViewList,
         WaitResult,
@@ -152,7 +153,7 @@ else:
             ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport IndexChange
             IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus PlaceHoldResult
             ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult SetPolicyResult
-            TenantUsage TokenIdentity VerifiedCheckpoint ViewInfo ViewList WaitResult
+            TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult
             parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
@@ -291,6 +292,7 @@ __all__ = [
     "Value",
     "Verification",
     "VerifiedCheckpoint",
+    "VerifiedStream",
     "VersionMismatchError",
     "ViewInfo",
     "ViewList",

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
         SetPolicyResult,
         TenantUsage,
         TokenIdentity,
+        VerifiedStream,
         ViewList,
         WaitResult,
     )
@@ -257,6 +258,27 @@ class AdminMethods:
         call.text("public_key", public_key)
         operation = call.operation("verify_history", self._handle, timeout_ms)
         return read_history_report(self._queue.run(operation))
+
+    def verify_cluster(
+        self: Any,
+        stream: StreamId,
+        *,
+        timeout_ms: int | None = None,
+    ) -> VerifiedStream:
+        """Verifies a stream's hash chain on every cluster member, or on a single node. Unlike
+        `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching
+        up, and with `CORRUPTION` if any copy is damaged.
+
+        :param stream:
+            The stream.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_verified_stream
+
+        call = Invocation(81)
+        call.number("stream", stream)
+        operation = call.operation("verify_cluster", self._handle, timeout_ms)
+        return read_verified_stream(self._queue.run(operation))
 
     def erase(
         self: Any,
@@ -1050,6 +1072,8 @@ class AdminMethods:
         timeout_ms: int | None = None,
     ) -> Verification:
         """Verifies a stream's hash chain on the server. Damage is reported in the result.
+        Unavailable cluster members are skipped with a logged warning; `verify_cluster` fails
+        instead.
 
         :param stream_id:
             The stream.

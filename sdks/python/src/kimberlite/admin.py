@@ -242,6 +242,36 @@ def read_verified_checkpoint(r: Reader) -> VerifiedCheckpoint:
     )
 
 
+@dataclasses.dataclass(frozen=True, init=False)
+class VerifiedStream:
+    """A stream of which every copy is intact."""
+
+    count: int
+    """The number of events."""
+    head: bytes
+    """The hash at the end of the chain."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        count: int,
+        head: bytes,
+    ) -> None:
+        vars(self).update(
+            count=count,
+            head=head,
+        )
+
+
+def read_verified_stream(r: Reader) -> VerifiedStream:
+    return VerifiedStream(
+        count=r.number(),
+        head=r.data(),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class ErasureSettlement:
     """The result of settling an erasure request."""
@@ -1027,6 +1057,7 @@ __all__ = [
     "TenantUsage",
     "TokenIdentity",
     "VerifiedCheckpoint",
+    "VerifiedStream",
     "ViewInfo",
     "ViewList",
     "WaitResult",

@@ -100,6 +100,15 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'verify_cluster': {
+      const result = await client.verifyCluster(
+        a.stream('stream'),
+        {
+          ...a.call,
+        },
+      );
+      return result;
+    }
     case 'erase': {
       const result = await client.erase(
         a.text('reference'),

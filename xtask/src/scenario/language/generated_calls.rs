@@ -115,6 +115,13 @@ pub const CALLS: &[Shape] = &[
         results: &[("origin", Text), ("size", Number), ("root", Data), ("witnesses", Number)],
     },
     Shape {
+        name: "verify_cluster",
+        shows: "",
+        required: 1,
+        arguments: &[("stream", Stream)],
+        results: &[("count", Number), ("head", Data)],
+    },
+    Shape {
         name: "erase",
         shows: "",
         required: 1,

@@ -107,6 +107,8 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::verify_history", "checkpoint", blocking.verify_history("", "x"));
     rejects(t, "Client::verify_history", "public_key", block_on(client.verify_history("x", "")));
     rejects(t, "blocking::Client::verify_history", "public_key", blocking.verify_history("x", ""));
+    rejects(t, "Client::verify_cluster", "stream", block_on(client.verify_cluster(StreamId(0))));
+    rejects(t, "blocking::Client::verify_cluster", "stream", blocking.verify_cluster(StreamId(0)));
     rejects(t, "Client::erase", "reference", block_on(client.erase("", &EraseOptions::default())));
     rejects(
         t,
@@ -600,6 +602,18 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::verify_history",
         "public_key",
         blocking.verify_history("x", "", &call),
+    );
+    rejects(
+        t,
+        "Client::verify_cluster",
+        "stream",
+        block_on(client.verify_cluster(StreamId(0), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_cluster",
+        "stream",
+        blocking.verify_cluster(StreamId(0), &call),
     );
     rejects(
         t,
@@ -1205,8 +1219,8 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 15, 3, 4, 5, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33, 34,
-        35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        6, 7, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33,
+        34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

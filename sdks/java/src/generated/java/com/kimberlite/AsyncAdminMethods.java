@@ -177,6 +177,27 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
+     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
+     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     *
+     * @param stream The stream.
+     * @return the result
+     */
+    public CompletableFuture<VerifiedStream> verifyCluster(StreamId stream) {
+        Invocation call = new Invocation(81);
+        call.add("stream", stream);
+        var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
+            @Override
+            public VerifiedStream apply(Invocation.Reader r) {
+                return VerifiedStream.read(r);
+            }
+        };
+        return start(
+                call.operation("verify_cluster", 0, operations(), read));
+    }
+
+    /**
      * Permanently erases the events that match all given options, unless a hold or retention period
      * protects them. Requires a subject or a stream; a stream alone selects all of its events.
      * Repeating a call finishes its work.
@@ -938,7 +959,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
-     * Verifies a stream's hash chain on the server. Damage is reported in the result.
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
      *
      * @param stream The stream.
      * @return the result

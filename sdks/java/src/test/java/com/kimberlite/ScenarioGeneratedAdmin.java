@@ -110,6 +110,11 @@ final class ScenarioGeneratedAdmin {
                 var result = Proofs.verifyCheckpoint(checkpoint, publicKey, origin);
                 return result;
             }
+            case "verify_cluster" -> {
+                var stream = a.stream("stream");
+                var result = scenario.of(c -> c.verifyCluster(stream), c -> c.verifyCluster(stream));
+                return result;
+            }
             case "erase" -> {
                 var reference = a.text("reference");
                 var chosen = EraseOptions.DEFAULT;
@@ -424,6 +429,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof VerifiedCheckpoint r) {
             return List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses());
+        }
+        if (value instanceof VerifiedStream r) {
+            return List.<Object>of(r.count(), r.head());
         }
         if (value instanceof ErasureSettlement r) {
             return List.<Object>of(r.calls(), r.kept());
