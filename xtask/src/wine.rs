@@ -18,6 +18,12 @@ const DISABLED: &str = "mshtml,winemenubuilder.exe=";
 /// What builds and runs them.
 pub const NEEDS: Toolchain = &[
     need("Wine", "wine wine64", || !cross::TESTS || exists("wine")),
+    // Without the preloader, the randomly placed heap sometimes covers an address that Windows
+    // reserves, and the program exits with status 1. Debian packages the preloader separately.
+    need("Wine's preloader", "wine64-preloader", || {
+        let has = |name: &str| Path::new("/usr/lib/wine").join(name).exists();
+        !cross::TESTS || exists("wine") && (!has("wine64") || has("wine64-preloader"))
+    }),
     need("a C compiler for Windows", "gcc-mingw-w64-x86-64-posix", || {
         !cross::TESTS || exists(MINGW_COMPILER)
     }),
