@@ -434,7 +434,12 @@ impl EventShapes {
             declared.push(declare);
         }
         if self.data.omits_fields || selected.len() < fields.len() {
-            notes.push("the view omits fields that exceed its limits or have unusual names".into());
+            notes.push(format!(
+                "the view omits fields that have unusual names, or exceed its limits of {} fields \
+                 and {} bytes of SQL",
+                MAX_FIELDS[0],
+                limit::VIEW_BYTES
+            ));
         }
         if self.is_import && !words.is_empty() {
             notes.push(format!("text, without any number, time or boolean: {}", words.join(", ")));

@@ -6,7 +6,7 @@ use crate::errors::is_one_of;
 use crate::scalar::Scalar::{self, Bytes, Integer, Real, Text};
 use crate::time::{
     ImpliedUnits, NANOS_PER_DAY, ParsedTime, TimeError, TimeHints, TimeZone, is_certain_day,
-    is_near_1970,
+    unit_near_1970,
 };
 
 /// From here on, a real may be a rounded integer.
@@ -157,7 +157,10 @@ impl ColumnType {
                 Ok(_) => return Converted::Undeclared(AMBIGUOUS_NUMBER),
                 Err(TimeError::Unit)
                     if self == Self::Date
-                        && notation.undeclared_number(spelled).is_some_and(is_near_1970) =>
+                        && notation
+                            .undeclared_number(spelled)
+                            .and_then(unit_near_1970)
+                            .is_some() =>
                 {
                     return Converted::Undeclared(AMBIGUOUS_NUMBER);
                 }

@@ -151,7 +151,8 @@ impl DecimalError {
             }
             Self::Inexact => {
                 "is a floating-point number that may have lost digits (convert a field, as in \
-                 data ->> 'amount', before any other operation, or store it as a string)"
+                 data ->> 'amount', before any other operation, including DISTINCT and UNION, or \
+                 store it as a string)"
             }
         }
     }

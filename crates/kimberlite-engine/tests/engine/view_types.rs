@@ -282,7 +282,7 @@ fn declarations_give_the_notation() {
         declare(&admin, values, declaration);
         assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected, "{declaration}");
     }
-    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5"] {
+    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5", "2419200"] {
         for declaration in ["date", "date or null"] {
             declare(&admin, value, declaration);
             let error = admin.query("SELECT a FROM v").unwrap_err();
@@ -323,6 +323,10 @@ fn dates_near_1970_are_not_misread() {
                 }
             }
         }
+        // A number that becomes NULL still shows the column's unit.
+        let values = format!("{}|{}", 1_209_600 * per_second, 31_536_000 * per_second);
+        declare(&admin, &values, "timestamp or null");
+        assert_eq!(code(admin.query("SELECT a FROM v")), ErrorCode::QueryExecution, "{values}");
         let values = format!("{}|{later}", 1_209_600 * per_second);
         declare(&admin, &values, &format!("date unit {unit}"));
         assert_eq!(run(&admin, "SELECT a FROM v", &[]), ["1970-01-15", "1990-01-01"]);
@@ -368,6 +372,7 @@ fn text_keeps_the_digits_of_numbers() {
         "@",
         "nullif(nullif(@, 'NA'), '')",
         "coalesce(data ->> 'icd', @)",
+        "upper(replace(trim(CAST(@ AS TEXT)), ',', ''))",
         "iif(id < 9, @, 'late')",
         "CASE WHEN id > 9 THEN 0 ELSE ifnull(@, NULL) END",
     ];

@@ -334,7 +334,8 @@ impl<'a> Rewriter<'a> {
         match (name.trim_end(), size, inner.kind) {
             ("DECIMAL" | "NUMERIC", None, Kind::Decimal) => return Ok(inner),
             ("DECIMAL", ..) | ("NUMERIC", Some(_), _) => {
-                self.learned.needs_digits |= inner.is_exported && inner.kind == Kind::Any;
+                self.learned.needs_digits |=
+                    inner.as_written().is_none() && inner.kind == Kind::Any;
                 let to = size.map_or(Ok(DecimalType::UNSIZED), |size| self.decimal_size(size))?;
                 return decimals::cast(&inner, to);
             }
@@ -359,7 +360,8 @@ impl<'a> Rewriter<'a> {
             () if has("REAL FLOA DOUB") => ("REAL", number),
             () => ("NUMERIC", number),
         };
-        let cast = Operand::new(inner.sql.cast(declared_type), kind);
+        let precise = inner.as_written().filter(|_| kind == Kind::Any).map(|it| it.cast("TEXT"));
+        let cast = Operand { precise, ..Operand::new(inner.sql.cast(declared_type), kind) };
         let value_type = match declared_type {
             _ if kind.is_numeric() => inner.value_type.cast(declared_type == "REAL"),
             "TEXT" if inner.is_from_text() => ValueType::Text,

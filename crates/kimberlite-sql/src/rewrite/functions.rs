@@ -21,6 +21,9 @@ use crate::tree::{Shape, Sql, call, sql};
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
     json_valid length median ntile octet_length random rank round row_number sum total trunc";
 
+/// Views apply these to fields that are sometimes strings, as in `replace(amount, ',', '')`.
+const CLEANING_FUNCTIONS: &str = "lower ltrim replace rtrim trim upper";
+
 const DATE_FUNCTIONS: &str = "date time datetime julianday unixepoch strftime";
 
 const WORD_MODIFIERS: &str = "auto,ceiling,floor,julianday,localtime,start of day,start of month,\
@@ -53,7 +56,7 @@ impl<'a> Rewriter<'a> {
         if let (true, "decimal", [value, precision, scale @ ..]) = (is_plain, &*name, &values[..])
             && scale.len() < 2
         {
-            self.learned.needs_digits |= value.is_exported && value.kind == Kind::Any;
+            self.learned.needs_digits |= value.as_written().is_none() && value.kind == Kind::Any;
             let to = decimals::sized(precision, scale.first())?.at_least(Returned::AsDecimal);
             return decimals::cast(value, to);
         } else if name == "decimal" {
@@ -359,8 +362,10 @@ fn is_modifier(text: &str) -> bool {
     unit.starts_with(char::is_whitespace) && is_one_of(word, "second minute hour day month year")
 }
 
-/// The [`Operand::as_written`] form of a call that returns one of its arguments.
+/// The [`Operand::as_written`] form of a call that returns a number unchanged.
 fn written_result(name: &str, arguments: &[Operand], result: &Operand) -> Option<Sql> {
+    let is_numeric = |character: char| character == '.' || character.is_ascii_digit();
+    let spares_digits = |it: &Operand| it.string.as_ref().is_some_and(|s| !s.contains(is_numeric));
     match name {
         // As a condition of `iif`, a number's digits have the same truth value as the number.
         "iif" | "if" => written_choice(result, arguments, |all| Sql::call("iif", all)),
@@ -370,6 +375,10 @@ fn written_result(name: &str, arguments: &[Operand], result: &Operand) -> Option
         "nullif" => written_choice(result, arguments.get(..1)?, |first| {
             call!("iif", result.sql.infix("IS", "NULL"), "NULL", &first[0])
         }),
+        _ if arguments.iter().skip(1).all(spares_digits) => {
+            let name = CLEANING_FUNCTIONS.split(' ').find(|known| *known == name)?;
+            written_choice(result, arguments, |all| Sql::call(name, all))
+        }
         _ => None,
     }
 }

@@ -9,7 +9,7 @@ mod zone;
 
 pub use form::{TimeForm, TimeScale};
 pub use numbers::ImpliedUnits;
-pub(crate) use numbers::{date_digits, is_certain_day, is_near_1970};
+pub(crate) use numbers::{date_digits, is_certain_day, unit_near_1970};
 pub(crate) use parsed::NANOS_PER_DAY;
 pub use parsed::{ParsedTime, TimeError, TimeHints, TimePrecision};
 pub use pattern::is_time_pattern;

@@ -27,11 +27,14 @@ pub(super) fn unit_of(number: i64) -> Result<i128, TimeError> {
     Ok(1)
 }
 
-/// Whether a number is a time from 1968 to 1979 in a small unit, or a distant one in a larger unit.
-/// A row of nines is neither, because it marks a missing value.
-pub(crate) fn is_near_1970(number: i64) -> bool {
+/// For a number that could be a time from 1968 to 1979 or another time, the nanoseconds of the unit
+/// that puts it in those years. A row of nines is no time, because it marks a missing value.
+pub(crate) fn unit_near_1970(number: i64) -> Option<i64> {
     let size = number.unsigned_abs();
-    unit_of(number).is_err() && (size + 1).ilog10() == size.ilog10()
+    let is_ambiguous = unit_of(number).is_err() || JULIAN_DAYS.contains(&number);
+    (is_ambiguous && (size + 1).ilog10() == size.ilog10()).then_some(())?;
+    let is_before_1980 = |unit_ns: &i64| size < 315_532_800 * (1_000_000_000 / *unit_ns as u64);
+    [1_000_000_000, 1_000_000, 1_000, 1].into_iter().find(is_before_1980)
 }
 
 /// Whether a number without a declared unit can mean only the day of `time`, its usual reading.
@@ -67,13 +70,15 @@ impl ImpliedUnits {
     /// Returns `None` if the number says nothing about its column's unit.
     pub(crate) fn of(number: i64) -> Option<ImpliedUnits> {
         const QUARTER_HOUR_NS: i64 = 900_000_000_000;
-        let time = ParsedTime::from_integer(number).ok()?;
+        let bit = |unit_ns: i64| 1 << unit_ns.trailing_zeros();
+        let Ok(time) = ParsedTime::from_integer(number) else {
+            return Some(ImpliedUnits { used: bit(unit_near_1970(number)?), alternatives: 0 });
+        };
         let is_placeholder = number == 0 || PLACEHOLDERS.contains(&(time.seconds() as i64));
         if is_placeholder || time.offset_seconds.is_none() {
             return None;
         }
         let implied_ns = unit_of(number).ok()? as i64;
-        let bit = |unit_ns: i64| 1 << unit_ns.trailing_zeros();
         let smaller = [1, 1_000, 1_000_000].into_iter().filter(|unit_ns| *unit_ns < implied_ns);
         let alternatives = smaller.filter(|unit_ns| number % (QUARTER_HOUR_NS / unit_ns) == 0);
         Some(ImpliedUnits { used: bit(implied_ns), alternatives: alternatives.map(bit).sum() })
