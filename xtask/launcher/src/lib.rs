@@ -40,6 +40,10 @@ pub fn cargo(program: impl AsRef<OsStr>, root: &Path) -> Command {
             cargo.env_remove(name);
         }
     }
+    // With huge pages for its allocator, jemalloc, rustc needs about a sixth less CPU time.
+    if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
+        cargo.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
     cargo
 }
 
