@@ -150,7 +150,8 @@ impl FieldShape {
             },
             _ => {
                 self.has_json_reals |= json.contains(['.', 'e', 'E']);
-                self.add_number(json)
+                let may_merge = self.is_code && json.contains('.');
+                if may_merge { FieldType::Text } else { self.add_number(json) }
             }
         };
         self.has_large_decimals |= found == FieldType::LargeDecimal && !json.starts_with('"');
@@ -325,9 +326,10 @@ impl FieldShape {
 
     /// What a user may not expect of the column.
     fn note(&self, name: &str, type_name: &str) -> Option<String> {
+        let has_digits = self.has_numeric_strings || self.has_json_reals;
         let what = if self.has_foreign_times {
             "stays text, because it needs --time-zone or --time-format; event_time applies them"
-        } else if self.is_code && self.has_numeric_strings && type_name == "text" {
+        } else if self.is_code && has_digits && type_name == "text" {
             "stays text, because its name suggests a code"
         } else if let Some(cause) = self.cause.as_ref().filter(|_| self.looks_typed) {
             return Some(format!("{name} stays {type_name}, because of the value {cause}"));
@@ -555,8 +557,14 @@ mod tests {
     /// Codes that are written as JSON numbers keep their trailing zeros.
     #[test]
     fn text_keeps_the_digits_of_numbers() {
-        let view = propose(["250.10", "\"V58.6\""].map(|value| format!("{{\"dx\":{value}}}")));
-        assert!(view.sql.contains("'false'), data -> '$.dx', data ->> '$.dx')"), "{}", view.sql);
+        for values in [["250.10", "\"V58.6\""], ["416", "250.10"]] {
+            let view = propose(values.map(|value| format!("{{\"dx\":{value}}}")));
+            assert!(
+                view.sql.contains("'false'), data -> '$.dx', data ->> '$.dx')"),
+                "{}",
+                view.sql
+            );
+        }
     }
 
     /// Any number of fields gives a definition that can be saved.
