@@ -154,7 +154,9 @@ impl ColumnType {
                 Ok(time) if self != Self::Date || !notation.guesses_day(spelled, time) => {
                     self.time(time, notation.zone.as_ref())
                 }
-                Ok(_) => return Converted::Undeclared(AMBIGUOUS_NUMBER),
+                Ok(_) | Err(TimeError::DigitsOrUnix) => {
+                    return Converted::Undeclared(AMBIGUOUS_NUMBER);
+                }
                 Err(TimeError::Unit)
                     if self == Self::Date
                         && notation

@@ -76,6 +76,11 @@ impl<'a> Scalar<'a> {
             (Some((Integer(count), unit)), _) => {
                 Ok(ParsedTime::unix(i128::from(count) * unit, true))
             }
+            // A real would round the last digits of a string, even up to the next day.
+            (Some((Real(count), unit @ ..=1_000_000_000)), Text(text)) => {
+                let exact = ParsedTime::from_unix(text, unit);
+                Ok(exact.unwrap_or_else(|| ParsedTime::from_real_in(count, unit)))
+            }
             (Some((Real(count), unit)), _) => Ok(ParsedTime::from_real_in(count, unit)),
             (_, Text(text)) => ParsedTime::read(text, hints),
             (_, Integer(digits)) if hints.digits_are_dates => read(digits.to_string()),

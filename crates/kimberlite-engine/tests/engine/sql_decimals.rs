@@ -145,7 +145,9 @@ fn long_numbers_keep_their_digits() {
     for sql in [
         "SELECT x FROM v",
         "SELECT z FROM v",
-        "SELECT decimal(replace(data ->> 'x', ',', ''), 20, 2) FROM t",
+        "SELECT decimal(replace(data ->> 'x', ',', '.'), 20, 2) FROM t",
+        "SELECT decimal('' || (data ->> 'x'), 20, 2) FROM t",
+        "SELECT decimal(substr(data ->> 'x', 1), 20, 2) FROM t",
         "SELECT decimal(CAST(data ->> 'x' AS TEXT), 20, 2) FROM t",
         "SELECT decimal(trim(x), 20, 2) FROM raw",
         "SELECT b.x FROM v a JOIN v b USING (x)",

@@ -270,6 +270,9 @@ fn declarations_give_the_notation() {
         ),
         ("date or null", "864000000|31536000|'never'", "1997-05-19,1971-01-01,-"),
         ("date unit days zone '-05:00'", "5538|'2191'|-1", "1985-03-01,1976-01-01,1969-12-31"),
+        ("date", "4102444800|-2240524800", "2100-01-01,1899-01-01"),
+        ("date unit s", "'1769903999.9999999'|'1.7e9'", "2026-01-31,2023-11-14"),
+        ("timestamp_ns unit s", "'1769853600.123456789'", "1769853600123456789"),
         ("date unit ms", "5097600000|'2026-01-31'", "1970-03-01,2026-01-31"),
         ("date format 'mdy'", "'01/02/2026'", "2026-01-02"),
         ("date format '%d%m%Y' or null", "'01022026'|'2026-02-01'", "2026-02-01,-"),
@@ -282,7 +285,10 @@ fn declarations_give_the_notation() {
         declare(&admin, values, declaration);
         assert_eq!(run(&admin, "SELECT a FROM v", &[]).join(","), expected, "{declaration}");
     }
-    for value in ["5538", "2191", "5097600000", "'5097600000'", "45000.5", "2419200"] {
+    // The last two are the year 1 in milliseconds, at +01:00 and in the Julian calendar.
+    let numbers = "5538 2191 5097600000 '5097600000' 45000.5 2419200 '1993121521' \
+        -62135600400000 -62135769600000";
+    for value in numbers.split(' ') {
         for declaration in ["date", "date or null"] {
             declare(&admin, value, declaration);
             let error = admin.query("SELECT a FROM v").unwrap_err();
@@ -344,6 +350,45 @@ fn units_belong_to_one_column_of_one_query() {
     admin.set_view("v", sql, "a date or null, b date or null").unwrap();
     let found = run(&admin, "SELECT a FROM v WHERE b = '1990-01-01'", &[]);
     assert_eq!(found, ["2008-05-01", "9999-12-31", "-", "2026-01-31"]);
+}
+
+/// A view's text column is grouped and deduplicated as text, whether JSON has a number or a string.
+#[test]
+fn text_is_grouped_as_text() {
+    let admin = root(&memory());
+    let codes = ["250.10", "250.1", r#""250.10""#, "7", r#""7""#];
+    let events = codes.map(|code| format!(r#"{{"dx": {code}}}"#));
+    admin.append(admin.stream("codes"), &events.each_ref().map(String::as_bytes)).unwrap();
+    let (counted, distinct) = ("250.1:1,250.10:2,7:2", "250.1:0,250.10:0,7:0");
+    for (sql, expected) in [
+        ("SELECT @ AS dx, count(*) AS n FROM codes GROUP BY 1", counted),
+        ("SELECT @ AS dx, count(*) AS n FROM codes GROUP BY dx", counted),
+        ("SELECT trim(@) AS dx, count(*) AS n FROM codes GROUP BY trim(@)", counted),
+        ("SELECT '' dx, 0 n WHERE 0 UNION ALL SELECT @, count(*) FROM codes GROUP BY @", counted),
+        ("SELECT DISTINCT @ AS dx, 0 AS n FROM codes", distinct),
+        ("SELECT DISTINCT @ || '' AS dx, 0 AS n FROM codes", distinct),
+        ("SELECT DISTINCT @ AS dx, 0 AS n FROM codes WHERE dx < 10", "7:0"),
+        ("SELECT @ AS dx, 0 AS n FROM codes UNION SELECT '250.10', 0", distinct),
+        ("SELECT @ AS dx, 0 AS n FROM codes EXCEPT SELECT '250.10', 0", "250.1:0,7:0"),
+        ("SELECT @ dx, 0 n FROM codes WHERE id = 0 INTERSECT SELECT '250.10', 0", "250.10:0"),
+    ] {
+        admin.set_view("v", &sql.replace('@', "data ->> 'dx'"), "dx text").unwrap();
+        let found = run(&admin, "SELECT dx || ':' || n FROM v ORDER BY dx", &[]);
+        assert_eq!(found.join(","), expected, "{sql}");
+    }
+}
+
+/// `nullif` finds a numeric marker wherever `=` does.
+#[test]
+fn markers_match_numbers_and_strings() {
+    let admin = root(&memory());
+    let events = ["-999.0", r#""-999""#, "1.50"].map(|value| format!(r#"{{"x": {value}}}"#));
+    admin.append(admin.stream("t"), &events.each_ref().map(String::as_bytes)).unwrap();
+    for marker in ["-999", "'-999'"] {
+        let sql = format!("SELECT nullif(nullif(data ->> 'x', 0), {marker}) AS x FROM t");
+        admin.set_view("v", &sql, "x decimal(6, 2)").unwrap();
+        assert_eq!(run(&admin, "SELECT x FROM v", &[]), ["-", "-", "1.50"], "{marker}");
+    }
 }
 
 /// `->>` returns a JSON boolean as 1 or 0, which every numeric type accepts alike.

@@ -52,8 +52,8 @@ pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()>
     Ok(())
 }
 
-/// For a `result` that is one of `branches`, its [`Operand::as_written`] form. `choose` makes the
-/// same choice among the branches' own written forms.
+/// For a `result` that is chosen or composed from `branches`, its [`Operand::as_written`] form.
+/// `choose` applies the same operation to the branches' own written forms.
 pub(super) fn written_choice(
     result: &Operand,
     branches: &[Operand],
@@ -94,7 +94,7 @@ fn is_in_nanos(value: &Operand) -> Option<bool> {
 }
 
 /// Whether only the rows can tell a value's type, as for a JSON field.
-fn is_untyped(value: &Operand) -> bool {
+pub(super) fn is_untyped(value: &Operand) -> bool {
     value.kind == Kind::Any && value.string.is_none() && !value.is_text()
 }
 

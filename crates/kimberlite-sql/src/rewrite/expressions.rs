@@ -8,6 +8,7 @@ use sqlite3_parser::ast::{
 };
 
 use super::arithmetic::{product, sum};
+use super::branches::written_choice;
 use super::decimals;
 use super::field_indexes::path_column;
 use super::operand::{Kind, NUMBER, Operand, trees};
@@ -405,7 +406,9 @@ fn concatenation(sql: Sql, left: &Operand, right: &Operand) -> Operand {
         matches!(right.string.as_deref(), Some(" " | "T")) || is_chain && !left.is_from_text();
     let is_text = (left.is_from_text() || right.is_from_text()) && !may_be_time;
     let value_type = if is_text { ValueType::Text } else { ValueType::Unknown };
-    Operand { value_type, ..Operand::new(sql, Kind::Any) }
+    let result = Operand { value_type, ..Operand::new(sql, Kind::Any) };
+    let parts = [left.clone(), right.clone()];
+    Operand { precise: written_choice(&result, &parts, |it| it[0].infix("||", &it[1])), ..result }
 }
 
 fn unary(operator: UnaryOperator, inner: Operand) -> Operand {

@@ -5,7 +5,7 @@ use sqlite3_parser::ast::{
     Window, WindowDef,
 };
 
-use super::branches::{Choice, sort_key, unify, written_choice};
+use super::branches::{Choice, is_untyped, sort_key, unify, written_choice};
 use super::conversion::time_unit_ns;
 use super::decimals;
 use super::expressions::{direction, keywords};
@@ -14,6 +14,7 @@ use super::state::{Reference, Rewriter};
 use super::types::ValueType;
 use crate::decimal::Returned;
 use crate::errors::{Result, is_one_of, syntax_error};
+use crate::scalar::Scalar;
 use crate::time::{Period, TimeZone};
 use crate::tree::{Shape, Sql, call, sql};
 
@@ -21,8 +22,9 @@ use crate::tree::{Shape, Sql, call, sql};
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
     json_valid length median ntile octet_length random rank round row_number sum total trunc";
 
-/// Views apply these to fields that are sometimes strings, as in `replace(amount, ',', '')`.
-const CLEANING_FUNCTIONS: &str = "lower ltrim replace rtrim trim upper";
+/// These turn a number into a string, as `replace(amount, ',', '.')` does.
+const STRING_FUNCTIONS: &str =
+    "concat concat_ws lower ltrim replace rtrim substr substring trim upper";
 
 const DATE_FUNCTIONS: &str = "date time datetime julianday unixepoch strftime";
 
@@ -51,6 +53,10 @@ impl<'a> Rewriter<'a> {
         unify_arguments(&name, &mut values)?;
         if name == "date_trunc" {
             complete_truncation(&mut values, at)?;
+        } else if let ("nullif", [value, marker]) = (&*name, &mut values[..])
+            && is_numeric_marker(value, marker)
+        {
+            value.sql = call!("kimberlite_unless", &value.sql, &marker.sql);
         }
         let is_plain = distinctness.is_none() && order.is_none() && tail.is_none();
         if let (true, "decimal", [value, precision, scale @ ..]) = (is_plain, &*name, &values[..])
@@ -216,6 +222,16 @@ fn unify_arguments(name: &str, arguments: &mut [Operand]) -> Result<()> {
     unify(&mut Vec::from_iter(branches.map(|(_, branch)| branch)), choice)
 }
 
+/// Whether `nullif` compares an untyped value with a constant such as -999 or '-999'. SQLite would
+/// find only one of these spellings, although `=` finds both.
+fn is_numeric_marker(value: &Operand, marker: &Operand) -> bool {
+    let is_number = match &marker.string {
+        Some(text) => Scalar::Text(text.as_bytes()).number().is_some(),
+        None => marker.is_constant && marker.kind.is_numeric(),
+    };
+    is_number && is_untyped(value)
+}
+
 /// The result of a function that returns one of its arguments.
 fn chosen_argument(name: &str, arguments: &[Operand]) -> Option<Operand> {
     let is_result = is_result(name)?;
@@ -362,10 +378,8 @@ fn is_modifier(text: &str) -> bool {
     unit.starts_with(char::is_whitespace) && is_one_of(word, "second minute hour day month year")
 }
 
-/// The [`Operand::as_written`] form of a call that returns a number unchanged.
+/// The [`Operand::as_written`] form of a call that returns a number, or a string of its digits.
 fn written_result(name: &str, arguments: &[Operand], result: &Operand) -> Option<Sql> {
-    let is_numeric = |character: char| character == '.' || character.is_ascii_digit();
-    let spares_digits = |it: &Operand| it.string.as_ref().is_some_and(|s| !s.contains(is_numeric));
     match name {
         // As a condition of `iif`, a number's digits have the same truth value as the number.
         "iif" | "if" => written_choice(result, arguments, |all| Sql::call("iif", all)),
@@ -375,10 +389,9 @@ fn written_result(name: &str, arguments: &[Operand], result: &Operand) -> Option
         "nullif" => written_choice(result, arguments.get(..1)?, |first| {
             call!("iif", result.sql.infix("IS", "NULL"), "NULL", &first[0])
         }),
-        _ if arguments.iter().skip(1).all(spares_digits) => {
-            let name = CLEANING_FUNCTIONS.split(' ').find(|known| *known == name)?;
+        _ => {
+            let name = STRING_FUNCTIONS.split(' ').find(|known| *known == name)?;
             written_choice(result, arguments, |all| Sql::call(name, all))
         }
-        _ => None,
     }
 }

@@ -89,13 +89,17 @@ impl<'a> Rewriter<'a> {
     fn compound(&mut self, select: &'a Select<'a>, usage: Usage) -> Result<Relation> {
         let others = select.body.compounds.as_deref().unwrap_or_default();
         self.queries += others.len();
-        let mut arms = vec![self.arm(&select.body.select, usage)?];
+        let is_view = self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select));
+        let texts = if is_view { self.views.text_columns.clone() } else { Default::default() };
+        let is_text = |column: &Column| texts.contains(&column.name.to_ascii_lowercase());
+        let mut arms = vec![self.arm(&select.body.select, usage, &|_, own| is_text(own))?];
         if let Usage::Table(Some(index)) = usage {
             self.ctes[index].query.columns = recursive_columns(&arms[0]);
         }
         for other in others {
             let word = keywords(&other.operator);
-            let arm = self.arm(&other.select, usage)?;
+            let is_text = |index, _: &Column| arms[0].columns.get(index).is_some_and(is_text);
+            let arm = self.arm(&other.select, usage, &is_text)?;
             if arm.columns.len() != arms[0].columns.len() {
                 let message = format!("the SELECTs of {word} have different numbers of columns");
                 return Err(syntax_error(&message, None));
@@ -125,7 +129,6 @@ impl<'a> Rewriter<'a> {
             all.is_projection = false;
             all.has_few_rows &= other.has_few_rows;
         }
-        let is_view = self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select));
         if usage == Usage::Result || is_view {
             self.scopes.push(std::mem::take(&mut arms[0].scope));
             self.analyze(select, &arms[0].columns);
@@ -137,9 +140,8 @@ impl<'a> Rewriter<'a> {
             _ => false,
         };
         for index in 0..arms[0].columns.len() {
-            let name = arms[0].columns[index].name.to_ascii_lowercase();
-            let is_text = is_view && self.views.text_columns.contains(&name);
-            prepare_duplicates(&mut arms, index, keeps_duplicates, is_text);
+            let is_text = is_text(&arms[0].columns[index]);
+            self.prepare_duplicates(&mut arms, index, keeps_duplicates, is_text)?;
         }
         let mut query = self.combine(arms, usage, keeps_duplicates)?;
         let terms = select.order_by.unwrap_or_default().iter().zip(positions);
@@ -176,22 +178,62 @@ impl<'a> Rewriter<'a> {
             unify(&mut Vec::from_iter(&mut values), Choice::Conditional)?;
             for (arm, value) in arms.iter_mut().zip(values) {
                 let value = as_number(&value).filter(|_| usage == Usage::Result).unwrap_or(value);
-                let column = &mut arm.columns[index];
-                if value.sql != column.value.sql {
-                    // In the SELECT's own clauses, the alias still means the original value. GROUP
-                    // BY would take a bare integer for a position.
-                    let original = match column.value.is_constant {
-                        true => call!("ifnull", &column.value.sql, "NULL"),
-                        false => column.value.sql.clone(),
-                    };
-                    let uses = arm.tail.size() / column.alias.len().max(1);
-                    self.charge(uses.saturating_mul(original.size()))?;
-                    arm.tail =
-                        arm.tail.inline(&|it| (it == column.alias).then(|| original.clone()));
-                    column.facts = ColumnFacts::default();
-                }
-                column.value = value;
+                self.replace_result(arm, index, value)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Gives a result column of a planned SELECT another value.
+    fn replace_result(&mut self, arm: &mut Arm, index: usize, value: Operand) -> Result<()> {
+        let column = &mut arm.columns[index];
+        if value.sql != column.value.sql {
+            // In the SELECT's own clauses, the alias still means the original value. GROUP BY would
+            // take a bare integer for a position.
+            let original = match column.value.is_constant {
+                true => call!("ifnull", &column.value.sql, "NULL"),
+                false => column.value.sql.clone(),
+            };
+            let uses = arm.tail.size() / column.alias.len().max(1);
+            self.charge(uses.saturating_mul(original.size()))?;
+            arm.tail = arm.tail.inline(&|it| (it == column.alias).then(|| original.clone()));
+            column.facts = ColumnFacts::default();
+        }
+        column.value = value;
+        Ok(())
+    }
+
+    /// Decides how a column takes part in the search for duplicate rows. A view's text column does
+    /// so as text: the JSON number 250.10 equals the string '250.10', but not the number 250.1.
+    fn prepare_duplicates(
+        &mut self,
+        arms: &mut [Arm],
+        index: usize,
+        keeps_duplicates: bool,
+        is_text: bool,
+    ) -> Result<()> {
+        let values = || arms.iter().map(|arm| &arm.columns[index].value);
+        let has_digits = is_text
+            && (arms.len() > 1 || arms[0].is_distinct)
+            && values().any(|value| value.as_written().is_some())
+            && values().all(|value| value.kind != Kind::Bytes);
+        let collation = values().find_map(|it| it.explicit_collation.or(it.column_collation));
+        for arm in arms {
+            let mut value = arm.columns[index].value.clone();
+            let is_compared = arm.is_distinct || !keeps_duplicates;
+            if has_digits {
+                let text = written_text(&value, collation);
+                if is_compared {
+                    value.sql = text.clone();
+                }
+                (value.precise, value.kind) = (Some(text), Kind::Any);
+            } else if is_compared {
+                value.precise = None;
+            }
+            if !keeps_duplicates {
+                value.forget_index();
+            }
+            self.replace_result(arm, index, value)?;
         }
         Ok(())
     }
@@ -322,7 +364,13 @@ impl<'a> Rewriter<'a> {
         }
     }
 
-    fn arm(&mut self, select: &'a OneSelect<'a>, usage: Usage) -> Result<Arm> {
+    /// `is_text` says whether the result column at an index is a view's text column.
+    fn arm(
+        &mut self,
+        select: &'a OneSelect<'a>,
+        usage: Usage,
+        is_text: &dyn Fn(usize, &Column) -> bool,
+    ) -> Result<Arm> {
         let mut arm = Arm::default();
         match select {
             OneSelect::Values(rows) => {
@@ -360,6 +408,8 @@ impl<'a> Rewriter<'a> {
                 let mut groups = self.exprs(group_by.unwrap_or_default())?;
                 let having = having.map(|condition| self.filter(condition)).transpose()?;
                 if !groups.is_empty() {
+                    let texts = arm.columns.iter().enumerate().filter(|(at, it)| is_text(*at, it));
+                    texts.for_each(|(index, column)| group_as_text(&mut groups, index, column));
                     if usage == Usage::Result {
                         let results = arm.columns.iter_mut().map(|column| &mut column.value);
                         self.offer_grouping(filter, results.chain(&mut groups));
@@ -569,26 +619,18 @@ impl<'a> Rewriter<'a> {
     }
 }
 
-/// Decides whether a column's precise form takes part in the search for duplicate rows. It does
-/// only for a view's text column, in which the JSON numbers 250.10 and 250.1 differ.
-fn prepare_duplicates(arms: &mut [Arm], index: usize, keeps_duplicates: bool, is_text: bool) {
-    let values = || arms.iter().map(|arm| &arm.columns[index].value);
-    let has_digits = is_text
-        && (arms.len() > 1 || arms[0].is_distinct)
-        && values().any(|value| value.as_written().is_some())
-        && values().all(|value| value.kind != Kind::Bytes);
-    let collation = values().find_map(|it| it.explicit_collation.or(it.column_collation));
-    for arm in arms {
-        let value = &mut arm.columns[index].value;
-        if has_digits {
-            let digits = value.as_written().unwrap_or(&value.sql).cast("TEXT");
-            value.precise = Some(digits.within(Shape::Collate(collation.unwrap_or("BINARY"))));
-            value.kind = Kind::Any;
-        } else if arm.is_distinct || !keeps_duplicates {
-            value.precise = None;
-        }
-        if !keeps_duplicates {
-            value.forget_index();
+/// A value as text, with the digits of a JSON number as they were written.
+fn written_text(value: &Operand, collation: Option<&'static str>) -> Sql {
+    let text = value.as_written().unwrap_or(&value.sql).cast("TEXT");
+    text.within(Shape::Collate(collation.unwrap_or("BINARY")))
+}
+
+/// Makes the GROUP BY terms that denote a view's text column, at `index`, compare it as text.
+fn group_as_text(groups: &mut [Operand], index: usize, Column { value, alias, .. }: &Column) {
+    let (alias, position) = (Sql::name(alias), (index + 1).to_string());
+    for key in groups.iter_mut().filter(|_| value.as_written().is_some()) {
+        if key.sql == value.sql || key.sql == alias || key.sql.as_literal() == Some(&position) {
+            key.sql = written_text(value, value.explicit_collation.or(value.column_collation));
         }
     }
 }

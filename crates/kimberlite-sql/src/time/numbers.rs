@@ -5,6 +5,8 @@ use super::parsed::{NANOS_PER_DAY, NANOS_PER_SECOND, ParsedTime, TimeError, Time
 /// Unix seconds that programs write for "never": 0001-01-01, and both ends of 9999-12-31.
 const PLACEHOLDERS: [i64; 3] = [YEAR_1, 253_402_214_400, 253_402_300_799];
 const YEAR_1: i64 = -62_135_596_800;
+/// Time zones and the Julian calendar move the start of the year 1 by less than three days.
+const EARLIEST: i64 = YEAR_1 - 3 * 86_400;
 /// The years 1653 to 2286. In a smaller unit, these would be within four months of 1970.
 const PLAUSIBLE_SECONDS: u64 = 10_000_000_000;
 /// Units per second, and the seconds from which the next smaller unit applies. In that unit, they
@@ -20,7 +22,7 @@ pub(super) fn unit_of(number: i64) -> Result<i128, TimeError> {
         let seconds = number / per_second;
         if seconds.unsigned_abs() < PLAUSIBLE_SECONDS || PLACEHOLDERS.contains(&seconds) {
             return Ok((1_000_000_000 / per_second).into());
-        } else if (YEAR_1..next_unit).contains(&seconds) {
+        } else if (EARLIEST..next_unit).contains(&seconds) {
             return Err(TimeError::Unit);
         }
     }
@@ -50,9 +52,12 @@ pub(crate) fn is_certain_day(number: i64, time: ParsedTime) -> bool {
     };
     // As a count of days, the first midnight after 0 would be in the year 2206.
     let is_midnight = i128::from(number) * unit_ns % NANOS_PER_DAY == 0;
-    PLACEHOLDERS.contains(&seconds)
-        || (is_midnight || number.unsigned_abs() >= 100_000_000)
-            && (unit_ns < NANOS_PER_SECOND || LIKELY_SECONDS.contains(&seconds))
+    let has_one_midnight = || ImpliedUnits::of(number).is_some_and(|it| it.alternatives == 0);
+    if unit_ns < NANOS_PER_SECOND || LIKELY_SECONDS.contains(&seconds) {
+        is_midnight || number.unsigned_abs() >= 100_000_000
+    } else {
+        PLACEHOLDERS.contains(&seconds) || is_midnight && has_one_midnight()
+    }
 }
 
 /// The units that the sizes of a column's numbers imply, as sets of bits.

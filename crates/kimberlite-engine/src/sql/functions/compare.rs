@@ -8,7 +8,7 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use crate::sql::field_keys::wanted_keys;
 use crate::sql::running::extend_key;
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 13] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
     function(c"kimberlite_order", 2, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
     }),
@@ -21,6 +21,11 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 13] = [
     function(c"kimberlite_is", 2, |call| match (scalar(call, 0), scalar(call, 1)) {
         (Some(a), Some(b)) => integer(Some(a.compare(b).is_eq())),
         (a, b) => integer(Some(a == b)),
+    }),
+    // This is `nullif` for numbers, either of which may be spelled as a string.
+    function(c"kimberlite_unless", 2, |call| match scalar(call, 0).zip(scalar(call, 1)) {
+        Some((a, b)) if a.number().is_some() && a.compare(b).is_eq() => FunctionResult::Null,
+        _ => call.return_argument(0),
     }),
     function(c"kimberlite_key", -1, |call| {
         integer(
