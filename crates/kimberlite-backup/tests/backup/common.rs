@@ -132,7 +132,10 @@ impl Place {
         for file in files(&self.path(from)).iter().filter(|file| !file.ends_with("reserve")) {
             let copy = self.path(to).join(file.strip_prefix(self.path(from)).unwrap());
             std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
-            std::fs::copy(file, copy).unwrap();
+            if let Err(error) = std::fs::copy(file, copy) {
+                // A running database may have renamed a temporary file since the listing.
+                assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{}", file.display());
+            }
         }
     }
 }
