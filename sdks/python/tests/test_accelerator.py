@@ -103,7 +103,7 @@ def random_batch(rng: random.Random) -> list[Any]:
     return [event(rng.choice(kinds)) for _ in range(rng.choice([1, 2, 7, 300]))]
 
 
-def described(page: Any) -> object:
+def described(page: Any) -> tuple[Any, ...]:
     """Returns all that a page shows, except for commit times."""
     for event, timestamp_ns in zip(page, page.timestamps_ns):
         assert hash(event) == hash((event.offset, event.data, timestamp_ns))
@@ -149,11 +149,16 @@ def session(seed: int) -> list[object]:
             )  # fmt: skip
             page = outcome(client.read, **read)
             found.append(page if isinstance(page, tuple) else described(page))
+        total = sum(client.stream_info(name).next_offset for name in ("events", "other"))
+        followed: list[object] = []
         with client.follow() as follower:
-            page = follower.next_page()
-        assert described(page) == described(pickle.loads(pickle.dumps(page)))
+            # Where a subscription's pages end depends on timing, so only their events are compared.
+            while len(followed) < total:
+                page = follower.next_page()
+                assert described(page) == described(pickle.loads(pickle.dumps(page)))
+                followed += described(page)[0]
         rows = client.query(SQL, [True])
-        return [*found, described(page), rows.columns, rows.position, repr(list(rows))]
+        return [*found, followed, rows.columns, rows.position, repr(list(rows))]
 
 
 @pytest.mark.parametrize("seed", SEEDS)
