@@ -72,11 +72,16 @@ pub fn from_conda(root: &Path, packages: &[&str]) -> Result<PathBuf, String> {
         if complete.exists() {
             return Ok(());
         }
-        println!("installing {} from conda-forge in {}", packages.join(" "), prefix.display());
-        let _ = std::fs::remove_dir_all(&prefix);
-        let mut create = cmd!("micromamba create --yes --override-channels --channel conda-forge");
-        quiet(create.args(words!("--prefix {prefix} {packages...}")))?;
+        install_from_conda(&prefix, packages)?;
         files::write(&complete, "")
     })?;
     Ok(prefix)
+}
+
+/// Installs conda-forge packages in `prefix`, and replaces whatever was there.
+pub fn install_from_conda(prefix: &Path, packages: &[&str]) -> Result<(), String> {
+    println!("installing {} from conda-forge in {}", packages.join(" "), prefix.display());
+    let _ = std::fs::remove_dir_all(prefix);
+    let mut create = cmd!("micromamba create --yes --override-channels --channel conda-forge");
+    quiet(create.args(words!("--prefix {prefix} {packages...}"))).map(drop)
 }

@@ -22,8 +22,11 @@ pub fn test(root: &Path) -> Result<(), String> {
 /// Runs all tests, against the server of `pg_config` and against the newest one.
 pub fn long(root: &Path) -> Result<(), String> {
     python::install(root, &[ODBC_MODULE])?;
-    let newest = tools::from_conda(root, &["postgresql"])?.join("bin/pg_config");
-    for pg_config in [PathBuf::from("pg_config"), newest] {
+    // Root's tests run the server as another user, who cannot enter root's home directory.
+    let temporary = tempfile::tempdir().map_err(files::named(&std::env::temp_dir()))?;
+    let newest = temporary.path().join("postgresql");
+    tools::install_from_conda(&newest, &["postgresql"])?;
+    for pg_config in [PathBuf::from("pg_config"), newest.join("bin/pg_config")] {
         run(pytest(root)?.env("KIMBERLITE_LONG", "1").env("PG_CONFIG", pg_config))?;
     }
     Ok(())
