@@ -22,7 +22,7 @@ use crate::tree::{Shape, Sql, call, sql};
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
     json_valid length median ntile octet_length random rank round row_number sum total trunc";
 
-/// These turn a number into a string, as `replace(amount, ',', '.')` does.
+/// The functions that treat a number as a string, as `replace(amount, ',', '.')` does.
 const STRING_FUNCTIONS: &str =
     "concat concat_ws lower ltrim replace rtrim substr substring trim upper";
 

@@ -22,7 +22,7 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
         (Some(a), Some(b)) => integer(Some(a.compare(b).is_eq())),
         (a, b) => integer(Some(a == b)),
     }),
-    // This is `nullif` for numbers, either of which may be spelled as a string.
+    // Returns NULL if both arguments are the same number, even if one is a string such as '-999'.
     function(c"kimberlite_unless", 2, |call| match scalar(call, 0).zip(scalar(call, 1)) {
         Some((a, b)) if a.number().is_some() && a.compare(b).is_eq() => FunctionResult::Null,
         _ => call.return_argument(0),
