@@ -391,8 +391,9 @@ impl History {
         expected
     }
 
-    /// Only a repeated statement and an open window may be less exact than the model.
-    fn check(&self, are_windows_closed: bool, seed: u32) {
+    /// Only a repeated statement and an open window may be less exact than the model. Returns
+    /// whether the report has all three certainties.
+    fn check(&self, are_windows_closed: bool, seed: u32) -> bool {
         let auditor = client(&self.engine, "eve", 1, Role::Auditor);
         let list = Vec::from_iter((0..SUBJECTS).map(|n| format!("('{}')", subject(n)))).join(", ");
         let report = |source: String| {
@@ -432,7 +433,7 @@ impl History {
                 (found, expected) => assert_eq!(found, expected, "seed {seed}: {key:?}"),
             }
         }
-        assert_eq!(BTreeSet::from_iter(found.values()).len(), 3, "seed {seed} is too simple");
+        BTreeSet::from_iter(found.values()).len() == 3
     }
 }
 
@@ -451,7 +452,8 @@ fn number(value: &Value) -> u64 {
 /// the offsets of those that were read.
 #[test] // slow
 fn the_report_matches_what_was_received() {
-    for seed in 0..rounds(6, 600) {
+    let (seeds, mut simple_seeds) = (rounds(6, 600), Vec::new());
+    for seed in 0..seeds {
         let clock = Arc::new(ManualClock(AtomicU64::new(1_740_000_000_000_000_000)));
         let disk = Arc::new(FaultyDisk::new(seed.into()));
         let options = || EngineOptions {
@@ -485,18 +487,21 @@ fn the_report_matches_what_was_received() {
         (0..120).for_each(|_| history.step());
         let target = history.engine.position();
         (0..80).for_each(|_| history.step());
-        history.check(false, seed);
+        let mut is_varied = history.check(false, seed);
         let running_copy = disk.duplicate();
         history.subscribers.clear();
         std::mem::replace(&mut history.engine, memory()).close();
         history.engine = open(options());
-        history.check(true, seed);
+        is_varied &= history.check(true, seed);
 
         // A backup of a running database ends with open windows.
         let is_closed = seed % 2 == 0;
         history.restore(if is_closed { disk.duplicate() } else { running_copy }, target, options());
-        history.check(is_closed, seed);
+        is_varied &= history.check(is_closed, seed);
         (0..60).for_each(|_| history.step());
-        history.check(false, seed);
+        is_varied &= history.check(false, seed);
+        simple_seeds.extend((!is_varied).then_some(seed));
     }
+    // A random history may lack one certainty. If many do, the test no longer covers it.
+    assert!(simple_seeds.len() <= seeds as usize / 10, "too simple: {simple_seeds:?}");
 }
