@@ -39,11 +39,7 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup
       - uses: actions/setup-python@v7
         with:
-          # Those of tox in sdks/python/pyproject.toml; the last one is `python3`.
-          python-version: |
-            3.9
-            3.13
-            3.11
+          python-version: "3.11"
       - uses: actions/setup-go@v7
         with:
           go-version: stable

@@ -256,7 +256,7 @@ fn measure(
         bench.arg("--baseline").arg(program);
     }
     if let Some(program) = peers {
-        bench.arg("--peers").arg(program).env("PATH", path_with(&[peers::tools(root)], &[])?);
+        bench.arg("--peers").arg(program).env("PATH", path_with(&[peers::tools(root)])?);
     }
     let packages = &packages(root, options, &sdks)?;
     let mut installer = Installer { root, packages, profile, built: &built, bench: &mut bench };

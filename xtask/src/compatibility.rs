@@ -211,7 +211,7 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
 }
 
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
-    let path = path_with(&[native::built(tree.root)], &[])?;
+    let path = path_with(&[native::built(tree.root)])?;
     let scripts = examples(tree, "cli", ".sh")?.distinct;
     // That one needs a Vault server.
     for script in scripts.iter().filter(|script| !script.ends_with("vault.sh")) {

@@ -95,7 +95,7 @@ pub fn cargo(
         debian.env_remove("RUSTUP_TOOLCHAIN").env_remove("RUSTC").env("CARGO", DEBIAN_CARGO);
         debian
     };
-    cargo.env("PATH", path_with(&tools, &[])?).env("CARGO_TARGET_DIR", folder(root));
+    cargo.env("PATH", path_with(&tools)?).env("CARGO_TARGET_DIR", folder(root));
     Ok(cargo)
 }
 

@@ -271,10 +271,9 @@ pub fn search_path() -> Vec<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect()
 }
 
-/// PATH with more folders before and behind its own.
-pub fn path_with(before: &[PathBuf], behind: &[PathBuf]) -> Result<OsString, String> {
-    std::env::join_paths([before, &search_path(), behind].concat())
-        .map_err(|e| format!("PATH: {e}"))
+/// PATH with more directories in front.
+pub fn path_with(before: &[PathBuf]) -> Result<OsString, String> {
+    std::env::join_paths([before, &search_path()].concat()).map_err(|e| format!("PATH: {e}"))
 }
 
 #[cfg(all(test, unix))]

@@ -6,7 +6,10 @@ use std::process::Command;
 
 use crate::once::once;
 use crate::process::{cmd, exists, path_with, quiet, run, shown, target, words};
-use crate::{files, native, stamp};
+use crate::{files, native, stamp, tools};
+
+/// The conda-forge packages for tox's `env_list` in pyproject.toml.
+const TOX_PYTHONS: [&str; 2] = ["python=3.9", "python=3.13"];
 
 /// The environment's interpreter; makes the environment where it is missing.
 pub fn interpreter(root: &Path) -> Result<PathBuf, String> {
@@ -161,18 +164,11 @@ pub fn sql_postgres(root: &Path) -> Result<(), String> {
 pub fn versions(root: &Path) -> Result<(), String> {
     pytest(root, plain(root)?.env("KIMBERLITE_LONG", "1"))?;
     install_pinned(root, &["tox"])?;
+    let mut interpreters = Vec::new();
+    for package in TOX_PYTHONS {
+        interpreters.push(tools::from_conda(root, &[package])?.join("bin"));
+    }
     let target = target(root);
-    // Where CI is set, a Python that is not here is a failure.
-    let skip = if std::env::var_os("CI").is_some() { "false" } else { "config" };
-    let others = words!("tox --workdir {target}/tox --skip-missing-interpreters {skip}");
-    check(root, plain(root)?.env("PATH", path_with_pyenv()?), others)
-}
-
-/// The search path, and behind it the interpreters that pyenv installed.
-fn path_with_pyenv() -> Result<OsString, String> {
-    let root = std::env::var_os("PYENV_ROOT").map(PathBuf::from);
-    let root = root.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".pyenv")));
-    let versions = root.map(|root| files::inside(&root.join("versions"), ""));
-    let versions = versions.and_then(Result::ok).unwrap_or_default();
-    path_with(&[], &versions.iter().map(|version| version.join("bin")).collect::<Vec<_>>())
+    let tox = words!("tox --workdir {target}/tox --skip-missing-interpreters false");
+    check(root, plain(root)?.env("PATH", path_with(&interpreters)?), tox)
 }

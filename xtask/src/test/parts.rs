@@ -184,7 +184,7 @@ pub static PARTS: &[Part] = {
         part(Long, "cpp-sanitizers", "sanitizers, C++20 and -O2", cpp::sanitizers)
             .needing(&[CPP, CMAKE, GTEST, JSON, SANITIZERS]),
         part(Long, "python-versions", "oldest and newest Python", python::versions)
-            .needing(&[PYTHON, OPENSSL]),
+            .needing(&[PYTHON, CONDA, OPENSSL]),
         part(Long, "go-versions", "race detector, oldest and newest Go", go::versions)
             .needing(&[GO]),
         part(Long, "typescript-versions", "oldest and newest Node, Bun", typescript::versions)

@@ -6,7 +6,7 @@ use crate::process::{cargo, path_with, run, words};
 use crate::tools::from_conda;
 
 pub fn test(root: &Path) -> Result<(), String> {
-    let path = path_with(&[from_conda(root, &["vault"])?.join("bin")], &[])?;
+    let path = path_with(&[from_conda(root, &["vault"])?.join("bin")])?;
     let test = words!("test --workspace --test cli -- --ignored vault::");
     run(cargo(root, test).env("PATH", path))
 }

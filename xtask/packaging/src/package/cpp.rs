@@ -41,7 +41,7 @@ pub fn test(root: &Path, unpacked: &Path, others: &[Target]) -> Result<(), Strin
         return others.iter().try_for_each(|target| test_device(root, unpacked, target));
     }
     let conan = xtask::python::install(root, &["conan==2.35.0"])?;
-    run(cmd!("sh {root}/packaging/cpp/test.sh {unpacked}").env("PATH", path_with(&[conan], &[])?))
+    run(cmd!("sh {root}/packaging/cpp/test.sh {unpacked}").env("PATH", path_with(&[conan])?))
 }
 
 /// Builds the quickstart with the sources of this repository, as CMake's FetchContent takes them.
