@@ -11,7 +11,7 @@ import json
 import pathlib
 import pickle
 import uuid
-from typing import Any
+from typing import Any, get_type_hints
 
 import numpy as np
 import pandas as pd
@@ -19,7 +19,17 @@ import pytest
 from fastapi.encoders import jsonable_encoder
 from pydantic import TypeAdapter
 
-from kimberlite import AppendResult, Client, InvalidArgumentError, NewEvent, Params, StreamId
+import kimberlite
+from kimberlite import (
+    AppendResult,
+    Client,
+    InvalidArgumentError,
+    NewEvent,
+    Params,
+    StreamId,
+    dbapi,
+    typed,
+)
 
 UTC = datetime.timezone.utc
 
@@ -185,6 +195,16 @@ def test_a_repeated_column_name(client: Client) -> None:
         (row,) = cursor
     with pytest.raises(KeyError, match="AS"):
         row["id"]
+
+
+@pytest.mark.parametrize("module", [kimberlite, dbapi, typed])
+def test_field_annotations_can_be_evaluated(module: Any) -> None:
+    """Pydantic and FastAPI evaluate them, also on the oldest Python."""
+    classes = [getattr(module, name) for name in module.__all__]
+    records = [c for c in classes if dataclasses.is_dataclass(c) or hasattr(c, "_fields")]
+    assert records
+    for record in records:
+        assert get_type_hints(record).keys() >= vars(record).get("__annotations__", {}).keys()
 
 
 @pytest.mark.parametrize("transaction", [False, True])

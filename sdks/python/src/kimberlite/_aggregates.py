@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Iterable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, TypeVar, Union
 
 from kimberlite._appends import AggregateStep
 from kimberlite._attributes import NewEvent
@@ -59,9 +59,9 @@ class Snapshot(_CommandResult, Generic[S]):
 
     state: S = field(repr=False)
     """The result of applying the events."""
-    stream: StreamId | str
+    stream: Union[StreamId, str]
     """The stream of the events."""
-    subject: str | None = field(repr=False)
+    subject: Optional[str] = field(repr=False)
     """Their subject, or None for the whole stream."""
     resume_offset: int
     """The offset at which the next read continues."""
@@ -94,7 +94,7 @@ class Aggregate(Generic[S, E]):
     """How often a command may decide before it raises OffsetMismatchError."""
     skip_removed: bool = False
     """Whether to skip erased and expired events instead of raising RemovedError."""
-    create_stream: DataClass | None = None
+    create_stream: Optional[DataClass] = None
     """Lets a missing stream name load as the initial state; the first append creates the stream."""
 
     def __post_init__(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import importlib
 import sys
-from typing import Any, Callable, Union
+from typing import Any, Callable, Optional, Union
 
 from kimberlite._arrow import imported
 
@@ -16,11 +16,11 @@ class Progress:
 
     events: int
     """The number of events transferred."""
-    total_events: int | None
+    total_events: Optional[int]
     """The total number of events; None if it is not known in advance, as for a file to import."""
     bytes: int
     """The bytes read from or written to the file, or the bytes of event data from other sources."""
-    total_bytes: int | None
+    total_bytes: Optional[int]
     """The size of the file to import; None otherwise."""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Union
+from typing import TYPE_CHECKING, Any, Optional, Union
 
 from kimberlite._attributes import utc
 from kimberlite._events import Offset, Place, Position, StreamId
@@ -41,7 +41,7 @@ class AppendResult(_WriteResult):
     """When they were committed, in nanoseconds since the Unix epoch."""
     position: Position
     """The position of the append."""
-    repeated: bool | None = dataclasses.field(default=False, compare=False)
+    repeated: Optional[bool] = dataclasses.field(default=False, compare=False)
     """Whether an idempotent append found its events already stored.
 
     It is None if the server is too old to report it. A repeat equals the original.
@@ -58,7 +58,7 @@ class TransactResult(_WriteResult):
     """When it was committed, in nanoseconds since the Unix epoch."""
     position: Position
     """Its position, which no other events have."""
-    repeated: bool | None = dataclasses.field(default=False, compare=False)
+    repeated: Optional[bool] = dataclasses.field(default=False, compare=False)
     """Whether an idempotent transaction found its events already stored.
 
     It is None if the server is too old to report it. A repeat equals the original.
@@ -131,7 +131,7 @@ class Verification:
     """Whether every block matches the chain."""
     count: int
     """The number of events verified."""
-    first_bad_offset: Offset | None
+    first_bad_offset: Optional[Offset]
     """The first offset of the block that does not match the chain; None if all blocks match."""
     head: bytes
     """The last hash of the chain that was verified: 32 bytes."""

@@ -14,7 +14,7 @@ from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Optional
 from weakref import WeakSet
 
 from kimberlite import _queries as queries
@@ -70,11 +70,11 @@ class ColumnDescription(NamedTuple):
     """A result column. Its ``type_code`` is None if the type depends on the row, as in JSON."""
 
     name: str
-    type_code: str | None
+    type_code: Optional[str]
     display_size: None = None
     internal_size: None = None
-    precision: int | None = None
-    scale: int | None = None
+    precision: Optional[int] = None
+    scale: Optional[int] = None
     null_ok: None = None
 
 
