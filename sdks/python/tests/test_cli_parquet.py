@@ -53,6 +53,9 @@ def table_of(*arguments: str) -> Any:
     """Also checks that Polars reads the same table."""
     data = run(*arguments, "--format", "parquet")
     table = pq.ParquetFile(BytesIO(data)).read()
+    # Polars 1 may reject the column order of floats: https://github.com/pola-rs/polars/issues/27893
+    if pl.__version__.startswith("1.") and "double" in types_of(table):
+        return table
     frame, expected = pl.read_parquet(data), pl.DataFrame(table)
     # Polars reads a column that has only NULLs as Int32.
     frame, expected = frame.cast({pl.Null: pl.Int32}), expected.cast({pl.Null: pl.Int32})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Iterator
 from datetime import datetime, time, timezone
 from importlib.util import find_spec
@@ -39,6 +40,8 @@ def client() -> Iterator[Client]:
 def engine(client: Client) -> Iterator[sa.Engine]:
     engine = sa.create_engine("kimberlite://?address=memory:dialect", pool_pre_ping=True)
     yield engine
+    # Polars 1 leaves the connection of `iter_batches` to the garbage collector.
+    gc.collect()
     engine.dispose()
 
 
