@@ -55,7 +55,7 @@ def test_typed_rows(client: Client) -> None:
         third: float
         text: str
         whole: int
-        either: Union[int, float]  # noqa: UP007
+        either: Union[int, float]
 
     sql = """SELECT x AS exact, x / 3 AS third, x / 1e9 AS text, x AS whole, x AS either
     FROM (SELECT decimal(?, 9, 2) AS x)"""
