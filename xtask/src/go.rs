@@ -118,19 +118,9 @@ pub fn versions(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
     run_tests(root, &[("CGO_ENABLED", "1"), ("GOFLAGS", "-race")], &["Leaks", "Examples"])?;
-    VERSIONS.into_iter().try_for_each(|version| other_version(root, version))
-}
-
-/// Runs the tests with another Go, which the one that is here fetches. Where it cannot be had it is
-/// left out with a word, or, where CI is set, fails.
-fn other_version(root: &Path, version: &str) -> Result<(), String> {
-    println!("--- {version}");
-    match quiet(plain(root, ["version"]).env("GOTOOLCHAIN", version)) {
-        Err(error) if std::env::var_os("CI").is_none() => {
-            println!("left out: {error}");
-            Ok(())
-        }
-        Err(error) => Err(error),
-        Ok(_) => run_tests(root, &[("GOTOOLCHAIN", version)], &["Leaks", "Examples"]),
-    }
+    VERSIONS.into_iter().try_for_each(|version| {
+        println!("--- {version}");
+        // The installed Go downloads this toolchain.
+        run_tests(root, &[("GOTOOLCHAIN", version)], &["Leaks", "Examples"])
+    })
 }
