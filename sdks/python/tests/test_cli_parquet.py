@@ -54,9 +54,8 @@ def table_of(*arguments: str) -> Any:
     data = run(*arguments, "--format", "parquet")
     table = pq.ParquetFile(BytesIO(data)).read()
     # Polars 1 may reject the column order of floats: https://github.com/pola-rs/polars/issues/27893
-    if pl.__version__.startswith("1.") and "double" in types_of(table):
-        return table
-    frame, expected = pl.read_parquet(data), pl.DataFrame(table)
+    use_pyarrow = pl.__version__.startswith("1.") and "double" in types_of(table)
+    frame, expected = pl.read_parquet(data, use_pyarrow=use_pyarrow), pl.DataFrame(table)
     # Polars reads a column that has only NULLs as Int32.
     frame, expected = frame.cast({pl.Null: pl.Int32}), expected.cast({pl.Null: pl.Int32})
     assert frame.schema == expected.schema
