@@ -2,7 +2,8 @@
 //!
 //! The member keeps its log and votes with it until the copy is complete. It is then restarted with
 //! the files, and the leader continues after their last entry. Whenever a copy fails or is not
-//! worth it, the member takes entries as usual.
+//! worth it, the member takes entries as usual. It also does so if the source replaces its files
+//! faster than they are copied.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use kimberlite_wire::Error;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
+use super::copy_rounds::Rounds;
 use super::state::{FileCopy, Node};
 use crate::environment::{run_blocking, unavailable};
 use crate::link::client::Link;
@@ -37,12 +39,17 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
     let received = ReceivedFiles::from(&node.reader);
     // The source of the files that are already here, and when it was last used.
     let mut unfinished = unfinished_copy(&node, &received).await;
+    let mut rounds = Rounds::default();
     loop {
         sleep(node.options.heartbeat()).await;
         if node.leader().is_none() && node.observed().heard.is_none() {
             continue;
         }
-        if node.lag().is_some_and(|lag| lag <= node.options.max_lag()) {
+        let is_current = node.lag().is_some_and(|lag| lag <= node.options.max_lag());
+        if is_current || rounds.is_futile() {
+            if is_current {
+                rounds = Rounds::default();
+            }
             node.file_copy.send_replace(FileCopy::Idle);
             if unfinished.take().is_some() {
                 let received = received.clone();
@@ -55,7 +62,7 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
         let awaited = unfinished.filter(|(_, at)| at.elapsed() < resume_time).map(|(id, _)| id);
         for report in find_sources(&node, awaited).await {
             let mut copy = Transfer::new(&node, &received, &report);
-            let (source, result) = (&report.info.address, copy.run().await);
+            let (source, result) = (&report.info.address, copy.run(&mut rounds).await);
             match result {
                 Ok(list) => {
                     info!(source, position = list.last_index(), "this member has copied the files");
@@ -63,7 +70,12 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
                     return std::future::pending().await;
                 }
                 Err(error) if copy.has_started => {
-                    warn!(source, %error, "the copy of files is interrupted, and will resume");
+                    match rounds.is_futile() {
+                        true => warn!(source, %error, "this member replays the log instead"),
+                        false => {
+                            warn!(source, %error, "the copy of files is interrupted, and will resume")
+                        }
+                    }
                     unfinished = unfinished_copy(&node, &received).await;
                     break;
                 }
@@ -133,7 +145,7 @@ impl<'a> Transfer<'a> {
 
     /// Copies in rounds, because the source replaces and adds files meanwhile. It ends with a round
     /// that gets every file of its list, if another round would gain little.
-    async fn run(&mut self) -> Result<Arc<FileList>, Error> {
+    async fn run(&mut self, rounds: &mut Rounds) -> Result<Arc<FileList>, Error> {
         let (node, mut previous_bytes) = (self.node, u64::MAX);
         let spare_bytes = node.options.engine.segment_bytes * 2;
         loop {
@@ -143,8 +155,18 @@ impl<'a> Transfer<'a> {
             let compare = move || received.compare(&compared, spare_bytes);
             let missing = run_blocking(&*node.environment, compare).await??;
             let bytes = missing.iter().map(|file| file.len).sum();
+            rounds.begin(bytes, list.bytes());
+            if rounds.is_futile() {
+                return Err(unavailable(
+                    "the source replaces its files faster than they are copied",
+                ));
+            }
             self.publish(list.bytes() - bytes, list.bytes());
-            let is_complete = self.copy_files(&list, missing).await?;
+            let copied = self.copy_files(&list, missing).await;
+            if let FileCopy::Running { done_bytes, .. } = *node.file_copy.borrow() {
+                rounds.end(done_bytes);
+            }
+            let is_complete = copied?;
             self.check_is_ahead(&list)?;
             if is_complete && (bytes <= spare_bytes || bytes >= previous_bytes) {
                 // A deposed leader that lacks the copied entries would look like a divergence.

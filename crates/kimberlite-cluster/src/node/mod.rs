@@ -11,6 +11,7 @@ mod clocks;
 mod commit;
 pub(crate) mod compaction;
 mod copies;
+mod copy_rounds;
 mod divergence;
 pub(crate) mod file_copy;
 mod file_source;

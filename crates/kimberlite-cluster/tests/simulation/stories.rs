@@ -27,13 +27,14 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 50] = [
+pub const ALL: [(&str, Story); 51] = [
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),
     ("a voter survives a crash in its copy", join_stories::a_voter_survives_a_crash_in_its_copy),
     ("damage is repaired before it is copied", join_stories::damage_is_repaired_first),
     ("the leader skips the copied entries", join_stories::the_leader_skips_the_copied_entries),
     ("a copy has no erased event", removal::stories::a_copy_has_no_erased_event),
+    ("a join outlasts compactions", removal::stories::a_join_outlasts_compactions),
     ("slow disks elect a leader", slow_stories::slow_disks_elect_a_leader),
     ("slow links elect a leader", slow_stories::slow_links_elect_a_leader),
     ("a large entry crosses a slow link", slow_stories::a_large_entry_crosses_a_slow_link),

@@ -11,10 +11,12 @@ use kimberlite_wire::*;
 
 use super::clients::ready_payload;
 use super::files::{is_compacted, packed_segments};
+use crate::clients::CHARTS;
 use crate::connection::{Connection, TENANT};
 use crate::disk::{Operation as DiskOperation, Trap};
 use crate::join_stories::replace_with_copy;
 use crate::machine::{ELECTION_MS, Machine, address};
+use crate::network::SlowLink;
 use crate::operation_stories::append;
 use crate::random::{one_in, within};
 use crate::recovery_stories::hold_down;
@@ -150,6 +152,36 @@ pub fn a_copy_has_no_erased_event(world: &mut World, [leader, _, lost]: [usize; 
     });
     assert_eq!((world.machines[lost].copies, engine(world, lost).last_removal()), (1, position));
     compact_all(world, position);
+}
+
+/// The others rewrite every segment several times during one copy, so the new member replays the log.
+pub fn a_join_outlasts_compactions(world: &mut World, [leader, source, lost]: [usize; 3]) {
+    const ROUNDS: u64 = 30;
+    const EVENTS: u64 = ROUNDS * 8;
+    let stream_id = world.clients.stream_id(CHARTS);
+    (0..EVENTS).for_each(|_| append(world, leader, 2_000).unwrap());
+    enable_removal(world, leader);
+    engine(world, source).enable_removal();
+    world.run_for(ELECTION_MS * 6);
+    replace_with_copy(world, lost);
+    world.network.state().slow_links.insert(lost, SlowLink::new(500));
+    wait(world, "it copies", |world| world.machines[lost].is_receiving());
+    for round in 0.. {
+        if world.is_whole() {
+            break;
+        }
+        assert!(round < ROUNDS, "the new member is still catching up");
+        let offsets = (round..EVENTS).step_by(ROUNDS as usize).collect();
+        let reference = format!("request-{round}");
+        let request = EraseRequest { reference, stream_id, offsets, ..Default::default() };
+        call(world, leader, Request::Erase(request));
+        let position = engine(world, leader).last_removal();
+        wait(world, "the others compact", |world| {
+            [leader, source].iter().all(|m| is_compacted(&world.machines[*m], position))
+        });
+        world.run_for(ELECTION_MS);
+    }
+    assert!(world.machines[lost].copies == 0 && !world.machines[lost].is_receiving());
 }
 
 /// Only one member has compacted. It starts without its first segment or with a part of it, and
