@@ -121,6 +121,23 @@ tests:
         eval_time: 90m
         exp_samples: []
 
+  - name: A rejected checkpoint alerts for an hour after the start
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="good",job="kimberlite"}', values: 1+0x90 }
+      - { series: 'kimberlite_rejected_checkpoints{instance="good"}', values: 0+0x90 }
+      - { series: 'kimberlite_rejected_checkpoints{instance="bad"}', values: 1+0x90 }
+      - { series: 'process_start_time_seconds{instance="good"}', values: 0+0x90 }
+      - { series: 'process_start_time_seconds{instance="bad"}', values: 0+0x90 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="KimberliteCheckpointRejected",instance="bad"}', value: 1 }
+      - expr: *firing
+        eval_time: 70m
+        exp_samples: []
+
   - name: Certificates
     interval: 1m
     input_series:

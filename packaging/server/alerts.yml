@@ -87,6 +87,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} repaired damaged data"
           action: Check its disk, which may be failing.
+      - alert: KimberliteCheckpointRejected
+        expr: kimberlite_rejected_checkpoints > 0 and on (instance, job) time() - process_start_time_seconds < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} ignored a checkpoint when it started"
+          action: No data is lost, but the start took longer. The log names the file and the reason. Check the disk.
       - alert: KimberliteDiskAlmostFull
         expr: kimberlite_disk_free_bytes / kimberlite_disk_size_bytes < 0.1
         for: 5m

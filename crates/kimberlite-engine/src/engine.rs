@@ -232,6 +232,12 @@ impl Engine {
         self.inner.encrypted_disk.as_ref()
     }
 
+    /// The number of checkpoint files that could not be used when the database was opened.
+    #[doc(hidden)]
+    pub fn rejected_checkpoints(&self) -> u64 {
+        self.inner.reads.loader.index().rejected_checkpoints()
+    }
+
     /// The known damage that has not been repaired.
     pub fn damage(&self) -> &Damage {
         self.inner.reads.loader.damage()

@@ -114,6 +114,33 @@ impl FileWindow {
         Ok(self.frame(start, identity)?.map(|frame| (start, frame)))
     }
 
+    /// The frame that ends where the window ends, and its content. The search goes backwards, so it
+    /// reads little more than that frame. Event data cannot imitate a salted frame.
+    pub(crate) fn last_frame(
+        &mut self,
+        identity: LogIdentity,
+    ) -> Result<Option<(GroupFrame, &[u8])>, Error> {
+        let (segment, end) = (self.segment, self.file_len);
+        let available = end.saturating_sub(SEGMENT_HEADER_BYTES);
+        let mut count = FRAME_BYTES.min(available);
+        loop {
+            let Some(bytes) = self.bytes(end - count, count)? else { return Ok(None) };
+            let found = (0..count).rev().filter(|at| at % 8 == 0).find_map(|at| {
+                let position = end - count + at;
+                GroupFrame::decode(&bytes[at as usize..], position, segment, identity.salt)
+                    .filter(|frame| position + FRAME_BYTES + u64::from(frame.length) == end)
+            });
+            if let Some(frame) = found {
+                let length = u64::from(frame.length);
+                return Ok(self.bytes(end - length, length)?.map(|content| (frame, content)));
+            }
+            if count == available {
+                return Ok(None);
+            }
+            count = available.min(PAGE_BYTES.max(count * 4));
+        }
+    }
+
     /// The position after any zeroes that may be padding.
     pub(crate) fn skip_padding(&mut self, position: u64) -> Result<u64, Error> {
         let count = lookahead(position).min(self.file_len.saturating_sub(position));
@@ -261,7 +288,7 @@ impl SegmentScanner<'_> {
             durable_upto: if from_start { 0 } else { position },
             sealed: false,
             next_segment: 0,
-            ends_cleanly: !from_start,
+            ends_cleanly: false,
             damage: None,
         };
         while !end.sealed {

@@ -91,20 +91,21 @@ impl SimulatedDisk {
         (state.trap, state.was_faulty) = (None, true);
     }
 
-    /// The folder must open if the power fails now. Cuts are too rare to leave that to chance.
-    fn check_crash(&self) {
-        if self.state().was_corrupted {
+    /// The directory must open if the process ends now, and recovery must accept its checkpoints.
+    /// Cuts are too rare, and checkpoints too short-lived, to leave that to chance.
+    fn check_crash(&self, unsynced: UnsyncedWrites) {
+        if self.is_copy || self.state().was_corrupted {
             return;
         }
-        let copy = self.faulty.duplicate().power_cycle(UnsyncedWrites::Random);
+        let copy = self.faulty.duplicate().power_cycle(unsynced);
         copy.set_capacity(None);
         let copy = SimulatedDisk::copy(copy);
         let storage = Storage::Disk(decrypting(copy));
         let options = EngineOptions { storage, segment_bytes: SEGMENT_BYTES, ..Default::default() };
-        if member::folder_kind(&options) == Ok(FolderKind::Member)
-            && let Err(error) = member::open(&options)
-        {
-            panic!("a power cut during this cut would leave {error}");
+        if member::folder_kind(&options) == Ok(FolderKind::Member) {
+            let opened = member::open(&options);
+            let opened = opened.unwrap_or_else(|e| panic!("a power cut now would leave {e}"));
+            assert_eq!(opened.engine.rejected_checkpoints(), 0, "recovery rejects a checkpoint");
         }
     }
 
@@ -133,7 +134,12 @@ impl Disk for SimulatedDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.before(Operation::Rename);
-        self.faulty.rename(from, to)
+        self.faulty.rename(from, to)?;
+        if to.starts_with("state-") && !self.is_copy {
+            count("checkpoints tried");
+            self.check_crash(UnsyncedWrites::Keep);
+        }
+        Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -177,7 +183,7 @@ impl DiskFile for SimulatedFile {
             self.disk.before(Operation::Vote);
         } else if !self.disk.is_copy && self.is_cut(position, bytes) {
             count(if position == 0 { "cuts across segments" } else { "frames cut" });
-            self.disk.check_crash();
+            self.disk.check_crash(UnsyncedWrites::Random);
             self.disk.before(Operation::Cut);
         } else {
             self.disk.before(Operation::Any);

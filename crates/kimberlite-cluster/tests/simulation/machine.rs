@@ -199,7 +199,7 @@ impl Machine {
         });
         let (runtime, started) = (paused_runtime(), Arc::new(OnceLock::new()));
         let (result, network) = (started.clone(), self.network.clone());
-        let copies_files = self.copies_files;
+        let (copies_files, disk) = (self.copies_files, self.disk.clone());
         runtime.spawn(async move {
             let member = Member::start(options, environment).await;
             if let Ok(member) = &member {
@@ -215,6 +215,9 @@ impl Machine {
                 if !member.engine().is_complete() {
                     count("restarts before a removal's record was applied");
                 }
+                let is_excused = disk.state().was_corrupted || disk.state().was_faulty;
+                let rejected = member.engine().rejected_checkpoints();
+                assert!(rejected == 0 || is_excused, "recovery rejects a checkpoint");
                 let told = network.state().votes.last_term(member.id());
                 let term = member.view().status.term;
                 assert!(term >= told, "{member:?} has forgotten its vote of term {told}");

@@ -179,6 +179,7 @@ fn run(steps: Vec<Step>) {
                 settle(&mut in_flight);
                 engine.close();
                 engine = Engine::open(options()).unwrap();
+                assert_eq!(engine.rejected_checkpoints(), 0);
                 ours = writer(&engine);
             }
         }

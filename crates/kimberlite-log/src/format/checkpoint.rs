@@ -15,7 +15,8 @@
 //! checkpoint is written only after everything in it is durable in the log, so it also proves what
 //! the log must contain.
 //!
-//! A checkpoint that cannot be used is ignored: an older one, or the whole log, serves as well.
+//! A checkpoint that cannot be used is logged, counted and ignored. Recovery then starts from an
+//! older one, or replays the whole log.
 
 use super::bytes::{u16_at, u32_at, u64_at};
 use super::file_names;

@@ -2,12 +2,18 @@
 
 use std::io;
 
+use kimberlite_wire::Error;
+
 use crate::disk::Disk;
 use crate::disk::atomic_write::{Throttle, write_atomically};
+use crate::disk::open_files::OpenFiles;
 use crate::disk::replacement::remove_if_present;
+use crate::errors::storage;
 use crate::format::checkpoint::{CheckpointHeader, FIXED_BYTES};
+use crate::format::entry::EntryView;
 use crate::format::file_names;
 use crate::format::segment::LogIdentity;
+use crate::scan::FileWindow;
 
 /// A longer file is not a checkpoint.
 const MAX_CHECKPOINT_BYTES: u64 = 1 << 32;
@@ -50,6 +56,42 @@ pub(crate) fn write(
     throttle: Throttle<'_>,
 ) -> io::Result<bool> {
     write_atomically(disk, &header.file_name(), &header.encode(body), throttle)
+}
+
+/// The frame after which a checkpoint inside a segment was made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PrecedingFrame {
+    Shutdown,
+    /// The group that ends with the checkpoint's last entry.
+    Group,
+}
+
+/// Finds the frame before the position of a checkpoint inside a segment. `None` if the segment is
+/// damaged there, or is not the one that the checkpoint was made from.
+pub(crate) fn preceding_frame(
+    files: &OpenFiles,
+    header: &CheckpointHeader,
+) -> Result<Option<PrecedingFrame>, Error> {
+    let CheckpointHeader { segment, position, index, last_timestamp_ns, .. } = *header;
+    let file =
+        files.segment(segment).map_err(|e| storage(format_args!("open segment {segment}"), &e))?;
+    let mut window = FileWindow::new(segment, file)?.tolerant().ending_at(position);
+    if window.file_len() < position {
+        return Ok(None);
+    }
+    let Some((frame, mut content)) = window.last_frame(header.identity)? else { return Ok(None) };
+    if content.is_empty() {
+        return Ok((frame.committed == index).then_some(PrecedingFrame::Shutdown));
+    }
+    while let Ok((entry, len)) = EntryView::parse(content) {
+        content = &content[len..];
+        let is_last =
+            (entry.header().index, entry.header().timestamp_ns) == (index, last_timestamp_ns);
+        if is_last && content.is_empty() {
+            return Ok(Some(PrecedingFrame::Group));
+        }
+    }
+    Ok(None)
 }
 
 /// Removes all but the newest checkpoints.

@@ -76,6 +76,12 @@ impl LogIndex {
         self.segments.indexed()
     }
 
+    /// The number of checkpoint files that could not be used when the log was opened.
+    #[doc(hidden)]
+    pub fn rejected_checkpoints(&self) -> u64 {
+        self.segments.rejected_checkpoints
+    }
+
     /// The page with the block that holds an offset of a stream; `None` if no indexed segment has
     /// it. `near` is a page that the caller has used before, and which may be the one.
     pub fn page_of(

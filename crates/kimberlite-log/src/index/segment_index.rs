@@ -49,6 +49,8 @@ pub(crate) struct SegmentIndex {
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
     damage: Mutex<KnownDamage>,
     committed_end: Mutex<CommittedEnd>,
+    /// The number of checkpoint files that could not be used when the log was opened.
+    pub(crate) rejected_checkpoints: u64,
 }
 
 /// The file through which some consecutive segments are searched.
@@ -133,6 +135,7 @@ impl SegmentIndex {
             cold_before_ns: AtomicU64::new(0),
             unwritten: Mutex::default(),
             damage: Mutex::default(),
+            rejected_checkpoints: 0,
             committed_end: Mutex::default(),
         };
         index.rebuild_roots();

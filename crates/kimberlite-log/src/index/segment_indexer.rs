@@ -19,9 +19,11 @@ use super::segment_index::SegmentIndex;
 use super::state_machine::{Database, StateMachine};
 use crate::disk::atomic_write::Throttle;
 use crate::errors::storage;
+use crate::format::bytes::padded;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::entry::{EntryLocation, EntryView};
 use crate::format::footer::FooterId;
+use crate::format::segment::SEGMENT_HEADER_BYTES;
 
 /// While more segments wait, a checkpoint that is not small is written only after this many
 /// segments.
@@ -184,7 +186,12 @@ impl SegmentIndexer {
         if index.summary(indexed_segments).is_some_and(|last| replica.index < last.last_index) {
             return false;
         }
-        let reached = index.scan_active(end, &mut |view, location| replica.apply(view, location));
+        // Unlike the committed end, the end of the last entry has no padding before it.
+        let mut entries_end = SEGMENT_HEADER_BYTES;
+        let reached = index.scan_active(end, &mut |view, location| {
+            entries_end = location.position + padded(location.entry_len.into());
+            replica.apply(view, location)
+        });
         let Some(reached) = reached else { return false };
         let header = CheckpointHeader {
             identity: index.identity,
@@ -192,10 +199,14 @@ impl SegmentIndexer {
             last_timestamp_ns: reached.last_timestamp_ns,
             sequencer: reached.sequencer,
             segment: end.segment,
-            position: end.position,
+            position: entries_end,
             indexed_segments,
             complete: index.summaries(indexed_segments),
         };
+        // This checkpoint replaces all others, so recovery must accept it.
+        if !matches!(checkpoint_files::preceding_frame(&index.files, &header), Ok(Some(_))) {
+            return false;
+        }
         let body = replica.machine.encode(end.segment);
         if self.write_and_prune(&header, &body, throttle) != Ok(true) {
             return false;

@@ -12,7 +12,7 @@ use crate::format::segment::{
     FRAME_BYTES, GroupFrame, LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, Seal, SegmentHeader,
 };
 use crate::format::segment_summary::SegmentSummary;
-use crate::index::checkpoint_files;
+use crate::index::checkpoint_files::{self, PrecedingFrame};
 use crate::index::state_machine::StateMachine;
 use crate::scan::FileWindow;
 
@@ -23,34 +23,12 @@ pub(super) struct StoredCheckpoint {
     bytes: Vec<u8>,
 }
 
-/// Reads the checkpoints of a log, the newest first. Without an identity, accepts those of any log.
-pub(super) fn load_all(
-    files: &OpenFiles,
-    listed: &[String],
-    identity: Option<LogIdentity>,
-) -> Vec<StoredCheckpoint> {
-    let mut found = Vec::new();
-    for index in checkpoint_files::indexes(listed).into_iter().rev() {
-        let bytes = checkpoint_files::read(files.disk(), index).unwrap_or_default();
-        match CheckpointHeader::decode(&bytes).map(|(header, _)| header) {
-            Some(header)
-                if header.index == index && identity.is_none_or(|id| id == header.identity) =>
-            {
-                found.push(StoredCheckpoint { header, bytes });
-            }
-            _ => tracing::warn!(
-                file = file_names::checkpoint(index),
-                "ignoring a checkpoint that is damaged, or of another version or log"
-            ),
-        }
-    }
-    found
-}
-
 /// A checkpoint that the state machine has restored.
 #[derive(Debug)]
 pub(super) struct RestoredCheckpoint {
     pub header: CheckpointHeader,
+    /// Whether a shutdown frame directly precedes its position.
+    pub follows_shutdown: bool,
     /// The segment whose file name was durable when the last complete one was sealed; 0 for none.
     pub next_segment: u64,
     /// Complete segments that are missing or too short, or have lost their seal. The checkpoint has
@@ -69,6 +47,30 @@ enum FoundSeal {
 }
 
 impl Recovery<'_> {
+    /// Reads the checkpoints, the newest first. Without an identity, accepts those of any log.
+    pub(super) fn load_checkpoints(&self, identity: Option<LogIdentity>) -> Vec<StoredCheckpoint> {
+        let mut found = Vec::new();
+        for index in checkpoint_files::indexes(self.listed).into_iter().rev() {
+            let bytes = checkpoint_files::read(self.files.disk(), index).unwrap_or_default();
+            match CheckpointHeader::decode(&bytes).map(|(header, _)| header) {
+                Some(header)
+                    if header.index == index && identity.is_none_or(|id| id == header.identity) =>
+                {
+                    found.push(StoredCheckpoint { header, bytes });
+                }
+                _ => self.reject(index, "it is damaged, or of another version or log"),
+            }
+        }
+        found
+    }
+
+    /// Logs and counts a checkpoint that cannot be used.
+    fn reject(&self, index: u64, why: &str) {
+        self.rejected_checkpoints.set(self.rejected_checkpoints.get() + 1);
+        let file = file_names::checkpoint(index);
+        tracing::warn!(file, why, "ignoring a checkpoint, so this start replays more of the log");
+    }
+
     /// Restores the newest checkpoint from which the log can be read on.
     pub(super) fn restore_newest(
         &self,
@@ -76,30 +78,36 @@ impl Recovery<'_> {
         machine: &mut dyn StateMachine,
     ) -> Result<Option<RestoredCheckpoint>, Error> {
         for StoredCheckpoint { header, bytes } in checkpoints {
-            let file = header.file_name();
+            let index = header.index;
             let Some(restored) = self.match_with_log(header)? else {
                 // Reading the log from an earlier position reports what is wrong.
-                tracing::warn!(file, "a checkpoint does not match its log");
+                self.reject(index, "it does not match the log");
                 continue;
             };
             let body = CheckpointHeader::decode(&bytes).map_or(&[][..], |(_, body)| body);
             match machine.restore(body) {
                 Ok(()) => return Ok(Some(restored)),
-                Err(error) => tracing::warn!(%error, file, "cannot restore a checkpoint"),
+                Err(error) => self.reject(index, &error.detail),
             }
         }
         Ok(None)
     }
 
     /// Checks that the log before the checkpoint's position is the one that the checkpoint was made
-    /// from, by the shutdown frame and the seal of the last complete segment. If that seal is lost,
-    /// the header of the next segment must continue it.
+    /// from, by the frame before that position and the seal of the last complete segment. If that
+    /// seal is lost, the header of the next segment must continue it.
     fn match_with_log(
         &self,
         header: CheckpointHeader,
     ) -> Result<Option<RestoredCheckpoint>, Error> {
-        if header.position > SEGMENT_HEADER_BYTES && !self.has_shutdown_frame(&header)? {
-            return Ok(None);
+        let mut follows_shutdown = false;
+        if header.position > SEGMENT_HEADER_BYTES {
+            if !self.continues(&header)? {
+                return Ok(None);
+            }
+            let frame = checkpoint_files::preceding_frame(self.files, &header)?;
+            let Some(frame) = frame else { return Ok(None) };
+            follows_shutdown = frame == PrecedingFrame::Shutdown;
         }
         let mut lost = self.missing_or_short(&header)?;
         let mut next_segment = 0;
@@ -114,7 +122,7 @@ impl Recovery<'_> {
                 FoundSeal::Lost | FoundSeal::Other => return Ok(None),
             }
         }
-        Ok(Some(RestoredCheckpoint { header, next_segment, lost }))
+        Ok(Some(RestoredCheckpoint { header, follows_shutdown, next_segment, lost }))
     }
 
     fn missing_or_short(&self, header: &CheckpointHeader) -> Result<Vec<SegmentDamage>, Error> {
@@ -145,16 +153,6 @@ impl Recovery<'_> {
         let first_index = checkpoint.complete.last().map_or(0, |last| last.last_index) + 1;
         let expected = SegmentHeader { identity, segment, first_index };
         Ok(self.header(segment)?.is_ok_and(|header| header == expected))
-    }
-
-    fn has_shutdown_frame(&self, header: &CheckpointHeader) -> Result<bool, Error> {
-        if !self.continues(header)? {
-            return Ok(false);
-        }
-        let at = header.position.saturating_sub(FRAME_BYTES);
-        let bytes = read_segment(self.files, header.segment, at, FRAME_BYTES as usize)?;
-        let frame = GroupFrame::decode(&bytes, at, header.segment, header.identity.salt);
-        Ok(frame.is_some_and(|frame| frame.length == 0 && frame.committed == header.index))
     }
 
     fn find_seal(

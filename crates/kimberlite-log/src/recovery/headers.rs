@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::{Recovery, checkpoint};
+use super::Recovery;
 use crate::damage::SegmentDamage;
 use crate::errors::{corruption, storage};
 use crate::format::segment::{
@@ -24,7 +24,7 @@ impl Recovery<'_> {
             true => SegmentDamage::new(1, 0, HEADER_DAMAGED),
             false => SegmentDamage::missing(1),
         };
-        let has_checkpoint = !checkpoint::load_all(self.files, self.listed, None).is_empty();
+        let has_checkpoint = !self.load_checkpoints(None).is_empty();
         Err(damage.without_segments(self.member.is_some(), has_checkpoint))
     }
 

@@ -16,6 +16,7 @@ pub(crate) mod reset;
 pub(crate) mod salvage;
 mod tail;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
 use crate::disk::{DiskFile, Preallocation};
 use crate::errors::{WriteError, corruption, storage};
+use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
 use crate::format::segment_summary::LogCursor;
@@ -77,7 +79,7 @@ pub(crate) fn recover(
     }
     let recovery = Recovery::new(files, options, &listed, member);
     if recovery.numbers.is_empty() {
-        let checkpoints = checkpoint::load_all(files, &listed, None);
+        let checkpoints = recovery.load_checkpoints(None);
         let extents = evidence::collect(files, &listed, None, &checkpoints, member);
         if let Some(damage) = extents.iter().find_map(|extent| extent.missing_segment(0)) {
             return Err(damage.without_segments(member.is_some(), !checkpoints.is_empty()));
@@ -123,6 +125,8 @@ struct Recovery<'a> {
     numbers: BTreeSet<u64>,
     /// Whether a member's entries are applied even if they are not marked as committed.
     includes_unconfirmed: bool,
+    /// The number of checkpoint files that could not be used.
+    rejected_checkpoints: Cell<u64>,
 }
 
 /// A log as far as it can be read.
@@ -156,7 +160,15 @@ impl<'a> Recovery<'a> {
     ) -> Recovery<'a> {
         let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
         let numbers = numbers.filter(|number| *number > 0).collect();
-        Recovery { files, options, listed, member, numbers, includes_unconfirmed: false }
+        Recovery {
+            files,
+            options,
+            listed,
+            member,
+            numbers,
+            includes_unconfirmed: false,
+            rejected_checkpoints: Cell::new(0),
+        }
     }
 
     fn run(
@@ -190,7 +202,7 @@ impl<'a> Recovery<'a> {
         uses_checkpoints: bool,
     ) -> Result<ReadableLog, Error> {
         let identity = self.identity()?;
-        let checkpoints = checkpoint::load_all(self.files, self.listed, Some(identity));
+        let checkpoints = self.load_checkpoints(Some(identity));
         let extents =
             evidence::collect(self.files, self.listed, Some(identity), &checkpoints, self.member);
         let highest = self.numbers.last().copied().unwrap_or(0);
@@ -212,7 +224,7 @@ impl<'a> Recovery<'a> {
             return Err(damage.error());
         }
         let after_last = self.tolerate(after_last)?;
-        let (last, within) = if last > complete {
+        let (mut last, within) = if last > complete {
             let mut replay = Replay {
                 recovery: self,
                 identity,
@@ -226,6 +238,11 @@ impl<'a> Recovery<'a> {
         } else {
             (self.last_complete(last, &index.segments, checkpoint)?, None)
         };
+        // If no frame follows the checkpoint, the frame before it is the last one.
+        last.end.ends_cleanly |= checkpoint.is_some_and(|restored| {
+            let CheckpointHeader { segment, position, .. } = restored.header;
+            restored.follows_shutdown && (last.number, last.end.end) == (segment, position)
+        });
         let at_end = || self.damage_at_end(&last, &cursor, &index.segments, &extents);
         let early_end = self.tolerate(within.or(after_last).or(missing).or_else(at_end))?;
         Ok(ReadableLog {
@@ -325,8 +342,9 @@ impl<'a> Recovery<'a> {
             (restored.header.complete.clone(), restored.header.indexed_segments)
         });
         let (files, cache_bytes) = (self.files.clone(), self.options.index_cache_bytes);
-        let segments =
+        let mut segments =
             SegmentIndex::new(files, identity, cache_bytes, complete, indexed, self.listed);
+        segments.rejected_checkpoints = self.rejected_checkpoints.get();
         for damage in checkpoint.iter().flat_map(|restored| &restored.lost) {
             segments.note_damage(damage.clone());
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::{LastSegment, ReadableLog, Recovery, checkpoint, folder};
+use super::{LastSegment, ReadableLog, Recovery, folder};
 use crate::damage::SegmentDamage;
 use crate::disk::atomic_write::{unthrottled, write_atomically};
 use crate::disk::open_files::OpenFiles;
@@ -263,7 +263,7 @@ impl Recovery<'_> {
         };
         let mut names: Vec<String> = self.listed.iter().filter(is_later).cloned().collect();
         names.sort_unstable();
-        let checkpoints = checkpoint::load_all(self.files, self.listed, Some(log.identity));
+        let checkpoints = self.load_checkpoints(Some(log.identity));
         let later = checkpoints.into_iter().map(|stored| stored.header).filter(|header| {
             header.index >= log.cursor.next_index || (header.segment, header.position) > next_frame
         });

@@ -4,20 +4,85 @@ use std::sync::Arc;
 
 use kimberlite_log::{
     AttributeFilter, CompactionStep, Disk, DiskFault, EntryDraft, EntryKind, FaultyDisk, FsDisk,
-    LogOptions, MemoryDisk, ReadOnlyLog, RestoredLog, UnsyncedWrites, segment_file,
+    LogOptions, MemoryDisk, ReadOnlyLog, Removals, RestoredLog, UnsyncedWrites, open_database,
+    segment_file,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::common::bare;
-use crate::common::encrypted::{also_encrypted, content};
-use crate::common::removing::{RemovingLog, SMALL, STREAM, marker};
+use crate::common::counting::Counting;
+use crate::common::encrypted::{also_encrypted, as_configured, content};
+use crate::common::removing::{Model, RemovingLog, SMALL, STREAM, marker};
 
 also_encrypted!(
     every_operation_may_crash,
     every_operation_may_fail,
     a_full_disk_only_delays_compaction,
     real_files_are_replaced_while_they_are_read,
+    a_start_after_an_expiry_uses_its_checkpoint,
+    a_checkpoint_of_another_history_is_rejected,
 );
+
+/// A log whose only checkpoint is in its active segment, after a group of `group` entries.
+fn expired_log(disk: &FaultyDisk, group: usize) -> RemovingLog {
+    let options = LogOptions { segment_bytes: 32 << 10, ..SMALL };
+    let log = RemovingLog::open(disk.clone(), options, &Arc::default());
+    (0..7).for_each(|offset| log.append(offset..offset + 1, 10_000));
+    log.remove(0..2, true);
+    log.commit(vec![bare(EntryKind::Time, 0); group]);
+    let segments = log.reader.index().indexed_segments();
+    log.compact().unwrap();
+    assert_eq!(log.reader.index().indexed_segments(), segments, "the segment stays active");
+    log
+}
+
+/// Returns the numbers of replayed entries and rejected checkpoints, and whether the log ends cleanly.
+fn start(disk: FaultyDisk) -> (u64, u64, bool) {
+    let (disk, mut machine) = (as_configured(Arc::new(disk)), Counting::default());
+    let options = LogOptions { segment_bytes: 32 << 10, ..SMALL };
+    let opened = open_database(disk, options, &mut machine, Arc::<Counting>::default());
+    let (writer, reader) = opened.unwrap();
+    (machine.applied, reader.index().rejected_checkpoints(), writer.ends_cleanly())
+}
+
+/// The checkpoint of an expiry has no shutdown frame before it, and is not taken for a shutdown.
+#[test]
+fn a_start_after_an_expiry_uses_its_checkpoint() {
+    for group in [1, 3, 120] {
+        let disk = FaultyDisk::new(1);
+        let log = expired_log(&disk, group);
+        let crashed = || disk.duplicate().power_cycle(UnsyncedWrites::Lose);
+        assert_eq!(start(crashed()), (0, 0, false));
+        log.writer.lock().unwrap().mark_clean_shutdown().unwrap();
+        assert_eq!(start(crashed()), (0, 0, true));
+        (7..20).for_each(|offset| {
+            log.append(offset..offset + 1, 3_000);
+            let (replayed, rejected, _) = start(crashed());
+            assert!(replayed <= offset - 6 && rejected == 0, "{replayed}, {rejected}");
+        });
+    }
+}
+
+/// Two copies of a log continue with different entries, and one gets the other's checkpoint.
+#[test]
+fn a_checkpoint_of_another_history_is_rejected() {
+    let ours = FaultyDisk::new(1);
+    let log = expired_log(&ours, 1);
+    let (theirs, model) = (ours.duplicate(), Arc::<Model>::default());
+    model.entries.lock().unwrap().clone_from(&log.model.entries.lock().unwrap());
+    model.removals.lock().unwrap().clone_from(&log.model.removals.lock().unwrap());
+    let options = LogOptions { segment_bytes: 32 << 10, ..SMALL };
+    let other = RemovingLog::open(theirs.restart(), options, &model);
+    for (log, offset) in [(&log, 7), (&other, 8)] {
+        log.append(offset..offset + 1, 100);
+        log.remove(2..3, true);
+        log.compact().unwrap();
+    }
+    let name = other.disk.list().unwrap().into_iter().find(|it| it.starts_with("state-")).unwrap();
+    let (checkpoint, file) = (content(&*other.disk, &name), log.disk.create(&name).unwrap());
+    file.write_at(0, &checkpoint).unwrap();
+    assert_eq!(start(ours.restart()), (log.model.last_position(), 1, false));
+}
 
 /// Compacts while another thread reads the whole log. Reads may fail only with the disk.
 fn compact_while_reading(log: &RemovingLog, is_off: impl Fn() -> bool) -> Result<(), Error> {

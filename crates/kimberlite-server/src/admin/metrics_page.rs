@@ -232,6 +232,9 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
     page.counter("kimberlite_corruption_total", help, damage.met());
     let help = "Known damaged ranges in the log, at most 1000.";
     page.gauge("kimberlite_damaged_places", help, damage.places().len());
+    let help =
+        "Checkpoints that the last start could not use, so that it replayed more of the log.";
+    page.gauge("kimberlite_rejected_checkpoints", help, shared.engine.rejected_checkpoints());
     let help = "The maximum read rate of the background scrub; 0 if it is disabled.";
     page.gauge("kimberlite_scrub_limit_bytes_per_second", help, shared.engine.scrubber().rate());
     let scrub = shared.engine.scrubber().stats();

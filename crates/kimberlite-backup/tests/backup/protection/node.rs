@@ -66,6 +66,7 @@ impl Node {
         };
         let ring = (!list.is_empty()).then(|| keys(list));
         let engine = Engine::open(options.with_keys(ring.as_ref())?)?;
+        assert_eq!(engine.rejected_checkpoints(), 0, "recovery rejects a checkpoint");
         engine.ensure_tenant(1)?;
         engine.enable_removal();
         engine.set_signing_keys(Signer::parse_list(SIGNING_KEY)?);

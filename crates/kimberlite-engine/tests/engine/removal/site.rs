@@ -90,6 +90,7 @@ impl Site {
         let clock = Arc::new(ManualClock(AtomicU64::new(now_ns)));
         let options = EngineOptions { clock: clock.clone(), ..on(&disk) }.with_keys(keys).unwrap();
         let engine = Engine::open(options).unwrap();
+        assert_eq!(engine.rejected_checkpoints(), 0, "recovery rejects a checkpoint");
         engine.ensure_tenant(1).unwrap();
         Site { disk, clock, officer: officer(engine) }
     }
