@@ -133,6 +133,8 @@ func TestChangedValuesAreRejected(t *testing.T) {
 		{"Item ", held(new(*int))},
 		{"Item ", held[any](time.Second)},
 		{"Item ", held[any]([]string{"\xff"})},
+		{"Item ", held[any]([]map[string]any{{"a": "\xff"}})},
+		{"Item ", held[any]([]map[string]any{{"a": time.Second}})},
 		{"Item ", held[any](map[string][1]string{"": {"\xff"}})},
 		{"Item ", held[any](map[string]int{"\xff": 1})},
 		{"Item ", held[any](deposited{})},
@@ -163,6 +165,10 @@ func TestUntypedFieldsKeepBuiltInValues(t *testing.T) {
 	data := must(codecOf(value).Encode(value)).Data
 	if got := must(decodeAs(value, string(data))); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v", got)
+	}
+	nested := held[any]([]map[string]any{{"n": 1, "none": nil}})
+	if got := string(must(codecOf(nested).Encode(nested)).Data); got != `{"Item":[{"n":1,"none":null}]}` {
+		t.Errorf("stored %s", got)
 	}
 }
 

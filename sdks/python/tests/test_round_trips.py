@@ -12,6 +12,7 @@ from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag
 from functools import cached_property
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple, Optional, Union, cast
 from uuid import UUID, uuid4
@@ -47,8 +48,24 @@ def model(hint: Any, value: Any, **config: Any) -> Any:
     return cls(item=value)
 
 
+def default(hint: Any, value: Any, **config: Any) -> Any:
+    """Returns a model with a default, which Pydantic does not validate."""
+    return pydantic.create_model("Model", item=(hint, value), __config__=config)()  # type: ignore[call-overload]
+
+
 class Status(str, Enum):
     OPEN = "open"
+
+
+class Color(Enum):
+    RED = "red"
+
+
+class Tagged(str):
+    """A string with an attribute, which JSON would lose."""
+
+    def __init__(self, _: str) -> None:
+        self.source = "SECRET"
 
 
 class Access(Flag):
@@ -250,6 +267,23 @@ def test_ordinary_events_are_kept(value: Any) -> None:
         (record(str, Status.OPEN), "open"),
         (record(list[Status], ["open"]), [Status.OPEN]),
         (record(Sequence[int], (1,)), [1]),
+        (record(tuple[int, date], Point(1, date.min)), (1, date.min)),
+        (record(Any, Status.OPEN), "open"),
+        (record(Color, "red"), Color.RED),
+        (default(Decimal, 0), Decimal(0)),
+        (default(Optional[Decimal], 0.1), Decimal("0.1")),
+        (default(dict[str, Decimal], {"a": "1.50"}), {"a": Decimal("1.50")}),
+        (default(float, 0), 0.0),
+        (default(bool, 0), False),
+        (default(Status, "open"), Status.OPEN),
+        (default(Status, Status.OPEN, use_enum_values=True), "open"),
+        (default(Color, Color.RED, use_enum_values=True), "red"),
+        (default(set[Color], ["red"]), {Color.RED}),
+        (default(list[tuple[int, int]], ()), []),
+        (default(tuple[Decimal, ...], [1]), (Decimal(1),)),
+        (default(date, "2026-03-01"), date(2026, 3, 1)),
+        (default(Payment, {"cents": 1}), Payment(cents=1)),
+        (model(pydantic.IPvAnyNetwork, "192.0.2.1/32"), IPv4Network("192.0.2.1/32")),
     ],
 )
 def test_equal_values_take_the_declared_class(value: Any, read: Any) -> None:
@@ -278,7 +312,13 @@ def test_equal_values_take_the_declared_class(value: Any, read: Any) -> None:
         (model(list[Rounded], [1.5, 1.25]), "item[1]"),
         (model(Masked, "SECRET"), "item"),
         (model(Any, SecretStr("SECRET")), "item"),
-        (model(Any, Status.OPEN), "item"),
+        (model(Any, Color.RED), "item"),
+        (record(str, Tagged("a")), "item"),
+        (record(bytes, "AAAA"), "item"),
+        (record(Union[list[int], tuple[str, ...]], (1,)), "item"),
+        (default(set[int], [1, 1]), "item"),
+        (default(float, Decimal("0.12345678901234567890")), "item"),
+        (default(Payment, {"cents": 1, "SECRET": 1}), "item[*]"),
         (model(float, float("inf")), "item"),
         (model(bytes, b"SECRET\xff"), "item"),
         (model(Annotated[str, Field(exclude=True)], "SECRET"), "item"),
@@ -545,5 +585,9 @@ def test_generated_classes(is_model: bool) -> None:
             assert not is_ordinary, (hint, item)
             assert "the field outer[0].inner_item" in str(error)  # noqa: PT017
         else:
-            assert contents(decode(type(value), data)) == contents(value)
+            decoded = decode(type(value), data)
+            assert decoded == value
+            # Unless its field names the enum, a member is read as its equal string.
+            if is_ordinary or "Status" not in repr(item):
+                assert contents(decoded) == contents(value)
     assert rejected

@@ -54,7 +54,7 @@ func (seen comparison) values(written, read reflect.Value) *fieldError {
 		switch {
 		case !before.IsValid() || !after.IsValid():
 			return changedUnless(before.IsValid() == after.IsValid())
-		case before.Type() != after.Type() && isPlain(before.Type()):
+		case before.Type() != after.Type() && isPlain(before):
 			return changedUnless(isValidUTF8(before) &&
 				bytes.Equal(marshal(before.Interface()), marshal(after.Interface())))
 		case before.Type() != after.Type():
@@ -74,27 +74,38 @@ func (seen comparison) values(written, read reflect.Value) *fieldError {
 	return changedUnless(written.Equal(read))
 }
 
-// isPlain reports whether JSON shows the whole meaning of a type: a built-in number, string or
+// isPlain reports whether JSON shows the whole meaning of a value: a built-in number, string or
 // boolean, or a list or map of these. Bytes would be read as their Base64 string.
-func isPlain(goType reflect.Type) bool {
+func isPlain(value reflect.Value) bool {
+	goType := value.Type()
 	if goType.PkgPath() != "" {
 		return false
 	}
 	switch kind := goType.Kind(); kind {
-	case reflect.Slice, reflect.Array:
-		return goType.Elem().Kind() != reflect.Uint8 && isPlain(goType.Elem())
-	case reflect.Map:
-		return goType.Key() == reflect.TypeFor[string]() && isPlain(goType.Elem())
+	case reflect.Interface:
+		return value.IsNil() || isPlain(value.Elem())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, item := range value.Seq2() {
+			if !isPlain(item) {
+				return false
+			}
+		}
+		if kind == reflect.Map {
+			return goType.Key() == reflect.TypeFor[string]()
+		}
+		return goType.Elem().Kind() != reflect.Uint8
 	default:
 		return kind == reflect.String || (kind >= reflect.Bool && kind <= reflect.Float64)
 	}
 }
 
-// isValidUTF8 checks all strings in a value of a plain type. Encoding replaces invalid bytes.
+// isValidUTF8 checks all strings in a plain value. Encoding replaces invalid bytes.
 func isValidUTF8(value reflect.Value) bool {
 	switch value.Kind() {
 	case reflect.String:
 		return utf8.ValidString(value.String())
+	case reflect.Interface:
+		return isValidUTF8(value.Elem())
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for key, item := range value.Seq2() {
 			if !isValidUTF8(key) || !isValidUTF8(item) {

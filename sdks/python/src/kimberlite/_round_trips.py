@@ -1,4 +1,4 @@
-"""Compares a value with the one that readers will get, without using its class's equality."""
+"""Compares a value with the one that readers will get. A class's equality may omit fields."""
 
 from __future__ import annotations
 
@@ -6,98 +6,153 @@ import dataclasses
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from datetime import date, time
+from decimal import Decimal
 from enum import Enum
 from functools import cached_property, lru_cache
-from inspect import getattr_static
-from typing import Any, Final, get_args, get_origin
+from inspect import getattr_static, isroutine
+from typing import Any, Final, Literal, get_args, get_origin
 
 from kimberlite._annotations import ANY_KEY, MismatchError, field_type, members, under
 
 _ABSENT: Final = object()
 _CHANGED: Final = "would be read as a different value"
 
+_COLLECTIONS: Final = (list, tuple, deque, set, frozenset)
+_NUMBERS: Final = (int, float, Decimal)
+_DECLARED_DEPTH: Final = 8
+
 SCALARS: Final = frozenset({type(None), bool, int, float, str})
 
+Declared = Sequence[Collection[Any]]
+"""The classes that an annotation names: those of the value, of its items, and so on."""
 
-def compare(written: Any, read: Any, declared: Collection[Any] = ()) -> None:
-    """Raises MismatchError for the first difference. ``declared`` has the field's classes."""
+
+def compare(written: Any, read: Any, declared: Declared = ()) -> None:
+    """Raises MismatchError for the first difference."""
     kind: Any = read.__class__
     if written is read or (written.__class__ is kind and kind in SCALARS and written == read):
         return
     if written is _ABSENT or read is _ABSENT:
         raise MismatchError("is not stored, and " + _CHANGED)
-    if written.__class__ is not kind and not _is_variant(written, kind, declared):
+    if written.__class__ is kind or _is_equal(written, read):
+        _compare_contents(written, read, declared)
+    elif not _compare_converted(written, read, declared):
         raise MismatchError(
             f"has the class {written.__class__.__name__}, but would be read as {kind.__name__}"
         )
-    if issubclass(kind, (list, tuple, deque, dict, set, frozenset)):
-        _compare_items(written, read, declared)
+
+
+def _compare_contents(written: Any, read: Any, declared: Declared) -> None:
+    kind: Any = read.__class__
+    if issubclass(kind, (*_COLLECTIONS, dict)):
+        _compare_items(written, read, declared[1:])
     elif hasattr(read, "get_secret_value"):
         compare(written.get_secret_value(), read.get_secret_value())
-    elif hasattr(kind, "__dataclass_fields__") or hasattr(kind, "model_fields"):
+    elif _has_fields(kind):
         _compare_attributes(written, read)
     elif issubclass(kind, (date, time)):
         # This compares the offset too, and works in the hour that daylight saving time repeats.
         if written.isoformat() != read.isoformat():
             raise MismatchError(_CHANGED)
-    elif getattr(read, "__dict__", None) and not issubclass(kind, Enum):
+    elif _vars(read) and not issubclass(kind, Enum):
         _compare_attributes(written, read)
     elif written != read:
         raise MismatchError(_CHANGED)
 
 
-def _is_variant(written: Any, kind: Any, declared: Collection[Any]) -> bool:
-    """Whether a value loses nothing by becoming an equal one of the class that its field names."""
-    if kind is dict:
+def _is_equal(written: Any, read: Any) -> bool:
+    """Whether values of two classes are equal, and the first has no attributes to lose."""
+    if isinstance(read, dict):
         return isinstance(written, Mapping)
-    if kind is list and Sequence in declared:
-        return isinstance(written, (list, tuple))
-    if kind not in declared or kind is bool:
-        return False
-    if written.__class__ in (int, str, set, frozenset):
-        return issubclass(kind, (written.__class__, float, set, frozenset))
-    return (
-        kind.__module__ in ("builtins", "datetime")
-        and not (Any in declared or written.__class__ in declared)
-        and isinstance(written, kind)
-        and not isinstance(written, (bool, tuple))
-        and (isinstance(written, Enum) or not getattr(written, "__dict__", None))
+    # If both have attributes, they are compared next.
+    return bool(
+        (isinstance(written, Enum) or _vars(read) or not _vars(written)) and written == read
     )
 
 
-def _compare_items(written: Any, read: Any, declared: Collection[Any]) -> None:
+def _compare_converted(written: Any, read: Any, declared: Declared) -> bool:
+    """Compares a value that its field converts, such as a default that was never validated.
+
+    Returns False if it is no such value. If the annotation names both classes, the class matters.
+    """
+    classes, old, new = declared[0] if declared else (), written.__class__, read.__class__
+    if old in classes:
+        # A model may store the values of its enums.
+        return issubclass(old, Enum) and new not in classes and bool(written.value == read)
+    if not any(one in new.__mro__[:-1] or (one is Sequence and new is list) for one in classes):
+        return False
+    if issubclass(old, _COLLECTIONS) and issubclass(new, _COLLECTIONS) and not _vars(written):
+        _compare_items(written, read, declared[1:])
+    elif old is dict and _has_fields(new):
+        hints = _layout(new)[2]
+        for name, item in written.items():
+            under(ANY_KEY, compare, item, getattr(read, name, _ABSENT), hints.get(name, ()))
+    else:
+        return _is_same_scalar(written, read)
+    return True
+
+
+def _is_same_scalar(written: Any, read: Any) -> bool:
+    old = written.__class__
+    if isinstance(read, Enum):
+        return bool(read.value == written)
+    if old in (*_NUMBERS, str) and read.__class__ in _NUMBERS:
+        return Decimal(str(written)) == Decimal(str(read))
+    # The text of a date, a path or the like is stored as it is. Bytes may be taken for Base64.
+    return old is str and (not isinstance(read, bytes) or written.encode() == read)
+
+
+def _vars(value: Any) -> dict[str, Any]:
+    return getattr(value, "__dict__", {})
+
+
+def _has_fields(cls: Any) -> bool:
+    return hasattr(cls, "__dataclass_fields__") or hasattr(cls, "model_fields")
+
+
+def _stored_key(key: Any) -> Any:
+    return key.value if isinstance(key, Enum) else key
+
+
+def _compare_items(written: Any, read: Any, declared: Declared) -> None:
     if len(written) != len(read):
         raise MismatchError("would be read with a different number of items")
     if issubclass(read.__class__, (list, tuple, deque)):
         for index, pair in enumerate(zip(written, read)):
             under(index, compare, *pair, declared)
         return
-    keys = {key: key for key in read}
+    keys = {_stored_key(key): key for key in read}
     for key in written:
-        if key not in keys:
+        if (found := keys.get(_stored_key(key), _ABSENT)) is _ABSENT:
             raise MismatchError("would be read with different keys or items")
-        under(ANY_KEY, compare, key, keys[key], declared)
         if isinstance(read, dict):
-            under(ANY_KEY, compare, written[key], read[key], declared)
+            # An enum and its value are the same key in JSON.
+            under(ANY_KEY, compare, _stored_key(key), _stored_key(found))
+            under(ANY_KEY, compare, written[key], read[found], declared)
+        else:
+            under(ANY_KEY, compare, key, found, declared)
 
 
 def _compare_attributes(written: Any, read: Any) -> None:
     fields, excluded, declared = _layout(read.__class__)
-    before, after = _attributes(written, fields), _attributes(read, fields)
+    own = fields if written.__class__ is read.__class__ else _layout(written.__class__)[0]
+    before, after = _attributes(written, own), _attributes(read, fields)
     for name in {**before, **after}:
         if name not in excluded:
             old, new = before.get(name, _ABSENT), after.get(name, _ABSENT)
-            under(name, compare, old, new, declared.get(name, ()))
+            # A function that an object creates for itself, as a network does, is not data.
+            if name in fields or not (isroutine(old) and isroutine(new)):
+                under(name, compare, old, new, declared.get(name, ()))
     if hasattr(read, "model_extra"):
         compare(written.model_extra or {}, read.model_extra or {})
 
 
 def _attributes(value: Any, fields: Sequence[str]) -> dict[str, Any]:
-    return {**getattr(value, "__dict__", {}), **{n: getattr(value, n, _ABSENT) for n in fields}}
+    return {**_vars(value), **{n: getattr(value, n, _ABSENT) for n in fields}}
 
 
 @lru_cache(maxsize=1024)
-def _layout(cls: Any) -> tuple[tuple[str, ...], set[str], dict[str, list[Any]]]:
+def _layout(cls: Any) -> tuple[tuple[str, ...], set[str], dict[str, Declared]]:
     """Returns a class's fields, those that are not compared, and the classes of each."""
     declared = getattr(cls, "model_fields", None) or getattr(cls, "__pydantic_fields__", {})
     hints = {name: field.annotation for name, field in declared.items()}
@@ -111,9 +166,19 @@ def _layout(cls: Any) -> tuple[tuple[str, ...], set[str], dict[str, list[Any]]]:
     return fields, excluded, {name: _classes(hint) for name, hint in hints.items()}
 
 
-def _classes(hint: Any) -> list[Any]:
-    """Returns the classes that an annotation names, at any depth."""
-    found = list(members(hint))
-    for member in found:
-        found += [one for arg in get_args(member) for one in members(arg) if one not in found]
-    return [get_origin(member) or member for member in found]
+def _classes(hint: Any) -> Declared:
+    """Returns the classes that an annotation names at each depth, except those of dicts' keys."""
+    levels: list[list[Any]] = []
+    hints = [hint]
+    # An alias can refer to itself.
+    while hints and len(levels) < _DECLARED_DEPTH:
+        found = [member for one in hints for member in members(one)]
+        levels.append([])
+        hints = []
+        for member in found:
+            origin, args = get_origin(member) or member, get_args(member)
+            levels[-1] += map(type, args) if origin is Literal else [origin]
+            if origin is not Literal:
+                is_mapping = isinstance(origin, type) and issubclass(origin, Mapping)
+                hints += [arg for arg in args[is_mapping:] if arg not in hints]
+    return levels
