@@ -569,7 +569,8 @@ impl Session {
         }
         if self.usable.is_empty() {
             let unreachable = self.addresses.unreachable(self.log_id.is_some());
-            if !call.copy_lost {
+            // A lost read has no outcome to settle, so it fails as if it had not been sent.
+            if !(call.copy_lost && call.is_write()) {
                 return unreachable;
             }
             let detail =

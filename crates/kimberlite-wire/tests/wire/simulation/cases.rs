@@ -107,6 +107,20 @@ fn another_database() {
     assert!(error.detail.contains(&ours) && error.detail.contains(&theirs), "{}", error.detail);
 }
 
+/// Shows that a read whose server goes away as it starts reports the outage, and not a timeout.
+#[test]
+fn a_lost_read_reports_the_outage() {
+    let mut world = World::new(9, 1, Faults::default());
+    world.connect(1_000);
+    world.run();
+    // The session has not noticed the loss when it sends the read, and cannot connect again.
+    world.log_ids.insert(0, [9; 16]);
+    world.faults.cut = 1000;
+    let lost = world.start(read(10, CallKind::Collect, world.now_ms + 1_000));
+    world.run();
+    assert_eq!(error_of(&world, lost).code, ErrorCode::ClusterUnavailable);
+}
+
 /// Shows that an unanswered append ends at its deadline with a key, which settles it.
 #[test]
 fn a_key_settles_an_unknown_outcome() {

@@ -178,7 +178,6 @@ class JdbcToolsTest {
     /** The pool keeps a connection after a caller's mistake, and discards it once it is lost. */
     @Test
     void eviction() throws SQLException {
-        pool.setJdbcUrl(server.jdbcUrl() + "?connect_timeout_ms=200");
         try (Connection borrowed = pool.getConnection()) {
             Statement statement = borrowed.createStatement();
             ResultSet row = borrowed.createStatement().executeQuery("SELECT 'USD'");
@@ -198,10 +197,29 @@ class JdbcToolsTest {
             }
             assertEquals("USD", row.getString(1));
             server.close();
-            var lost = assertThrows(SQLException.class, () -> statement.executeQuery("SELECT 1"));
-            assertEquals("08006", lost.getSQLState(), lost.toString());
-            assertTrue(borrowed.isClosed());
+            assertEvicted(borrowed, "SELECT 1");
         }
+    }
+
+    /** The connection is discarded too if the server goes away after a statement was sent. */
+    @Test
+    void evictionDuringAStatement() throws Exception {
+        try (TestProxy proxy = new TestProxy(server.port(), "last statement")) {
+            pool.setJdbcUrl("jdbc:kimberlite://127.0.0.1:" + proxy.port());
+            try (Connection borrowed = pool.getConnection()) {
+                assertTrue(borrowed.createStatement().executeQuery("SELECT 1").next());
+                assertEvicted(borrowed, "SELECT 'last statement'");
+            }
+        }
+    }
+
+    private static void assertEvicted(Connection borrowed, String sql) throws SQLException {
+        Statement statement = borrowed.createStatement();
+        // A statement waits until its deadline for the server to return.
+        statement.setQueryTimeout(2);
+        var lost = assertThrows(SQLException.class, () -> statement.executeQuery(sql));
+        assertEquals("08006", lost.getSQLState(), lost.toString());
+        assertTrue(borrowed.isClosed());
     }
 
     /** SQLLine finds the driver, browses the metadata and prints results. */

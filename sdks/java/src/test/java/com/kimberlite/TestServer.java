@@ -41,6 +41,10 @@ final class TestServer implements AutoCloseable {
         return KimberliteClient.builder().addresses(address).authToken(TOKEN).connect();
     }
 
+    int port() {
+        return Integer.parseInt(address.substring(address.indexOf(':') + 1));
+    }
+
     String jdbcUrl() {
         return "jdbc:kimberlite://" + address;
     }
