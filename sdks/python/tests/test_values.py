@@ -195,6 +195,11 @@ def test_a_repeated_column_name(client: Client) -> None:
         (row,) = cursor
     with pytest.raises(KeyError, match="AS"):
         row["id"]
+    # Equal values leave no doubt, as with the key of a join.
+    (row,) = client.query("SELECT 7 AS id, 1 AS n, 7 AS id, 2 AS n, 1 AS n")
+    assert row["id"] == pickle.loads(pickle.dumps(row))["id"] == 7
+    with pytest.raises(KeyError, match="AS"):
+        row["n"]
 
 
 @pytest.mark.parametrize("module", [kimberlite, dbapi, typed])

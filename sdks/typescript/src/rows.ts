@@ -11,9 +11,9 @@ const SAFE_HIGH = 2 ** 21;
 
 /**
  * The rows of a query: an array of objects whose properties are named like the columns. Accessing a
- * name that several columns share throws an error; `tuples` has all values. Its additional
- * properties are ignored when it is printed or compared. In JSON, a `bigint` becomes a string with
- * all its digits.
+ * name that several columns share throws an error if their values differ; `tuples` has all values.
+ * Its additional properties are ignored when it is printed or compared. In JSON, a `bigint` becomes
+ * a string with all its digits.
  */
 export interface QueryResult<R> extends Array<R> {
   /** The columns in order. */
@@ -33,10 +33,18 @@ export function columnsOf(texts: readonly string[]): Column[] {
   return columns;
 }
 
-/** Returns the names that several columns share. */
-function repeated(names: readonly string[]): string[] {
-  return names.filter((name, index) => names.indexOf(name) < index);
+/** Returns the index of each column whose name an earlier one has, with the index of that one. */
+function repeated(names: readonly string[]): [later: number, first: number][] {
+  return names.flatMap((name, index) => {
+    const first = names.indexOf(name);
+    return first < index ? [[index, first]] : [];
+  });
 }
+
+const isSame = (a: Value, b: Value): boolean =>
+  a instanceof Uint8Array && b instanceof Uint8Array
+    ? a.length === b.length && a.every((byte, index) => byte === b[index])
+    : Object.is(a, b);
 
 /**
  * Makes access to repeated names throw an error, because it is unclear which column is meant. In
@@ -136,7 +144,12 @@ export class Cells {
         cell += 1;
       }
       if (doubled.length > 0) {
-        withoutDoubt(row, doubled);
+        const at = (column: number): Value => this.#value(index * names.length + column);
+        const differing = doubled.filter(([later, first]) => !isSame(at(later), at(first)));
+        withoutDoubt(
+          row,
+          differing.map(([later]) => names[later] ?? ''),
+        );
       } else if (hasBigint) {
         withJson(row);
       }

@@ -132,7 +132,7 @@ withStream(
   },
 );
 
-withStream('accessing a repeated column name is an error', async (client) => {
+withStream('accessing a repeated column name is an error if the values differ', async (client) => {
   const sql = 'SELECT 1 AS id, 2 AS x, 3 AS id';
   const rows = await client.query(sql);
   const [row] = rows;
@@ -145,6 +145,9 @@ withStream('accessing a repeated column name is an error', async (client) => {
   for await (const other of await client.queryCursor(sql)) {
     assert.throws(() => other['id'], / AS/);
   }
+  // Equal values leave no doubt, as with the key of a join.
+  const [joined] = await client.query("SELECT 7 AS id, x'01' AS b, 7 AS id, x'01' AS b");
+  assert.deepEqual(joined, { id: 7, b: Buffer.from([1]) });
 });
 
 withStream('an object binds parameters by name', async (client) => {

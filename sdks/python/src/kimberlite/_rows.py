@@ -27,18 +27,29 @@ class _RepeatedName(str):
     __slots__ = ()
 
 
+class _RepeatedIndex(int):
+    """The negative index of the last column with a repeated name."""
+
+    earlier: tuple[int, ...]
+
+
 def index_by_name(names: Sequence[str]) -> dict[str, int]:
     """Maps names to indexes; a repeated name has the negative index of its last column."""
     indexes: dict[str, int] = {}
     for index, name in enumerate(names):
-        indexes[name] = index - len(names) if name in indexes else index
+        if (known := indexes.get(name)) is None:
+            indexes[name] = index
+        else:
+            indexes[name] = last = _RepeatedIndex(index - len(names))
+            last.earlier = (*getattr(known, "earlier", ()), int(known))
     return indexes
 
 
 class Row:
     """One row of a result. Access values by name, ``row["id"]``, or by index, ``row[0]``.
 
-    If several columns share a name, accessing it raises a KeyError; ``dict(row)`` has the last one.
+    If several columns share a name and their values differ, accessing it raises a KeyError;
+    ``dict(row)`` has the last one.
     """
 
     __slots__ = ("_indexes", "_values")
@@ -60,13 +71,20 @@ class Row:
             except KeyError:
                 names = ", ".join(self._indexes)
                 raise KeyError(f"there is no column {index!r}; the columns are: {names}") from None
-            if column < 0 and not isinstance(index, _RepeatedName):
+            if column < 0 and not isinstance(index, _RepeatedName) and not self._agree(column):
                 raise KeyError(
                     f"several columns are called {index!r}; give each its own name with AS,"
                     " or use an index"
                 )
             return self._values[column]
         return self._values[index]
+
+    def _agree(self, column: int) -> bool:
+        values, last = self._values, self._values[column]
+        # A row that an earlier version pickled does not know the other columns.
+        earlier: tuple[int, ...] = getattr(column, "earlier", ())
+        others = [values[index] for index in earlier]
+        return bool(others) and all(type(one) is type(last) and one == last for one in others)
 
     def __len__(self) -> int:
         return len(self._values)
