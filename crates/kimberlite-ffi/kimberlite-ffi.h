@@ -628,6 +628,17 @@ struct ArrowArrayStream {
 #define KMB_AGGREGATE_MAX_ATTEMPTS 100
 
 /**
+ * How many bytes of an event's data the metadata field subjectcheck covers.
+ */
+#define KMB_AGGREGATE_CHECKED_BYTES 256
+
+/**
+ * The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
+ * calls itself. Its records are internal.
+ */
+#define KMB_AGGREGATE_RELAY_CALL 1000
+
+/**
  * The default number of events per read in the SDKs.
  */
 #define KMB_READ_EVENTS 1000

@@ -473,6 +473,13 @@ pub const KMB_DEFAULT_BATCH_SIZE: u32 = 100;
 /// How often an aggregate's command may decide by default.
 pub const KMB_AGGREGATE_MAX_ATTEMPTS: u32 = 100;
 
+/// How many bytes of an event's data the metadata field subjectcheck covers.
+pub const KMB_AGGREGATE_CHECKED_BYTES: u32 = 256;
+
+/// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
+/// calls itself. Its records are internal.
+pub const KMB_AGGREGATE_RELAY_CALL: u32 = 1000;
+
 /// The default number of events per read in the SDKs.
 pub const KMB_READ_EVENTS: u64 = 1000;
 

@@ -83,6 +83,10 @@ pub mod constant {
     pub const DEFAULT_BATCH_SIZE: u32 = 100;
     /// How often an aggregate's command may decide by default.
     pub const AGGREGATE_MAX_ATTEMPTS: u32 = 100;
+    /// How many bytes of an event's data the metadata field subjectcheck covers.
+    pub const AGGREGATE_CHECKED_BYTES: u32 = 256;
+    /// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal.
+    pub const AGGREGATE_RELAY_CALL: u32 = 1000;
     /// The default number of events per read in the SDKs.
     pub const READ_EVENTS: u64 = 1000;
     /// The default number of events per page in SDK iterators.

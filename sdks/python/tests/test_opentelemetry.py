@@ -259,3 +259,15 @@ def test_a_command_is_one_read_and_one_append(client: Client, stream: StreamId) 
     assert [span.name for span in recorder.spans] == ["read", "append"]
     metadata = {"subjectsequence": 0, "traceparent": recorder.traceparent()}
     assert client.read(stream)[0].metadata == metadata
+
+
+def test_each_call_of_a_command_has_a_span(client: Client, stream: StreamId) -> None:
+    """Tracing does not change events, so they keep their subject check."""
+    noted: Any = make_dataclass("Noted", [])
+    notes = Aggregate[int, Any](EventCodec({"n": noted}), int, lambda count, _: count + 1)
+    saved = notes.execute(client, stream, lambda _: [noted(), noted()], subject="a")
+    recorder = Recorder(client)
+    notes.execute(client, stream, lambda _: [noted()], subject="a", snapshot=saved)
+    assert [span.name for span in recorder.spans] == ["query", "read", "read", "append"]
+    _, plain, traced = (event.metadata or {} for event in client.read(stream))
+    assert traced["subjectcheck"] == plain["subjectcheck"]

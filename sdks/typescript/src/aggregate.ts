@@ -11,7 +11,7 @@ import {
 import { AGGREGATE_STEP } from './aggregate-step.js';
 import { type EventCodec, type TypedEvent, rejectOptions } from './event-codec.js';
 import {
-  type Client,
+  Client,
   type DataClass,
   InvalidArgumentError,
   type NewEvent,
@@ -112,7 +112,8 @@ function numbersOf(saved: Snapshot<unknown> | undefined): U64[] {
 
 /**
  * Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
- * aggregate serves all streams and concurrent commands.
+ * aggregate serves all streams and concurrent commands. A wrapper of a client sees its calls as
+ * `readPage`, `read`, `query` and `appendResult`.
  */
 export class Aggregate<S, E extends TypedEvent> {
   readonly #options: AggregateOptions<S, E> & { maxAttempts: number };
@@ -180,7 +181,13 @@ export class Aggregate<S, E extends TypedEvent> {
     let events: NewEvent[] = [];
     let values: E[] = [];
     for (;;) {
-      const step = await client[AGGREGATE_STEP](stream, subject, progress, events, call);
+      const step = await Client[AGGREGATE_STEP](client, {
+        stream,
+        subject,
+        progress,
+        events,
+        options: call,
+      });
       const flags = Number(step.progress[0]);
       progress = step.progress;
       events = [];

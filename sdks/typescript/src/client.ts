@@ -1,7 +1,8 @@
 import './dispose.js';
 import { addon } from './addon.js';
 import { WorkerMethods } from './worker-methods.js';
-import { AGGREGATE_STEP } from './aggregate-step.js';
+import { relayStep } from './aggregate-relay.js';
+import { AGGREGATE_STEP, type Step, type Stepped } from './aggregate-step.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
@@ -287,16 +288,24 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     return await this.#append(stream, list, options, appendedOf(list.length, options));
   }
 
-  /** Reads a page for an aggregate or, with events, appends them. @internal */
-  [AGGREGATE_STEP](
-    stream: StreamId | string,
-    subject: string | undefined,
-    progress: readonly U64[],
-    events: readonly NewEvent[],
-    options: AppendOptions,
-  ): Promise<{ page: Page | undefined; progress: U64[] }> {
+  /** The methods that aggregates call, from before a program could replace them. */
+  static readonly #aggregateMethods = (['readPage', 'read', 'query', 'appendResult'] as const).map(
+    (name) => [name, Reflect.get(this.prototype, name)] as const,
+  );
+
+  /** Takes an aggregate's step, through the public methods if anything observes them. @internal */
+  static [AGGREGATE_STEP](client: Client, step: Step): Promise<Stepped> {
+    // Neither a proxy nor an object that inherits from a client has the private field.
+    const isPlain =
+      #caller in client && this.#aggregateMethods.every(([name, own]) => client[name] === own);
+    return isPlain && client.#caller.client.tracer === undefined
+      ? client.#step(step)
+      : relayStep(client, step, isPlain);
+  }
+
+  #step({ stream, subject, progress, events, options }: Step): Promise<Stepped> {
     const reads = events.length === 0;
-    const decode = (answer: Answer): { page: Page | undefined; progress: U64[] } => {
+    const decode = (answer: Answer): Stepped => {
       const [payload, next] = answer.payload as [unknown, U64[]];
       const number = (index: number): number => answer.number(index);
       return { page: reads ? pageOf({ number, payload }) : undefined, progress: next };
@@ -305,7 +314,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
       subject === undefined ? null : text(subject, 'subject'),
       progress.map((value) => u64(value, 'snapshot')),
     ];
-    return this.#append(stream, events, options, decode, reads ? 'read' : 'append', aggregate);
+    return this.#append(stream, events, options, decode, aggregate);
   }
 
   #append<T>(
@@ -313,11 +322,10 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     events: Iterable<Data | NewEvent>,
     options: AppendOptions,
     decode: (answer: Answer) => T,
-    name = 'append',
     aggregate?: NativeAggregate,
   ): Promise<T> {
     return this.#run(
-      name,
+      'append',
       stream,
       (client, timeoutMs, tag, span) => {
         const target = targetStream(stream);

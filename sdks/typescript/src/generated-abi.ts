@@ -152,6 +152,12 @@ export const DEFAULT_BATCH_SIZE = 100;
 /** How often an aggregate's command may decide by default. */
 export const AGGREGATE_MAX_ATTEMPTS = 100;
 
+/** How many bytes of an event's data the metadata field subjectcheck covers. */
+export const AGGREGATE_CHECKED_BYTES = 256;
+
+/** The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal. */
+export const AGGREGATE_RELAY_CALL = 1000;
+
 /** The default number of events per read in the SDKs. */
 export const READ_EVENTS = 1000;
 

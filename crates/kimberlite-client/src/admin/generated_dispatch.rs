@@ -73,6 +73,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
+        kimberlite_wire::constant::AGGREGATE_RELAY_CALL => crate::aggregate::relay::step(record),
         _ if [
             6, 7, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34,
             35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,

@@ -3,7 +3,10 @@
 //! An SDK calls [`step`] in a loop, and passes back the [`Progress`] that the last step returned.
 //! The SDK only keeps the state, converts events, and calls `evolve` and `decide`.
 
+mod calls;
 mod numbering;
+mod page_view;
+pub(crate) mod relay;
 
 use std::pin::pin;
 use std::task::Poll;
@@ -12,24 +15,24 @@ use std::time::Duration;
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::constant::{
     AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_REPEATED,
-    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED, CLOCK_PROTOCOL_VERSION,
+    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED, AGGREGATE_STARTED,
 };
 use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
 use kimberlite_wire::{
     Error, ErrorCode, ErrorReason, EventBatch, EventFilter, SubjectCondition, Value,
 };
 
-use self::numbering::{History, history, numbered};
-use crate::append_options::{AppendOptions, check_request_id, with_ids};
+use self::calls::{Calls, DirectCalls, Found};
+use self::numbering::{History, history};
+use self::page_view::PageView;
+use crate::append_options::{AppendOptions, check_request_id};
 use crate::cancellation::{Stop, cancelled};
 use crate::client::Client;
-use crate::config::{At, CallOptions};
-use crate::query::result::QueryResult;
+use crate::config::CallOptions;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::types::StreamRef;
 use crate::wait::background::random;
-use crate::wait::timer::sleep;
 
 /// The longest pause after the first conflict, the second and so on; the last value repeats. The
 /// actual pause is uniformly random, so that competing commands stop colliding.
@@ -139,10 +142,20 @@ pub async fn step(
     client: &Client,
     stop: &Stop,
     scope: Scope<'_>,
-    mut progress: Progress,
+    progress: Progress,
     events: Option<EventBatch>,
     options: &CallOptions,
 ) -> Result<(Page, Progress), Error> {
+    let calls = DirectCalls { client, stop, scope, options };
+    step_with(&Command { calls, stop, scope }, progress, events).await
+}
+
+async fn step_with<C: Calls>(
+    command: &Command<'_, C>,
+    mut progress: Progress,
+    events: Option<C::Events>,
+) -> Result<(C::Page, Progress), Error> {
+    let scope = command.scope;
     if scope.subject == Some("") {
         return Err(Error::invalid("subject must be non-empty; omit it to load the whole stream"));
     }
@@ -161,13 +174,12 @@ pub async fn step(
         ));
     }
     progress.flags &= AGGREGATE_SKIP_REMOVED | AGGREGATE_STARTED | AGGREGATE_REPEATED;
-    let command = Command { client, scope, options };
     match events {
         Some(events) => {
-            let progress = command.append(stop, progress, events).await?;
-            Ok((Page::of_batch(None)?, progress))
+            let progress = command.append(progress, events).await?;
+            Ok((C::Page::empty()?, progress))
         }
-        None => unless_stopped(stop, command.load(progress)).await,
+        None => unless_stopped(command.stop, command.load(progress)).await,
     }
 }
 
@@ -183,28 +195,38 @@ async fn unless_stopped<T>(
     .await
 }
 
-struct Command<'a> {
-    client: &'a Client,
+struct Command<'a, C> {
+    calls: C,
+    stop: &'a Stop,
     scope: Scope<'a>,
-    options: &'a CallOptions,
 }
 
-impl Command<'_> {
+impl<C: Calls> Command<'_, C> {
     fn creates_stream(&self) -> bool {
         self.scope.append.create_stream.is_some() && matches!(self.scope.stream, StreamRef::Name(_))
     }
 
-    async fn read(&self, progress: Progress, range: ReadOptions) -> Result<Page, Error> {
+    async fn read(&self, progress: Progress, range: ReadOptions) -> Result<C::Page, Error> {
         let mut read = range;
         read.skip_expired |= progress.has(AGGREGATE_SKIP_REMOVED);
         // With any filter, the page has positions, which a repeated command returns.
         let all = self.scope.append.request_id.as_ref().map(|_| EventFilter::default());
         read.filter =
             self.scope.subject.map(|subject| EventFilter::default().subject(subject)).or(all);
-        match self.scope.stream {
-            StreamRef::Id(id) => self.client.read_with(*id, &read, self.options).await,
-            StreamRef::Name(name) => self.client.read_named(name, &read, self.options).await,
+        self.calls.read(&read).await
+    }
+
+    /// Returns the position of a page's event, and the name of its stream.
+    async fn source(&self, page: &C::Page, index: usize) -> Result<(u64, String), Error> {
+        let owned = |(position, stream): (u64, &str)| (position, stream.to_owned());
+        if let Some(source) = page.source(index) {
+            return Ok(owned(source));
         }
+        // An SDK's public read has no empty filter, but a backwards read has sources too.
+        let mut read = ReadOptions::backwards().max_events(1);
+        read.before_offset = Some(page.place(index).0.saturating_add(1));
+        let source = self.calls.read(&read).await?.source(0).map(owned);
+        source.ok_or_else(|| Error::invalid("a backwards read returned no event with a position"))
     }
 
     /// The command's request id within its stream. Commands on several subjects may share one.
@@ -216,7 +238,7 @@ impl Command<'_> {
     }
 
     /// Runs [`REMOVALS_QUERY`] with a position, a time and an offset.
-    async fn removals(&self, bounds: [u64; 3]) -> Result<QueryResult, Error> {
+    async fn removals(&self, bounds: [u64; 3]) -> Result<Found, Error> {
         let (id, name) = match self.scope.stream {
             StreamRef::Id(id) => (id.0, String::new()),
             StreamRef::Name(name) => (0, name.clone()),
@@ -224,18 +246,19 @@ impl Command<'_> {
         let mut params =
             Vec::from_iter(bounds.into_iter().chain([id]).map(|n| Value::Int64(n as i64)));
         params.push(Value::String(name));
-        self.client.query(REMOVALS_QUERY, &params, At::Now, self.options).await
+        self.calls.query(REMOVALS_QUERY, &params).await
     }
 
-    /// Whether a stream has the first event of this command.
-    async fn is_stored(&self, stream: &str) -> Result<bool, Error> {
+    /// Whether the stream of a page's first event has the first event of this command.
+    async fn is_stored(&self, page: &C::Page) -> Result<bool, Error> {
         let Some(request_id) = self.request_id() else { return Ok(false) };
         let first_id = format!("{request_id}/0");
-        let values = [stream, &first_id].into_iter().chain(self.scope.subject);
+        let (_, stream) = self.source(page, 0).await?;
+        let values = [stream.as_str(), &first_id].into_iter().chain(self.scope.subject);
         let params = Vec::from_iter(values.map(|value| Value::String(value.into())));
         let by_subject = if self.scope.subject.is_some() { " AND subject = ?" } else { "" };
         let sql = format!("{REQUEST_QUERY}{by_subject} LIMIT 1");
-        Ok(self.client.query(&sql, &params, At::Now, self.options).await?.row_count() > 0)
+        Ok(self.calls.query(&sql, &params).await?.has_rows)
     }
 
     /// Returns the progress after a snapshot, unless a removal or a restore may have affected it.
@@ -246,23 +269,23 @@ impl Command<'_> {
             return Ok(None);
         }
         let removals = self.removals([saved.position, time, saved.resume_offset]).await?;
-        let is_valid = removals.row_count() == 0
+        let is_valid = !removals.has_rows
             && match self.read(saved, ReadOptions::from_offset(offset).max_events(1)).await {
                 Ok(page) => {
-                    let stream = page.source(0).map_or("", |source| source.stream);
-                    page.events().any(|e| e.offset == offset && e.timestamp_ns == time)
-                        && !self.is_stored(stream).await?
+                    page.count() > 0
+                        && page.place(0) == (offset, time)
+                        && !self.is_stored(&page).await?
                 }
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => false,
                 Err(error) if error.code == ErrorCode::StreamNotFound => false,
                 Err(error) => return Err(error),
             };
         // Only the history up to the last event is known to be unchanged.
-        let position = removals.position();
+        let position = removals.position;
         Ok(is_valid.then(|| Progress { position, resume_offset: offset + 1, ..saved }))
     }
 
-    async fn load(&self, mut progress: Progress) -> Result<(Page, Progress), Error> {
+    async fn load(&self, mut progress: Progress) -> Result<(C::Page, Progress), Error> {
         // Even a snapshot that is no longer valid shows that the subject had this event.
         let known_offset = (progress.event_count > 0).then_some(progress.last_offset);
         if !progress.has(AGGREGATE_STARTED) {
@@ -274,7 +297,7 @@ impl Command<'_> {
         let (range, mut has_expired) = (ReadOptions::from_offset(progress.resume_offset), false);
         let page = match self.read(progress, range.clone()).await {
             Err(e) if is_first && self.creates_stream() && e.code == ErrorCode::StreamNotFound => {
-                Page::of_batch(None)
+                C::Page::empty()
             }
             // The subject's numbers tell whether any of the expired events were its own.
             Err(e)
@@ -298,19 +321,19 @@ impl Command<'_> {
         }
         if !progress.has(AGGREGATE_REPEATED) {
             let first_id = self.request_id().map(|request_id| format!("{request_id}/0"));
-            let has_id =
-                |at: &usize| page.attributes(*at).and_then(|a| a.event_id) == first_id.as_deref();
-            let stored =
-                first_id.as_ref().and_then(|_| page.source((0..page.count()).find(has_id)?));
-            progress.flags |= stored.map_or(0, |_| AGGREGATE_REPEATED);
-            progress.commit_position = stored.map_or(page.position(), |source| source.position);
+            let has_id = |at: &usize| page.attributes(*at).event_id == first_id.as_deref();
+            progress.commit_position = page.position();
+            if let Some(index) = first_id.as_ref().and_then(|_| (0..page.count()).find(has_id)) {
+                progress.flags |= AGGREGATE_REPEATED;
+                progress.commit_position = self.source(&page, index).await?.0;
+            }
         }
         // A later page's position would hide an erasure of events that are already applied.
         if is_first {
             progress.position = page.position();
         }
-        if let Some(last) = page.events().last() {
-            (progress.last_offset, progress.last_timestamp_ns) = (last.offset, last.timestamp_ns);
+        if let Some(last) = page.count().checked_sub(1) {
+            (progress.last_offset, progress.last_timestamp_ns) = page.place(last);
         }
         progress.resume_offset = page.resume_offset();
         progress.event_count = progress.event_count.saturating_add(page.count() as u64);
@@ -322,18 +345,18 @@ impl Command<'_> {
 
     async fn reject_removals(
         &self,
-        page: &Page,
+        page: &C::Page,
         earlier: u64,
         has_expired: bool,
     ) -> Result<(), Error> {
-        let mut events = page.events_with_attributes();
-        let erased = events.find(|(_, of)| matches!(of.event_type, Some(ERASED | PLACEHOLDER)));
+        let erased = (0..page.count())
+            .find(|at| matches!(page.attributes(*at).event_type, Some(ERASED | PLACEHOLDER)));
         let (end, numbers) =
             (page.resume_offset(), self.scope.subject.map(|_| history(page, earlier)));
         let removed = match (erased, numbers) {
-            (Some((event, _)), _) => format!("the event at offset {}", event.offset),
+            (Some(index), _) => format!("the event at offset {}", page.place(index).0),
             (_, Some(History::PerhapsIncomplete))
-                if self.removals([0, 0, end]).await?.row_count() == 0 =>
+                if !self.removals([0, 0, end]).await?.has_rows =>
             {
                 return Ok(());
             }
@@ -377,46 +400,30 @@ impl Command<'_> {
         Ok(false)
     }
 
-    async fn append(
-        &self,
-        stop: &Stop,
-        mut progress: Progress,
-        mut events: EventBatch,
-    ) -> Result<Progress, Error> {
+    async fn append(&self, mut progress: Progress, events: C::Events) -> Result<Progress, Error> {
         let mut append = self.scope.append.clone();
-        // Older servers cannot check the position. The version is 0 while it is unknown.
-        if !(1..u16::from(CLOCK_PROTOCOL_VERSION)).contains(&self.client.backend.protocol_version())
-        {
-            append.read_position = progress.position;
-        }
+        append.read_position = progress.position;
         append.create_stream = append.create_stream.filter(|_| self.creates_stream());
-        if let Some(request_id) = self.request_id() {
-            (append.idempotent, append.request_id) = (true, None);
-            events = with_ids(&events, &request_id)?;
-        }
+        append.request_id = self.request_id();
+        let mut earlier = progress.event_count;
         if let Some(subject) = self.scope.subject {
             // A number that matched the remaining events would hide the gap from other commands.
-            let has_gap = unless_stopped(stop, self.has_gap(progress)).await?;
-            let earlier = progress.event_count.saturating_add(has_gap.into());
-            events = numbered(&events, (self.scope.stream, subject), earlier)?;
+            let has_gap = unless_stopped(self.stop, self.has_gap(progress)).await?;
+            earlier = earlier.saturating_add(has_gap.into());
             append.conditions.push(SubjectCondition::new(subject, progress.resume_offset));
         } else {
             append.expected_offset = Some(progress.resume_offset);
         }
-        let stream = self.scope.stream;
-        let appended =
-            match self.client.append_result(stop, stream, events, &append, self.options).await {
-                // A concurrent command with the same id came first, and the next read finds it.
-                Ok(result) if result.repeated == Some(true) => {
-                    let error = Error::new(
-                        ErrorCode::EventIdConflict,
-                        "an earlier event has the request id",
-                    );
-                    return prepare_retry(stop, progress, error).await;
-                }
-                Ok(result) => result.appended,
-                Err(error) => return prepare_retry(stop, progress, error).await,
-            };
+        let appended = match self.calls.append(events, earlier, append).await {
+            // A concurrent command with the same id came first, and the next read finds it.
+            Ok(result) if result.repeated == Some(true) => {
+                let error =
+                    Error::new(ErrorCode::EventIdConflict, "an earlier event has the request id");
+                return self.prepare_retry(progress, error).await;
+            }
+            Ok(result) => result.appended,
+            Err(error) => return self.prepare_retry(progress, error).await,
+        };
         progress.flags |= AGGREGATE_COMMITTED;
         progress.resume_offset = appended.first_offset.saturating_add(appended.count.into());
         progress.event_count = progress.event_count.saturating_add(appended.count.into());
@@ -425,30 +432,26 @@ impl Command<'_> {
             (appended.timestamp_ns, appended.position);
         Ok(progress)
     }
-}
 
-/// Pauses after a conflict. Any other error ends the command, because its events may have
-/// committed.
-async fn prepare_retry(
-    stop: &Stop,
-    mut progress: Progress,
-    error: Error,
-) -> Result<Progress, Error> {
-    let pause = backoff(progress.conflicts);
-    progress.conflicts = progress.conflicts.saturating_add(1);
-    let max_attempts = match progress.max_attempts {
-        0 => AGGREGATE_MAX_ATTEMPTS.into(),
-        given => given,
-    };
-    let is_conflict = matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Removed)
-        || (error.code == ErrorCode::EventIdConflict
-            && error.reason() != ErrorReason::ErasedEventId);
-    if !is_conflict || progress.conflicts >= max_attempts {
-        return Err(error);
+    /// Pauses after a conflict. Any other error ends the command, because its events may have
+    /// committed.
+    async fn prepare_retry(&self, mut progress: Progress, error: Error) -> Result<Progress, Error> {
+        let pause = backoff(progress.conflicts);
+        progress.conflicts = progress.conflicts.saturating_add(1);
+        let max_attempts = match progress.max_attempts {
+            0 => AGGREGATE_MAX_ATTEMPTS.into(),
+            given => given,
+        };
+        let is_conflict = matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Removed)
+            || (error.code == ErrorCode::EventIdConflict
+                && error.reason() != ErrorReason::ErasedEventId);
+        if !is_conflict || progress.conflicts >= max_attempts {
+            return Err(error);
+        }
+        unless_stopped(self.stop, self.calls.pause(pause)).await?;
+        // After REMOVED, the state may include erased events.
+        Ok(if error.code == ErrorCode::Removed { progress.restarted() } else { progress })
     }
-    unless_stopped(stop, sleep(pause)).await?;
-    // After REMOVED, the state may include erased events.
-    Ok(if error.code == ErrorCode::Removed { progress.restarted() } else { progress })
 }
 
 fn backoff(earlier_conflicts: u64) -> Duration {

@@ -2,11 +2,12 @@
 //! filter does not return.
 
 use kimberlite_wire::block::content_hash;
+use kimberlite_wire::constant::AGGREGATE_CHECKED_BYTES;
 use kimberlite_wire::{Attribute, Error, EventBatch};
 
+use super::page_view::PageView;
 use crate::append_options::column;
 use crate::cloud_events::members::{members_of, object, texts};
-use crate::read::page::Page;
 use crate::types::StreamRef;
 
 /// The number of the subject's earlier events.
@@ -14,7 +15,7 @@ const SEQUENCE_FIELD: &str = "subjectsequence";
 /// Ties that number to its stream and subject, because programs copy metadata.
 const CHECK_FIELD: &str = "subjectcheck";
 /// The check includes this much data, so that a copy of it cannot confirm a guessed subject.
-const CHECKED_BYTES: usize = 256;
+const CHECKED_BYTES: usize = AGGREGATE_CHECKED_BYTES as usize;
 
 /// What a page's numbers say about the subject's earlier events.
 #[derive(PartialEq, Eq)]
@@ -22,13 +23,13 @@ pub(super) enum History {
     Unnumbered,
     Complete,
     Incomplete,
-    /// The number that says so has no check, so it may have been copied from another event.
+    /// The number that says so is unconfirmed, so it may have been copied from another event.
     PerhapsIncomplete,
 }
 
 /// A writer knows either the stream's name or its id, and a reader knows both. The result fits a
 /// CloudEvents integer.
-fn check_value(stream: &StreamRef, subject: &str, data: &[u8]) -> u32 {
+pub(super) fn check_value(stream: &StreamRef, subject: &str, data: &[u8]) -> u32 {
     let stream = match stream {
         StreamRef::Id(id) => id.0.to_string(),
         StreamRef::Name(name) => name.to_ascii_lowercase(),
@@ -50,28 +51,39 @@ pub(super) fn numbered(
     }
     let (data, mut metadata) = (Vec::from_iter(events.iter()), Vec::new());
     for (index, data) in data.iter().enumerate() {
-        let members = match given.get(index).filter(|json| !json.is_empty()) {
-            Some(json) => std::str::from_utf8(json).ok().and_then(members_of),
-            None => Some(Default::default()),
-        }
-        .ok_or_else(|| Error::invalid("metadata must be a JSON object"))?;
-        let sequence = earlier.saturating_add(index as u64).to_string();
-        let check = check_value(stream, subject, data).to_string();
-        // A copy of 0 cannot suggest a gap.
-        let own = [(SEQUENCE_FIELD, &*sequence), (CHECK_FIELD, &*check)].into_iter();
-        let others =
-            texts(&members).filter(|(name, _)| *name != SEQUENCE_FIELD && *name != CHECK_FIELD);
-        metadata.push(object(own.take(if sequence == "0" { 1 } else { 2 }).chain(others)));
+        let given = given.get(index).copied().unwrap_or_default();
+        let check = Some(check_value(stream, subject, data));
+        metadata.push(numbered_metadata(given, earlier.saturating_add(index as u64), check)?);
     }
     let metadata = Vec::from_iter(metadata.iter().map(String::as_bytes));
     let subjects = vec![subject.as_bytes(); data.len()];
     EventBatch::from_slices(&data, [&types, &subjects, &ids, &times, &metadata])
 }
 
+/// Returns an event's metadata with its number and check, in place of any that it has.
+pub(super) fn numbered_metadata(
+    given: &[u8],
+    sequence: u64,
+    check: Option<u32>,
+) -> Result<String, Error> {
+    let members = match given {
+        [] => Some(Default::default()),
+        json => std::str::from_utf8(json).ok().and_then(members_of),
+    }
+    .ok_or_else(|| Error::invalid("metadata must be a JSON object"))?;
+    // A copy of 0 cannot suggest a gap.
+    let check = check.filter(|_| sequence > 0).map(|check| check.to_string());
+    let sequence = sequence.to_string();
+    let check = check.as_deref().map(|check| (CHECK_FIELD, check));
+    let others =
+        texts(&members).filter(|(name, _)| *name != SEQUENCE_FIELD && *name != CHECK_FIELD);
+    Ok(object([(SEQUENCE_FIELD, &*sequence)].into_iter().chain(check).chain(others)))
+}
+
 /// Compares the page's last number with the number of events that precede its event now.
-pub(super) fn history(page: &Page, earlier: u64) -> History {
+pub(super) fn history(page: &impl PageView, earlier: u64) -> History {
     let compare = |index: usize| {
-        let (attributes, source) = (page.attributes(index)?, page.source(index)?);
+        let attributes = page.attributes(index);
         let members =
             members_of(attributes.metadata.filter(|json| json.contains(SEQUENCE_FIELD))?)?;
         let sequence: u64 = members.get(SEQUENCE_FIELD)?.get().parse().ok()?;
@@ -81,11 +93,13 @@ pub(super) fn history(page: &Page, earlier: u64) -> History {
             (sequence > 0 || preceding == 0).then_some(())?;
             return Some(if has_gap { History::PerhapsIncomplete } else { History::Complete });
         };
-        let (check, subject, data) =
-            (check.get().parse::<u32>().ok()?, attributes.subject?, page.event(index)?);
-        let streams = [StreamRef::Name(source.stream.into()), StreamRef::Id(source.stream_id)];
-        let is_own = streams.iter().any(|stream| check_value(stream, subject, data) == check);
-        is_own.then_some(if has_gap { History::Incomplete } else { History::Complete })
+        let (check, subject) = (check.get().parse::<u32>().ok()?, attributes.subject?);
+        let confirms = |stream: &StreamRef| check_value(stream, subject, page.data(index)) == check;
+        if page.streams(index).is_some_and(|streams| streams.iter().any(confirms)) {
+            return Some(if has_gap { History::Incomplete } else { History::Complete });
+        }
+        // The number may be a copy, or the application may have changed what the check covers.
+        (has_gap && !page.is_verbatim()).then_some(History::PerhapsIncomplete)
     };
     (0..page.count()).rev().find_map(compare).unwrap_or(History::Unnumbered)
 }

@@ -254,3 +254,33 @@ fn a_snapshot_does_not_hide_a_restore() {
         assert_eq!(restored.read(Progress { position: 1 << 40, ..kept }).unwrap(), "!bcde");
     }
 }
+
+/// A relayed step accepts a complete record, and no truncated or damaged one makes it panic.
+#[test]
+fn relayed_records_are_validated() {
+    use kimberlite_client::record::FieldValue::{Bytes, Number};
+    use kimberlite_client::record::{put_field, take_field};
+    use kimberlite_wire::constant::AGGREGATE_RELAY_CALL;
+
+    let row = ["0", "5", "noted", "a", "", r#"{"subjectsequence":0}"#, "3", "s", "1", "2", ""];
+    let row = row.join("\0");
+    let scope = [Number(1), Bytes(b"s"), Number(0), Number(1), Bytes(b"a"), Bytes(b""), Number(0)];
+    let page = [Number(0), Number(3), Number(1), Number(1), Bytes(row.as_bytes()), Bytes(b"{}")];
+    let mut record = Vec::new();
+    for value in [Number(0); 10].into_iter().chain(scope).chain(page) {
+        put_field(&mut record, "", value).unwrap();
+    }
+    let step = |record: &[u8]| kimberlite_client::invoke_offline(AGGREGATE_RELAY_CALL, record);
+    let is_done = |response: Vec<u8>| take_field(&mut &*response).unwrap().1 == Bytes(b"done");
+    assert!(step(&record).is_ok_and(is_done));
+    for at in 0..record.len() {
+        assert!(!step(&record[..at]).is_ok_and(is_done), "{at} bytes");
+        for byte in [0, b'9', 255] {
+            let mut damaged = record.clone();
+            damaged[at] = byte;
+            if let Err(error) = step(&damaged) {
+                assert_ne!(error.code, ErrorCode::Internal, "{error}");
+            }
+        }
+    }
+}

@@ -146,6 +146,14 @@ namespace Kimberlite.Client
         /// <summary>How often an aggregate's command may decide by default.</summary>
         internal const uint AggregateMaxAttempts = 100;
 
+        /// <summary>How many bytes of an event's data the metadata field subjectcheck
+        /// covers.</summary>
+        internal const uint AggregateCheckedBytes = 256;
+
+        /// <summary>The number under which kmb_invoke_offline takes an aggregate's step for an SDK
+        /// that makes the calls itself. Its records are internal.</summary>
+        internal const uint AggregateRelayCall = 1000;
+
         /// <summary>The default number of events per read in the SDKs.</summary>
         internal const ulong ReadEvents = 1000;
 

@@ -85,6 +85,10 @@ const (
 	DefaultBatchSize = 0x64
 	// How often an aggregate's command may decide by default.
 	AggregateMaxAttempts = 0x64
+	// How many bytes of an event's data the metadata field subjectcheck covers.
+	AggregateCheckedBytes = 0x100
+	// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal.
+	AggregateRelayCall = 0x3e8
 	// The default number of events per read in the SDKs.
 	ReadEvents = 0x3e8
 	// The default number of events per page in SDK iterators.

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, TypeVar, Union
 
+from kimberlite._aggregate_relay import RelayedStep
 from kimberlite._appends import AggregateStep
 from kimberlite._attributes import NewEvent
 from kimberlite._event_codec import EventCodec
@@ -22,6 +23,7 @@ from kimberlite._generated_abi import (
     AGGREGATE_RESET,
     AGGREGATE_SKIP_REMOVED,
 )
+from kimberlite._handles import is_plain
 from kimberlite._native import u64, utf8
 
 if TYPE_CHECKING:
@@ -79,7 +81,8 @@ class Snapshot(_CommandResult, Generic[S]):
 class Aggregate(Generic[S, E]):
     """Derives a state from events, and runs commands on it.
 
-    It holds no state itself, so one aggregate serves all streams, threads and tasks.
+    It holds no state itself, so one aggregate serves all streams, threads and tasks. A subclass or
+    a wrapper of a client sees its calls as ``read``, ``query`` and ``append_result``.
     """
 
     codec: EventCodec[E]
@@ -142,7 +145,7 @@ class Aggregate(Generic[S, E]):
         """
         command = _Command(self, client, stream, subject, snapshot, request_id, timeout_ms)
         while not command.is_complete:
-            if command.apply(*command.step()):
+            if command.apply(*command.step(RelayedStep.run)):
                 command.encode(decide(command.state), metadata)
         return command.snapshot()
 
@@ -175,7 +178,7 @@ class Aggregate(Generic[S, E]):
         """``execute`` for asyncio; ``decide`` may be a coroutine function."""
         command = _Command(self, client, stream, subject, snapshot, request_id, timeout_ms)
         while not command.is_complete:
-            if command.apply(*await command.step()):
+            if command.apply(*await command.step(RelayedStep.run_async)):
                 decision: Any = decide(command.state)
                 decision = await decision if hasattr(decision, "__await__") else decision
                 command.encode(decision, metadata)
@@ -219,11 +222,18 @@ class _Command(Generic[S, E]):
         self._values: list[E] = []
         self.is_complete = False
 
-    def step(self) -> Any:
+    def step(self, relay: Callable[[RelayedStep], Any]) -> Any:
         """Returns the arguments of ``apply``; with an asyncio client, as an awaitable."""
-        subject = None if self._subject is None else utf8(self._subject, "subject")
         events, self._events = self._events, []
-        target, create = (self._stream, subject, self._progress), self._aggregate.create_stream
+        create, plain = self._aggregate.create_stream, is_plain(self._client)
+        if not plain or hasattr(self._client._queue, "untraced"):
+            relayed = RelayedStep(
+                self._client, self._stream, self._subject, events, create, self._timeout_ms
+            )
+            relayed.begin(self._progress, self._request_id, is_verbatim=plain)
+            return relay(relayed)
+        subject = None if self._subject is None else utf8(self._subject, "subject")
+        target = self._stream, subject, self._progress
         step = AggregateStep(
             self._client._handle, target, events, create, self._request_id, self._timeout_ms
         )

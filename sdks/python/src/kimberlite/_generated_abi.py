@@ -82,6 +82,10 @@ DEFAULT_BATCH_SIZE: Final = 100
 """The batch_size that the SDKs' batch handlers use by default."""
 AGGREGATE_MAX_ATTEMPTS: Final = 100
 """How often an aggregate's command may decide by default."""
+AGGREGATE_CHECKED_BYTES: Final = 256
+"""How many bytes of an event's data the metadata field subjectcheck covers."""
+AGGREGATE_RELAY_CALL: Final = 1000
+"""The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal."""
 READ_EVENTS: Final = 1000
 """The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000

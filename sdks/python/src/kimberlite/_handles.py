@@ -5,7 +5,8 @@ from __future__ import annotations
 import ctypes
 import warnings
 from _weakref import ref
-from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn
+from types import MethodType
+from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn, TypeVar
 
 from kimberlite._arrow import schema_capsule
 from kimberlite._arrow_types import typed_schema, typed_stream
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
     from kimberlite._results import Column
+
+ClientT = TypeVar("ClientT")
 
 
 class HandleOwner:
@@ -57,6 +60,28 @@ class _Acting:
             _close(self.handle, _ms, None)
 
     __del__ = close
+
+
+_AGGREGATE_METHODS: dict[type[Any], dict[str, object]] = {}
+
+
+def remember_methods(cls: type[ClientT]) -> type[ClientT]:
+    """Notes the methods that aggregates call, before a program can replace them."""
+    _AGGREGATE_METHODS[cls] = {name: vars(cls)[name] for name in ("read", "query", "append_result")}
+    return cls
+
+
+def is_plain(client: object) -> bool:
+    """Whether an aggregate's calls of this client would run no code of the application."""
+    if (methods := _AGGREGATE_METHODS.get(type(client))) is None:
+        return False
+    for name, function in methods.items():
+        bound = getattr(client, name)
+        # An instrumenting proxy can forward __func__ and __class__, but not its real type.
+        is_method = type(bound) is MethodType
+        if not is_method or bound.__func__ is not function or bound.__self__ is not client:
+            return False
+    return True
 
 
 class AnyClient(HandleOwner):

@@ -93,6 +93,10 @@ class Invocation:
     def text(self, name: str, value: str) -> None:
         self._record += _field(name, utf8(value, name))
 
+    def extend(self, values: Iterable[int | bytes]) -> None:
+        """Adds fields without names."""
+        self._record += b"".join(_field("", value) for value in values)
+
     def duration(self, name: str, value: timedelta) -> None:
         if not isinstance(value, timedelta):
             raise TypeError(f"{name} must be a timedelta, not {type(value).__name__}")

@@ -84,7 +84,7 @@ def _compare_converted(written: Any, read: Any, declared: Declared) -> bool:
     if issubclass(old, _COLLECTIONS) and issubclass(new, _COLLECTIONS) and not _vars(written):
         _compare_items(written, read, declared[1:])
     elif old is dict and _has_fields(new):
-        hints = _layout(new)[2]
+        hints = _layout(read.__class__)[2]
         for name, item in written.items():
             under(ANY_KEY, compare, item, getattr(read, name, _ABSENT), hints.get(name, ()))
     else:
@@ -174,11 +174,11 @@ def _classes(hint: Any) -> Declared:
     while hints and len(levels) < _DECLARED_DEPTH:
         found = [member for one in hints for member in members(one)]
         levels.append([])
-        hints = []
+        hints = list[Any]()
         for member in found:
             origin, args = get_origin(member) or member, get_args(member)
             levels[-1] += map(type, args) if origin is Literal else [origin]
             if origin is not Literal:
-                is_mapping = isinstance(origin, type) and issubclass(origin, Mapping)
+                is_mapping = hasattr(origin, "keys")
                 hints += [arg for arg in args[is_mapping:] if arg not in hints]
     return levels

@@ -31,6 +31,7 @@ from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._generated_async_admin_methods import AsyncAdminMethods
+from kimberlite._handles import remember_methods
 from kimberlite._operations import version
 from kimberlite._pages import Page
 from kimberlite._rows import QueryResult, Row
@@ -54,6 +55,7 @@ SubscriptionT = TypeVar("SubscriptionT", bound=AsyncSubscription)
 _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
+@remember_methods
 class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncDeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 

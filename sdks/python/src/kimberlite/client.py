@@ -33,6 +33,7 @@ from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._generated_admin_methods import AdminMethods
+from kimberlite._handles import remember_methods
 from kimberlite._operations import version
 from kimberlite._pages import Page
 from kimberlite._rows import QueryResult, Row
@@ -56,6 +57,7 @@ SubscriptionT = TypeVar("SubscriptionT", bound=Subscription)
 _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
+@remember_methods
 class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 

@@ -206,6 +206,17 @@ final class Abi {
     static final int AGGREGATE_MAX_ATTEMPTS = 100;
 
     /**
+     * How many bytes of an event's data the metadata field subjectcheck covers.
+     */
+    static final int AGGREGATE_CHECKED_BYTES = 256;
+
+    /**
+     * The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
+     * calls itself. Its records are internal.
+     */
+    static final int AGGREGATE_RELAY_CALL = 1000;
+
+    /**
      * The default number of events per read in the SDKs.
      */
     static final long READ_EVENTS = 1000L;
