@@ -3,15 +3,17 @@
 //!
 //! Each commit gets a directory with the repository's layout, so that its relative paths work.
 
+mod selection;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::Value as Json;
 
+use self::selection::{DIFFERENCES, Differences, Suites};
 use crate::native::{self, PROFILE};
 use crate::process::{
     captured, cmd, cores, in_parallel, lock, path_with, quiet, run, run_within, target, words,
@@ -33,35 +35,8 @@ const RELEASED_FILES: &[&str] = &[
 /// The current SDKs that are copied, because their tools build them together with their tests.
 const CURRENT_FILES: [&str; 4] = ["LICENSE", "sdks/go", "sdks/java", "sdks/python"];
 
-/// Lists the released commits, and the tests of each.
-const DIFFERENCES: &str = "test-fixtures/released-differences.toml";
-
 /// The time limit of one example, or of one language's tests.
 const LIMIT: Duration = Duration::from_secs(600);
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Suites {
-    rust: Suite,
-    python: Suite,
-    go: Suite,
-    typescript: Suite,
-    java: Suite,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Suite {
-    files: Vec<String>,
-    #[serde(default)]
-    excluded: Vec<String>,
-    /// In Python, imports of private names that only excluded tests use.
-    #[serde(default)]
-    private_imports: Vec<String>,
-    /// In Go, files that are needed for their functions, and whose tests another commit runs.
-    #[serde(default)]
-    helpers: Vec<String>,
-}
 
 /// The repository, and the directory with one commit's programs.
 struct Tree<'a> {
@@ -101,15 +76,31 @@ pub fn selected<T: Copy>(checks: &[(&'static str, T)]) -> Result<Vec<(&'static s
     }
 }
 
-/// Runs every language's programs, also after a failure.
+/// Runs the tests that the gate has time for, or with KIMBERLITE_LONG=1 those of [`test_long`].
 pub fn test(root: &Path) -> Result<(), String> {
+    test_commits(root, std::env::var_os("KIMBERLITE_LONG").is_some_and(|value| value == "1"))
+}
+
+/// Runs every released test file that has no identical copy among the tests that run.
+pub fn test_long(root: &Path) -> Result<(), String> {
+    test_commits(root, true)
+}
+
+/// Runs every language's programs, also after a failure.
+fn test_commits(root: &Path, is_long: bool) -> Result<(), String> {
     let checks = selected(&CHECKS)?;
+    let in_file = |error| format!("{DIFFERENCES}: {error}");
+    let mut differences =
+        Differences::parse(&files::read(&root.join(DIFFERENCES))?).map_err(in_file)?;
     let library = &native::build_all(root)?.join(native::library_name());
-    let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
-        .map_err(|e| format!("{DIFFERENCES}: {e}"))?;
+    let mut folders = BTreeMap::new();
+    for commit in differences.commits.keys() {
+        folders.insert(commit.clone(), assemble(root, commit)?);
+    }
+    differences.select(root, &folders, is_long).map_err(in_file)?;
     let (seen, mut trees) = (&Mutex::default(), Vec::new());
-    for (commit, suites) in &commits {
-        trees.push(Tree { root, commit, folder: assemble(root, commit)?, library, suites, seen });
+    for ((commit, suites), folder) in differences.commits.iter().zip(folders.into_values()) {
+        trees.push(Tree { root, commit, folder, library, suites, seen });
     }
     // A language's commits share its build directories, so only the languages run concurrently.
     let failures = in_parallel(cores() + 1, checks.into_iter(), |(name, check)| {
@@ -264,7 +255,7 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
     let mut tests = python::command(tree.root)?;
     tests.args(["-m", "pytest", "--quiet"]).current_dir(tree.folder.join("sdks/python"));
     tests.args(suite.files.iter().map(|name| format!("tests/test_{name}.py")));
-    tests.args(suite.excluded.iter().map(|test| format!("--deselect=tests/{test}")));
+    tests.args(suite.skipped().map(|test| format!("--deselect=tests/{test}")));
     for name in examples(tree, "python", ".py")?.duplicates {
         tests.arg(format!("--deselect=tests/test_examples.py::test_example[{name}.py"));
     }
@@ -276,13 +267,14 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
 fn go(tree: &Tree<'_>) -> Result<(), String> {
     let (suite, package) = (&tree.suites.go, tree.folder.join("sdks/go"));
     let (mut excluded, mut duplicates) = (Vec::new(), examples(tree, "go", ".go")?.duplicates);
-    for test in &suite.excluded {
+    for test in suite.skipped() {
         match test.strip_prefix("TestExamples/") {
             Some(example) => duplicates.push(example.to_string()),
             None => excluded.push(test.clone()),
         }
     }
-    for name in &suite.helpers {
+    let is_main = |name: &&String| !name.contains('/');
+    for name in suite.others.iter().filter(is_main) {
         let text = files::read(&package.join(format!("{name}_test.go")))?;
         let functions = text.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
         excluded.extend(functions.map(|(function, _)| function.to_string()));
@@ -290,8 +282,16 @@ fn go(tree: &Tree<'_>) -> Result<(), String> {
     let excluded = excluded.join("|");
     let skipped = format!("-skip=^({excluded})$|^TestExamples$/^({})$", duplicates.join("|"));
     let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
-    tests.args(suite.files.iter().chain(&suite.helpers).map(|name| format!("{name}_test.go")));
-    run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)
+    let names = suite.files.iter().chain(&suite.others).filter(is_main);
+    tests.args(names.map(|name| format!("{name}_test.go")));
+    run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)?;
+    let folders = suite.files.iter().filter_map(|name| Some(name.rsplit_once('/')?.0));
+    for folder in BTreeSet::from_iter(folders) {
+        let mut tests =
+            go::plain(&package.join(folder), ["test", "-count=1", "-vet=off", &skipped]);
+        run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)?;
+    }
+    Ok(())
 }
 
 /// Replaces `node:test`, because Node 18 and 20 have no option to skip a test by name.
@@ -330,7 +330,7 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
             false => run_example(tree, &mut program)?,
         }
     }
-    let excluded = Json::from(suite.excluded.clone()).to_string();
+    let excluded = Json::from_iter(suite.skipped().cloned()).to_string();
     files::write(&tests.join("filter.mjs"), &FILTERED_TEST.replace("EXCLUDED", &excluded))?;
     let programs = named(".test.mjs");
     let harness = Some(tests.join("harness.mjs")).filter(|harness| harness.exists());
@@ -343,7 +343,7 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
 fn java(tree: &Tree<'_>) -> Result<(), String> {
     let suite = &tree.suites.java;
     let mut tests = format!("-Dtest={}Test", suite.files.join("Test,"));
-    tests.extend(suite.excluded.iter().map(|test| format!(",!{test}")));
+    tests.extend(suite.skipped().map(|test| format!(",!{test}")));
     // Surefire cannot exclude the rows of a parameterized test.
     let table = tree.folder.join("sdks/java/src/test/java/com/kimberlite/ExamplesTest.java");
     let (text, duplicates) = (files::read(&table)?, examples(tree, "java", ".java")?.duplicates);
@@ -428,6 +428,6 @@ fn rust(tree: &Tree<'_>) -> Result<(), String> {
         }
     }
     run(rustc.current_dir(tree.root).env("CARGO_MANIFEST_DIR", package))?;
-    let skipped = suite.excluded.iter().map(|test| format!("--skip={test}"));
+    let skipped = suite.skipped().map(|test| format!("--skip={test}"));
     run_within(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests), LIMIT)
 }
