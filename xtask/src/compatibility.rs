@@ -201,6 +201,11 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
     Ok(())
 }
 
+/// Runs released tests at their default sizes, because here KIMBERLITE_LONG selects files.
+fn run_tests(tests: &mut Command) -> Result<(), String> {
+    run_within(tests.env_remove("KIMBERLITE_LONG"), LIMIT)
+}
+
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let path = path_with(&[native::built(tree.root)])?;
     let scripts = examples(tree, "cli", ".sh")?.distinct;
@@ -261,7 +266,7 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
     }
     // Without this cache, every example would compile the SDK again.
     tests.env_remove("PYTHONDONTWRITEBYTECODE");
-    run_within(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"), LIMIT)
+    run_tests(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"))
 }
 
 fn go(tree: &Tree<'_>) -> Result<(), String> {
@@ -284,12 +289,12 @@ fn go(tree: &Tree<'_>) -> Result<(), String> {
     let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
     let names = suite.files.iter().chain(&suite.others).filter(is_main);
     tests.args(names.map(|name| format!("{name}_test.go")));
-    run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)?;
+    run_tests(tests.env("KIMBERLITE_LIBRARY", tree.library))?;
     let folders = suite.files.iter().filter_map(|name| Some(name.rsplit_once('/')?.0));
     for folder in BTreeSet::from_iter(folders) {
         let mut tests =
             go::plain(&package.join(folder), ["test", "-count=1", "-vet=off", &skipped]);
-        run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)?;
+        run_tests(tests.env("KIMBERLITE_LIBRARY", tree.library))?;
     }
     Ok(())
 }
@@ -307,7 +312,10 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     let sdk = root.join("sdks/typescript");
     let installed = files::fresh(folder.join("node_modules/@kimberlite/client"))?;
     quiet(cmd!("cp -R {sdk}/package.json {sdk}/dist {installed}"))?;
-    quiet(cmd!("ln -s {sdk}/node_modules/@opentelemetry {folder}/node_modules"))?;
+    for package in ["@opentelemetry", "zod"] {
+        quiet(cmd!("ln -s {sdk}/node_modules/{package} {folder}/node_modules"))?;
+    }
+    quiet(cmd!("ln -s {installed}/dist {folder}/sdks/typescript"))?;
     let node = |arguments| {
         let mut node = crate::process::command("node", arguments);
         node.env("KIMBERLITE_NODE_ADDON", &addon).current_dir(folder);
@@ -321,6 +329,9 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     tsc.args(words!("--exactOptionalPropertyTypes --noUncheckedIndexedAccess --module nodenext"));
     tsc.args(words!("--target es2022 --lib es2022,esnext.disposable --types node"));
     tsc.args(words!("--typeRoots {sdk}/node_modules/@types"));
+    if suite.files.iter().any(|name| name == "hazards" || name == "event-loop") {
+        tsc.args(files::inside(&tests.join("programs"), ".mts")?);
+    }
     run(tsc.args(&examples).args(named(".test.mts")))?;
     for example in &examples {
         let mut program = node(vec![example.with_extension("js").into()]);
@@ -337,7 +348,7 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     for program in programs.iter().chain(&harness) {
         files::write(program, &files::read(program)?.replace("'node:test'", "'./filter.mjs'"))?;
     }
-    run_within(node(words!("--expose-gc --test --test-reporter=spec {programs...}")), LIMIT)
+    run_tests(&mut node(words!("--expose-gc --test --test-reporter=spec {programs...}")))
 }
 
 fn java(tree: &Tree<'_>) -> Result<(), String> {
@@ -365,7 +376,7 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
     // Each example starts a JVM, which exits before the optimizing compiler pays off.
     let options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
     maven.env("JAVA_TOOL_OPTIONS", options + " -XX:TieredStopAtLevel=1");
-    run_within(maven.current_dir(tree.folder.join("sdks/java")), LIMIT)
+    run_tests(maven.current_dir(tree.folder.join("sdks/java")))
 }
 
 fn csharp(tree: &Tree<'_>) -> Result<(), String> {
@@ -429,5 +440,5 @@ fn rust(tree: &Tree<'_>) -> Result<(), String> {
     }
     run(rustc.current_dir(tree.root).env("CARGO_MANIFEST_DIR", package))?;
     let skipped = suite.skipped().map(|test| format!("--skip={test}"));
-    run_within(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests), LIMIT)
+    run_tests(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests))
 }

@@ -10,8 +10,10 @@ import {
   RemovedError,
   TimeoutError,
 } from '@kimberlite/client';
+import { instrument } from '@kimberlite/client/opentelemetry';
 import { testClient } from '@kimberlite/client/testing';
 import { Aggregate, EventCodec } from '@kimberlite/client/typed';
+import * as sdk from '@opentelemetry/sdk-trace-base';
 import { test } from '../test/harness.mjs';
 
 interface Noted {
@@ -133,4 +135,18 @@ test('the error of an override is thrown, and only a conflict is retried', async
     await assert.rejects(notes.execute(failing, 'notes', note('a')), (thrown) => thrown === error);
     assert.equal(calls.filter((name) => name === 'appendResult').length, attempts);
   }
+});
+
+test('a traced client has a span for each call, and keeps the subject check', async () => {
+  await using client = await testClient();
+  const subject = 'patient/7';
+  const snapshot = await notes.execute(client, 'notes', note('a', 'a'), { subject });
+  const exporter = new sdk.InMemorySpanExporter();
+  const spanProcessors = [new sdk.SimpleSpanProcessor(exporter)];
+  instrument(client, { tracerProvider: new sdk.BasicTracerProvider({ spanProcessors }) });
+  await notes.execute(client, 'notes', note('a'), { subject, snapshot });
+  const names = exporter.getFinishedSpans().map((span) => span.name);
+  assert.deepEqual(names, ['query', 'read', 'read', 'append']);
+  const checks = (await client.read('notes')).map((event) => event.metadata?.['subjectcheck']);
+  assert.ok(checks[1] !== undefined && checks[1] === checks[2]);
 });
