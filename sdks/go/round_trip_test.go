@@ -167,8 +167,9 @@ func TestUntypedFieldsKeepBuiltInValues(t *testing.T) {
 		t.Errorf("got %#v", got)
 	}
 	nested := held[any]([]map[string]any{{"n": 1, "none": nil}})
-	if got := string(must(codecOf(nested).Encode(nested)).Data); got != `{"Item":[{"n":1,"none":null}]}` {
-		t.Errorf("stored %s", got)
+	data = must(codecOf(nested).Encode(nested)).Data
+	if string(data) != `{"Item":[{"n":1,"none":null}]}` {
+		t.Errorf("stored %s", data)
 	}
 }
 

@@ -84,7 +84,7 @@ const WRAPPERS: Record<string, (client: Client) => Client> = {
 };
 
 for (const [name, wrap] of Object.entries(WRAPPERS)) {
-  test(`a masking client stores masked events, with request ids and metadata (${name})`, async () => {
+  test(`a masking client stores masked events, once for each request id (${name})`, async () => {
     await using plain = await testClient();
     const client = wrap(plain);
     try {
