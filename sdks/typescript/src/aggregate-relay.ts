@@ -123,7 +123,7 @@ const append: Call = async (client, { stream, subject, events, options }, respon
 };
 
 const pause: Call = async (_client, _step, response) => {
-  const pauseMs = response.number();
+  const pauseMs = Math.floor(Math.random() * (response.number() + 1));
   if (pauseMs > 0) {
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }

@@ -15,6 +15,7 @@ use crate::config::{At, CallOptions};
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::types::{AppendResult, StreamRef};
+use crate::wait::background::random;
 use crate::wait::timer::sleep;
 
 /// Everything that a command does outside of its own computation.
@@ -37,7 +38,8 @@ pub(super) trait Calls {
         options: AppendOptions,
     ) -> Result<AppendResult, Error>;
 
-    async fn pause(&self, duration: Duration) -> Result<(), Error>;
+    /// Waits for a uniformly random time up to a limit.
+    async fn pause(&self, longest_ms: u64) -> Result<(), Error>;
 }
 
 /// The result of a query.
@@ -92,7 +94,11 @@ impl Calls for DirectCalls<'_> {
         self.client.append_result(self.stop, stream, events, &options, self.options).await
     }
 
-    async fn pause(&self, duration: Duration) -> Result<(), Error> {
-        sleep(duration).await
+    async fn pause(&self, longest_ms: u64) -> Result<(), Error> {
+        sleep(random_pause(longest_ms)).await
     }
+}
+
+pub(super) fn random_pause(longest_ms: u64) -> Duration {
+    Duration::from_millis(random() % (longest_ms + 1))
 }

@@ -10,7 +10,6 @@ pub(crate) mod relay;
 
 use std::pin::pin;
 use std::task::Poll;
-use std::time::Duration;
 
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::constant::{
@@ -32,7 +31,6 @@ use crate::config::CallOptions;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::types::StreamRef;
-use crate::wait::background::random;
 
 /// The longest pause after the first conflict, the second and so on; the last value repeats. The
 /// actual pause is uniformly random, so that competing commands stop colliding.
@@ -436,7 +434,7 @@ impl<C: Calls> Command<'_, C> {
     /// Pauses after a conflict. Any other error ends the command, because its events may have
     /// committed.
     async fn prepare_retry(&self, mut progress: Progress, error: Error) -> Result<Progress, Error> {
-        let pause = backoff(progress.conflicts);
+        let longest_ms = longest_pause_ms(progress.conflicts);
         progress.conflicts = progress.conflicts.saturating_add(1);
         let max_attempts = match progress.max_attempts {
             0 => AGGREGATE_MAX_ATTEMPTS.into(),
@@ -448,15 +446,14 @@ impl<C: Calls> Command<'_, C> {
         if !is_conflict || progress.conflicts >= max_attempts {
             return Err(error);
         }
-        unless_stopped(self.stop, self.calls.pause(pause)).await?;
+        unless_stopped(self.stop, self.calls.pause(longest_ms)).await?;
         // After REMOVED, the state may include erased events.
         Ok(if error.code == ErrorCode::Removed { progress.restarted() } else { progress })
     }
 }
 
-fn backoff(earlier_conflicts: u64) -> Duration {
-    let longest_ms = BACKOFF_MS[earlier_conflicts.min(BACKOFF_MS.len() as u64 - 1) as usize];
-    Duration::from_millis(random() % (longest_ms + 1))
+fn longest_pause_ms(earlier_conflicts: u64) -> u64 {
+    BACKOFF_MS[earlier_conflicts.min(BACKOFF_MS.len() as u64 - 1) as usize]
 }
 
 #[cfg(test)]
@@ -465,7 +462,8 @@ mod tests {
     #[test]
     fn pauses_are_random_and_bounded() {
         for (conflicts, longest_ms) in [(0, 0), (1, 2), (4, 16), (u64::MAX, 32)] {
-            let pauses = Vec::from_iter((0..2_000).map(|_| super::backoff(conflicts).as_millis()));
+            let pause = || super::calls::random_pause(super::longest_pause_ms(conflicts));
+            let pauses = Vec::from_iter((0..2_000).map(|_| pause().as_millis()));
             assert_eq!((pauses.iter().min(), pauses.iter().max()), (Some(&0), Some(&longest_ms)));
         }
     }

@@ -17,7 +17,7 @@
 //! | `read` | from offset, max events, skip expired, before offset or 0 | see [`Fields::page`] |
 //! | `query` | SQL, and a list of parameters: whether it is a text, and its value | row count, position |
 //! | `append` | see [`RelayedCalls::append`] | first offset, commit time, position, repeated |
-//! | `pause` | milliseconds | none |
+//! | `pause` | the longest time in milliseconds | none |
 //! | `done` | the new progress, and the number of the call that read the page, or 0 | |
 //! | `failed` | the number of the call whose error ends the command | |
 //!
@@ -26,7 +26,6 @@
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
 use kimberlite_wire::{Attributes, DataClass, Error, ErrorCode, ErrorReason, Value, limit};
 
@@ -344,7 +343,8 @@ impl<'a> Calls for RelayedCalls<'a> {
         Ok(AppendResult { appended, repeated: Some(self.outcomes.flag()?) })
     }
 
-    async fn pause(&self, duration: Duration) -> Result<(), Error> {
-        self.call(&[Bytes(b"pause"), Number(duration.as_millis() as u64)]).await
+    /// The SDK draws the time, because WebAssembly's offline calls have no random numbers.
+    async fn pause(&self, longest_ms: u64) -> Result<(), Error> {
+        self.call(&[Bytes(b"pause"), Number(longest_ms)]).await
     }
 }

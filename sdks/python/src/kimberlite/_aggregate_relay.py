@@ -6,6 +6,7 @@ describes the records.
 
 from __future__ import annotations
 
+import random
 import time
 from collections.abc import Iterable
 from functools import partial
@@ -105,7 +106,9 @@ class RelayedStep:
             self._value = AGGREGATE.pack(AGGREGATE.size, *progress), self._outcomes[page]
             return None
         if kind == "pause":
-            return partial(sleep, response.number() / 1000), lambda _: None
+            # The shared generator belongs to the program, which may have seeded it.
+            pause_ms = random.SystemRandom().randint(0, response.number())
+            return partial(sleep, pause_ms / 1000), lambda _: None
         return {"read": self._read, "query": self._query, "append": self._append}[kind](response)
 
     def _read(self, response: Reader) -> _Call:
