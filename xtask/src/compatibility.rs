@@ -238,6 +238,9 @@ fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     for source in &devices {
         run_example(tree, &mut Command::new(compile(source, &["-fno-exceptions", "-fno-rtti"])?))?;
     }
+    if others.is_empty() {
+        return Ok(());
+    }
     let combined = tree.folder.join("examples.cpp");
     files::write(&combined, &cpp::combine(tree.root, &others)?)?;
     let program = compile(&combined, &[&format!("-I{}/examples/cpp", tree.folder.display())])?;
@@ -381,6 +384,9 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
 
 fn csharp(tree: &Tree<'_>) -> Result<(), String> {
     let sources = examples(tree, "csharp", ".cs")?.distinct;
+    if sources.is_empty() {
+        return Ok(());
+    }
     let (examples, built) = (tree.folder.join("examples/csharp"), tree.folder.join("target"));
     // The released project files target .NET Core 3.1, which is not installed.
     let sdk = tree.root.join("sdks/csharp").display().to_string();
